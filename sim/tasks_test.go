@@ -51,3 +51,23 @@ func TestACrashShowsTheStackOfTheScript(t *testing.T) {
 	}()
 	runScript(Options{Crash: true}, brokenScript)
 }
+
+func TestASignalResumesItsTasksOnce(t *testing.T) {
+	var waited []time.Duration
+	result := runScript(Options{}, func(e *scenario.Env) {
+		signal, began := scenario.NewSignal(e), e.World.Now()
+		wait := func() {
+			signal.Wait()
+			waited = append(waited, time.Duration(e.World.Now()-began))
+		}
+		e.At(began+second, signal.Fire)
+		e.At(began+2*second, signal.Fire)
+
+		e.All(wait, wait)
+		e.Sleep(2 * time.Second)
+		wait()
+	})
+	if got := fmt.Sprint(waited); got != "[1s 1s 3s]" || result.Class() != "" {
+		t.Errorf("the tasks went on after %s, want [1s 1s 3s]; the findings are %v", got, result.Findings)
+	}
+}

@@ -41,20 +41,28 @@ func (l *Workload) at(time int64, f func()) {
 	l.world.After(max(time, l.world.Now()), uint64(k.client.index), timerCall|k.token)
 }
 
-// createStream creates the i-th stream of the plan and everything after it.
-func (l *Workload) createStream(i int) {
-	if i == len(l.plan.Streams) {
-		l.createConsumer(0)
-		return
+// setUp creates the streams and consumers of the plan, and then lets the clients begin.
+func (l *Workload) setUp() {
+	l.tasks.Await(l.admin().whenReady)
+	for i := range l.plan.Streams {
+		l.create("STREAM.CREATE."+l.plan.Streams[i].Name, l.streamConfig(i, ""))
 	}
-	s := &l.plan.Streams[i]
-	l.ask(request{subject: "$JS.API.STREAM.CREATE." + s.Name, body: l.streamConfig(i, "")}, func(m *message) {
-		if refused(m) && !l.world.Rotten() { // Retrying does not repair damage.
-			l.later(func() { l.createStream(i) })
-			return
-		}
-		l.createStream(i + 1)
-	})
+	for i := range l.plan.Consumers {
+		l.createConsumer(i)
+	}
+
+	l.ready = true
+	// A scenario that waited in its Start would silently hold up all the others.
+	l.tasks.WithoutWaiting(l.startScenarios)
+	l.startMirrors()
+	for _, c := range l.clients[:l.plan.Clients] {
+		l.world.After(l.world.Now(), uint64(c.index), timerNext)
+	}
+}
+
+// create repeats a request to the API until it succeeds, or until data is damaged, which no retry repairs.
+func (l *Workload) create(endpoint string, body []byte) {
+	l.admin().forTasks().Repeat(scenario.API(endpoint, "%s", body), func(a *scenario.Answer) bool { return a.Succeeded() || l.world.Rotten() })
 }
 
 func refused(m *message) bool {
@@ -101,17 +109,8 @@ func (l *Workload) streamConfig(i int, description string) []byte {
 	return body
 }
 
-// createConsumer creates the i-th consumer of the plan and everything after it, then lets the clients begin.
+// createConsumer creates the i-th consumer of the plan.
 func (l *Workload) createConsumer(i int) {
-	if i == len(l.plan.Consumers) {
-		l.ready = true
-		l.startScenarios()
-		l.startMirrors()
-		for _, c := range l.clients[:l.plan.Clients] {
-			l.world.After(l.world.Now(), uint64(c.index), timerNext)
-		}
-		return
-	}
 	spec := &l.plan.Consumers[i]
 	stream := &l.plan.Streams[spec.Stream]
 	config := map[string]any{
@@ -133,13 +132,7 @@ func (l *Workload) createConsumer(i int) {
 	if err != nil {
 		panic("workload: a consumer configuration cannot be encoded: " + err.Error())
 	}
-	l.ask(request{subject: "$JS.API.CONSUMER.DURABLE.CREATE." + stream.Name + "." + spec.Name, body: body}, func(m *message) {
-		if refused(m) && !l.world.Rotten() {
-			l.later(func() { l.createConsumer(i) })
-			return
-		}
-		l.createConsumer(i + 1)
-	})
+	l.create("CONSUMER.DURABLE.CREATE."+stream.Name+"."+spec.Name, body)
 }
 
 // rottenDrainMax bounds the time spent draining a consumer on a damaged server, where the stream may stop at an unreadable
@@ -149,12 +142,25 @@ const rottenDrainMax = 30 * second
 // Drain fetches and acknowledges everything that consumers still have to deliver. It sets done when all are empty or
 // permanently unavailable.
 func (l *Workload) Drain(done *bool) {
-	l.drainEach(func(int) bool { return true }, func() { l.awaitScenarios(l.world.Now(), done) })
+	l.runPhase(done, func() {
+		for i := range l.plan.Consumers {
+			l.drain(i)
+		}
+		l.awaitScenarios()
+	})
 }
 
 // DrainLate follows ReadBack, and drains those consumers again that have got a message since their drain. A route that a partition has held
 // up delivers when the faults end, long after its clients have stopped waiting.
-func (l *Workload) DrainLate(done *bool) { l.drainEach(l.gotLateMessage, func() { *done = true }) }
+func (l *Workload) DrainLate(done *bool) {
+	l.runPhase(done, func() {
+		for i := range l.plan.Consumers {
+			if l.gotLateMessage(i) {
+				l.drain(i)
+			}
+		}
+	})
+}
 
 // gotLateMessage reports whether the read-back has found a message for the i-th consumer that no replica had when its drain ended.
 func (l *Workload) gotLateMessage(i int) bool {
@@ -170,34 +176,24 @@ func (l *Workload) gotLateMessage(i int) bool {
 	})
 }
 
-// drainEach drains the selected consumers in turn.
-func (l *Workload) drainEach(selected func(i int) bool, done func()) {
-	var drains []func(done func())
-	for i := range l.plan.Consumers {
-		if selected(i) {
-			drains = append(drains, func(done func()) { l.drain(i, l.world.Now(), done) })
-		}
-	}
-	scenario.InTurn(drains, done)
-}
-
-// drain drains the i-th consumer, begun at the given time.
-func (l *Workload) drain(i int, begun int64, done func()) {
-	stored := l.world.Invariants.LastSeq(l.plan.Streams[l.plan.Consumers[i].Stream].Name)
-	l.consumerInfo(i, func(state *ConsumerState) {
+// drain drains the i-th consumer.
+func (l *Workload) drain(i int) {
+	c, begun := l.admin(), l.world.Now()
+	for {
+		stored := l.world.Invariants.LastSeq(l.plan.Streams[l.plan.Consumers[i].Stream].Name)
+		state := l.consumerInfo(i)
 		if l.world.Rotten() && (state == nil || l.world.Now()-begun > rottenDrainMax) {
 			l.Consumers[i] = nil
-			done()
 			return
 		}
 		if state == nil {
-			l.later(func() { l.drain(i, begun, done) })
-			return
+			l.tasks.Pause()
+			continue
 		}
+
 		state.storedBefore = stored
 		l.Consumers[i] = state
 		if state.Pending == 0 && state.AckPending == 0 {
-			done()
 			return
 		}
 
@@ -205,15 +201,16 @@ func (l *Workload) drain(i int, begun int64, done func()) {
 		if !othersCanCome {
 			l.poisons[i].End()
 		}
-		c := l.admin()
-		c.whenReady(func() { c.fetch(i, 50, 300, func() { l.drain(i, begun, done) }) })
-	})
+		l.tasks.Await(c.whenReady)
+		l.tasks.Await(func(done func()) { c.fetch(i, 50, 300, done) })
+	}
 }
 
-// consumerInfo asks for the state of a consumer; state is nil when the server does not serve it.
-func (l *Workload) consumerInfo(i int, done func(state *ConsumerState)) {
+// consumerInfo asks for the state of a consumer. It returns nil when the server does not serve the consumer.
+func (l *Workload) consumerInfo(i int) *ConsumerState {
 	call := l.world.Now()
-	l.ask(request{subject: l.consumerInfoSubject(i)}, func(m *message) { done(l.consumerState(i, call, m)) })
+	a := l.admin().forTasks().Insist(scenario.Request{Subject: l.consumerInfoSubject(i)})
+	return l.consumerState(i, call, &message{status: a.Status, payload: a.Payload})
 }
 
 func (l *Workload) consumerInfoSubject(i int) string {
@@ -243,73 +240,87 @@ func (l *Workload) consumerState(i int, call int64, m *message) *ConsumerState {
 }
 
 // ReadBack reads every stored message, and sets done when it has finished.
-func (l *Workload) ReadBack(done *bool) { l.readBack(0, done) }
-
-func (l *Workload) readBack(i int, done *bool) {
-	if i == len(l.plan.Streams) {
-		*done = true
-		return
-	}
-	c := l.admin()
-	c.whenReady(func() {
-		c.info(i, func(state *response.StreamState) {
-			switch {
-			case state.Down != "" && l.world.Rotten():
-				l.Finals[i] = &Final{Down: state.Down}
-				l.readBack(i+1, done)
-			case state.Down != "":
-				l.later(func() { l.readBack(i, done) })
-			default:
-				l.readAll(i, state, func() { l.readBack(i+1, done) })
-			}
-		})
+func (l *Workload) ReadBack(done *bool) {
+	l.runPhase(done, func() {
+		for i := range l.plan.Streams {
+			l.Finals[i] = l.readBack(i)
+		}
 	})
 }
 
-// readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in small plans.
-func (l *Workload) readAll(stream int, state *response.StreamState, done func()) {
-	c := l.admin()
-	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}
-	final.Last = state.Last
-	spec := &l.plan.Streams[stream]
-	var reads []func(done func())
-	for seq := state.First; seq <= state.Last && seq > 0; seq++ {
-		reads = append(reads, func(done func()) { l.readSeq(final, stream, seq, done) })
-	}
-	for key := range spec.Keys {
-		reads = append(reads, func(done func()) { c.getLastOn(stream, spec.Subject(key), false, done) })
-	}
-	reads = append(reads, func(done func()) { c.getLastOn(stream, spec.Prefix+".>", spec.Keys%2 == 0, done) })
-	finish := func() {
-		slices.SortFunc(final.Messages, func(a, b history.Message) int { return cmp.Compare(a.Seq, b.Seq) })
-		l.Finals[stream] = final
-		done()
-	}
-	if l.plan.Porcupine {
-		scenario.InTurn(reads, finish)
-	} else {
-		scenario.Together(reads, finish)
+func (l *Workload) readBack(stream int) *Final {
+	for {
+		state := l.streamState(stream)
+		switch {
+		case state.Down == "":
+			return l.readAll(stream, state)
+		case l.world.Rotten():
+			return &Final{Down: state.Down}
+		}
+		l.tasks.Pause()
 	}
 }
 
-// readSeq reads one sequence for the read-back, until it is answered or its bytes may be damaged.
-func (l *Workload) readSeq(final *Final, stream int, seq uint64, done func()) {
-	l.admin().whenReady(func() {
-		at := len(l.History.Records)
-		l.admin().getSeq(stream, seq, func() {
-			r := &l.History.Records[at]
-			switch {
-			case r.Outcome == history.Unknown && l.world.Rotten():
-				final.Unread = append(final.Unread, seq)
-			case r.Outcome == history.Unknown:
-				l.later(func() { l.readSeq(final, stream, seq, done) })
-				return
-			case r.Seq != 0:
-				final.Messages = append(final.Messages, history.Message{
-					Seq: r.Seq, Subject: r.Subject, Value: r.Value, MsgID: r.MsgID, Time: r.Time,
-				})
-			}
+// streamState asks once for the state of a stream, as an operation of the history.
+func (l *Workload) streamState(stream int) (state *response.StreamState) {
+	l.tasks.Await(l.admin().whenReady)
+	l.tasks.Await(func(done func()) {
+		l.admin().info(stream, func(s *response.StreamState) {
+			state = s
 			done()
 		})
 	})
+	return state
+}
+
+// readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in small plans.
+func (l *Workload) readAll(stream int, state *response.StreamState) *Final {
+	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}
+	final.Last = state.Last
+	spec := &l.plan.Streams[stream]
+
+	var reads []func()
+	for seq := state.First; seq <= state.Last && seq > 0; seq++ {
+		reads = append(reads, func() { l.readSeq(final, stream, seq) })
+	}
+	for key := range spec.Keys {
+		reads = append(reads, func() { l.readLast(stream, spec.Subject(key), false) })
+	}
+	reads = append(reads, func() { l.readLast(stream, spec.Prefix+".>", spec.Keys%2 == 0) })
+
+	if l.plan.Porcupine {
+		for _, read := range reads {
+			read()
+		}
+	} else {
+		l.tasks.All(reads...)
+	}
+	slices.SortFunc(final.Messages, func(a, b history.Message) int { return cmp.Compare(a.Seq, b.Seq) })
+	return final
+}
+
+func (l *Workload) readLast(stream int, subject string, slow bool) {
+	l.tasks.Await(func(done func()) { l.admin().getLastOn(stream, subject, slow, done) })
+}
+
+// readSeq reads one sequence for the read-back, until it is answered or its bytes may be damaged.
+func (l *Workload) readSeq(final *Final, stream int, seq uint64) {
+	for {
+		l.tasks.Await(l.admin().whenReady)
+		at := len(l.History.Records)
+		l.tasks.Await(func(done func()) { l.admin().getSeq(stream, seq, done) })
+
+		switch r := &l.History.Records[at]; {
+		case r.Outcome == history.Unknown && l.world.Rotten():
+			final.Unread = append(final.Unread, seq)
+		case r.Outcome == history.Unknown:
+			l.tasks.Pause()
+			continue
+		case r.Seq != 0:
+			final.Messages = append(final.Messages, history.Message{
+				Seq: r.Seq, Subject: r.Subject, Value: r.Value, MsgID: r.MsgID, Time: r.Time,
+			})
+		}
+		return
+	}
 }

@@ -36,7 +36,7 @@ func (l *Workload) startMirrors() {
 	for i := range l.plan.Rebirths {
 		b := &Recreated{load: l, spec: &l.plan.Rebirths[i]}
 		l.Rebirths = append(l.Rebirths, b)
-		l.at(b.spec.AtMillis*1_000_000, b.begin)
+		l.tasks.Go(b.story)
 	}
 	for i := range l.plan.Mirrors {
 		m := &l.plan.Mirrors[i]
@@ -96,7 +96,13 @@ func (l *Workload) createMirror(i int) {
 
 // ReadMirrors waits for mirrors and side streams to catch up, reads them back, and sets done.
 func (l *Workload) ReadMirrors(done *bool) {
-	l.readScenarios(func() { l.readMirror(0, done) })
+	l.runPhase(done, func() {
+		l.readScenarios()
+		for i := range l.plan.Mirrors {
+			l.tasks.Await(func(next func()) { l.readMirror(i, next) })
+		}
+		l.readRecreated()
+	})
 }
 
 // mirrorState is the answer to STREAM.INFO for a mirror.
@@ -110,13 +116,8 @@ type mirrorState struct {
 	Sources []sourceState `json:"sources"`
 }
 
-func (l *Workload) readMirror(i int, done *bool) {
-	if i == len(l.plan.Mirrors) {
-		l.readRecreated(0, done)
-		return
-	}
-	again := func() { l.later(func() { l.readMirror(i, done) }) }
-	next := func() { l.readMirror(i+1, done) }
+func (l *Workload) readMirror(i int, next func()) {
+	again := func() { l.later(func() { l.readMirror(i, next) }) }
 	name := l.plan.Mirrors[i].Name
 	l.ask(request{subject: "$JS.API.STREAM.INFO." + name}, func(m *message) {
 		var info mirrorState

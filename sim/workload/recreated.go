@@ -1,8 +1,6 @@
 package workload
 
 import (
-	"encoding/json"
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -40,130 +38,113 @@ func (b *Recreated) Name() string { return b.spec.Name }
 
 func (b *Recreated) mirror() string { return "M" + b.spec.Name }
 
-// ask sends a request and passes the answer to next, unless the outcome is unknown.
-func (b *Recreated) ask(subject, body string, next func(*response.Result)) {
-	c := b.load.admin()
-	c.whenReady(func() {
-		c.request(request{subject: subject, body: []byte(body)}, func(m *message) {
-			var a response.Result
-			if m == nil || m.status != 0 || json.Unmarshal(m.payload, &a) != nil || a.Error != nil {
-				b.GivenUp = true
-				return
-			}
-			next(&a)
-		})
-	})
+func (b *Recreated) story() {
+	b.load.tasks.SleepUntil(b.spec.AtMillis * 1_000_000)
+	b.create()
+	b.ask(scenario.API("STREAM.CREATE."+b.mirror(), `{"name":%q,"mirror":{"name":%q},"storage":"file","allow_direct":true,"num_replicas":%d}`,
+		b.mirror(), b.Name(), max(b.spec.Replicas, 1)))
+	b.publish(b.spec.Count)
+
+	b.ask(scenario.API("STREAM.DELETE."+b.Name(), ""))
+	b.create()
+	b.publish(b.spec.Count + 1)
+	if b.spec.PurgeMirror {
+		b.purge()
+	}
 }
 
-func (b *Recreated) begin() {
-	b.create(func() {
-		body := fmt.Sprintf(`{"name":%q,"mirror":{"name":%q},"storage":"file","allow_direct":true,"num_replicas":%d}`,
-			b.mirror(), b.Name(), max(b.spec.Replicas, 1))
-		b.ask("$JS.API.STREAM.CREATE."+b.mirror(), body, func(*response.Result) { b.publish(b.spec.Count, b.recreate) })
-	})
+func (b *Recreated) client() sideClient { return b.load.admin().forTasks() }
+
+// ask sends a request once, and gives up unless it succeeds.
+func (b *Recreated) ask(r scenario.Request) {
+	answer := b.client().Request(r)
+	if !answer.Succeeded() {
+		b.GivenUp = true
+		b.client().GiveUp()
+	}
 }
 
 // create creates an incarnation of the stream.
-func (b *Recreated) create(then func()) {
-	body := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"storage":"file","num_replicas":%d}`, b.Name(), b.Name(), max(b.spec.Replicas, 1))
-	b.ask("$JS.API.STREAM.CREATE."+b.Name(), body, func(*response.Result) {
-		b.Life, b.Sent = b.Life+1, 0
-		then()
-	})
+func (b *Recreated) create() {
+	const config = `{"name":%q,"subjects":["%[1]s.>"],"storage":"file","num_replicas":%d}`
+	b.ask(scenario.API("STREAM.CREATE."+b.Name(), config, b.Name(), max(b.spec.Replicas, 1)))
+	b.Life, b.Sent = b.Life+1, 0
 }
 
-func (b *Recreated) publish(count int, then func()) {
-	if b.Sent == count {
-		then()
-		return
-	}
-	b.ask(b.Name()+".x", strconv.Itoa(b.Life), func(*response.Result) {
+func (b *Recreated) publish(count int) {
+	for range count {
+		b.ask(scenario.Request{Subject: b.Name() + ".x", Body: []byte(strconv.Itoa(b.Life))})
 		b.Sent++
-		b.publish(count, then)
-	})
+	}
 }
 
-func (b *Recreated) recreate() {
-	b.ask("$JS.API.STREAM.DELETE."+b.Name(), "", func(*response.Result) {
-		b.create(func() { b.publish(b.spec.Count+1, b.purge) })
-	})
+// mirrorInfo asks for the state of the mirror. It reports false if the answer is no response of JetStream.
+func (b *Recreated) mirrorInfo() (info mirrorState, ok bool) {
+	ok = b.client().Insist(scenario.API("STREAM.INFO."+b.mirror(), "")).Decode(&info)
+	return info, ok
 }
 
 // purge purges the mirror once it reports that it needs that. A mirror with no messages of the first incarnation follows the second on its
 // own.
 func (b *Recreated) purge() {
-	if !b.spec.PurgeMirror {
-		return
-	}
-	b.load.ask(request{subject: "$JS.API.STREAM.INFO." + b.mirror()}, func(m *message) {
-		var info mirrorState
-		switch err := json.Unmarshal(m.payload, &info); {
-		case err == nil && info.Mirror.Error != nil && strings.Contains(info.Mirror.Error.Description, "was recreated"):
-			b.ask("$JS.API.STREAM.PURGE."+b.mirror(), "", func(*response.Result) { b.Purged = true })
-		case err == nil && info.Error == nil && info.State.Last >= uint64(b.Sent):
+	for !b.Purged && !b.GivenUp {
+		info, ok := b.mirrorInfo()
+		switch {
+		case ok && info.Mirror.Error != nil && strings.Contains(info.Mirror.Error.Description, "was recreated"):
+			b.ask(scenario.API("STREAM.PURGE."+b.mirror(), ""))
+			b.Purged = true
+		case ok && info.Error == nil && info.State.Last >= uint64(b.Sent):
 			b.Purged = true
 		case b.load.world.Rotten():
 			b.GivenUp = true // it may never get that far
 		default:
-			b.load.later(b.purge)
+			b.client().Pause()
 		}
-	})
+	}
 }
 
-// readRecreated reads the mirrors of recreated streams back once they are at rest, and everything after them.
-func (l *Workload) readRecreated(i int, done *bool) {
-	if i == len(l.Rebirths) || l.Rebirths[i].GivenUp {
-		*done = true
-		return
-	}
-	b := l.Rebirths[i]
-	again := func() { l.later(func() { l.readRecreated(i, done) }) }
-	if b.Life < 2 || b.Sent <= b.spec.Count || b.spec.PurgeMirror && !b.Purged {
-		again() // the scenario is still running
-		return
-	}
-	l.ask(request{subject: "$JS.API.STREAM.INFO." + b.mirror()}, func(m *message) {
-		var info mirrorState
-		b.Error = ""
-		if json.Unmarshal(m.payload, &info) != nil || info.Error != nil && !l.world.Rotten() {
-			again()
+// readRecreated reads the mirrors of recreated streams back, up to the first one that was given up or is damaged.
+func (l *Workload) readRecreated() {
+	for _, b := range l.Rebirths {
+		state, ok := b.awaitRest()
+		if !ok {
 			return
 		}
+		for seq := max(state.First, 1); seq <= state.Last; seq++ {
+			b.readSeq(seq)
+		}
+		b.Read = true
+	}
+}
+
+// awaitRest waits until the story has ended, and the mirror has caught up or stopped. It reports false if the mirror cannot be read.
+func (b *Recreated) awaitRest() (state response.StreamState, ok bool) {
+	for ; !b.GivenUp; b.client().Pause() {
+		running := b.Life < 2 || b.Sent <= b.spec.Count || b.spec.PurgeMirror && !b.Purged
+		if running {
+			continue
+		}
+
+		info, ok := b.mirrorInfo()
+		b.Error = ""
 		if info.Mirror.Error != nil {
 			b.Error = info.Mirror.Error.Description
 		}
-		switch {
-		case info.Error != nil:
-			*done = true
-		case info.State.Last < uint64(b.Sent) && (b.Purged || !strings.Contains(b.Error, "was recreated")) && !l.world.Rotten():
-			again()
-		default:
-			b.readAll(&info, func() { l.readRecreated(i+1, done) })
-		}
-	})
-}
 
-func (b *Recreated) readAll(info *mirrorState, done func()) {
-	var reads []func(done func())
-	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
-		reads = append(reads, func(done func()) { b.readSeq(seq, done) })
+		stopped := !b.Purged && strings.Contains(b.Error, "was recreated")
+		atRest := info.Error == nil && (info.State.Last >= uint64(b.Sent) || stopped)
+		if ok && (atRest || b.load.world.Rotten()) {
+			return info.State, info.Error == nil
+		}
 	}
-	scenario.InTurn(reads, func() {
-		b.Read = true
-		done()
-	})
+	return response.StreamState{}, false
 }
 
-func (b *Recreated) readSeq(seq uint64, done func()) {
-	ask := request{subject: "$JS.API.DIRECT.GET." + b.mirror(), body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
-	b.load.ask(ask, func(m *message) {
-		if m.status != 0 && m.status != 404 && !b.load.world.Rotten() {
-			b.load.later(func() { b.readSeq(seq, done) })
-			return
-		}
-		if life, err := strconv.Atoi(string(m.payload)); m.status == 0 && err == nil {
-			b.Seqs, b.Lives = append(b.Seqs, seq), append(b.Lives, life)
-		}
-		done()
+func (b *Recreated) readSeq(seq uint64) {
+	a := b.client().Repeat(scenario.API("DIRECT.GET."+b.mirror(), `{"seq":%d}`, seq), func(a *scenario.Answer) bool {
+		return a.Status == 0 || a.Status == 404 || b.load.world.Rotten()
 	})
+	if life, err := strconv.Atoi(string(a.Payload)); a.Status == 0 && err == nil {
+		b.Seqs, b.Lives = append(b.Seqs, seq), append(b.Lives, life)
+	}
 }

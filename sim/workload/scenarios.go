@@ -81,28 +81,25 @@ func (l *Workload) StartEpilogue(row *scenario.Row) (done func() bool) {
 	return done
 }
 
-// awaitScenarios sets done once all scenarios have finished, or have had their time on a damaged stream.
-func (l *Workload) awaitScenarios(begun int64, done *bool) {
+// awaitScenarios waits until all scenarios have finished, or have had their time on a damaged stream.
+func (l *Workload) awaitScenarios() {
+	begun := l.world.Now()
 	awaited := func(s started) bool {
 		givenUp := l.world.Now()-begun >= rottenDrainMax && l.world.Damaged(s.reach.has)
 		return s.Done != nil && !s.Done() && !givenUp
 	}
-	if slices.ContainsFunc(l.scenarios, awaited) {
-		l.later(func() { l.awaitScenarios(begun, done) })
-		return
+	for slices.ContainsFunc(l.scenarios, awaited) {
+		l.tasks.Pause()
 	}
-	*done = true
 }
 
-// readScenarios lets one scenario after the other read its streams back, then calls done.
-func (l *Workload) readScenarios(done func()) {
-	var reads []func(func())
+// readScenarios lets one scenario after the other read its streams back.
+func (l *Workload) readScenarios() {
 	for _, s := range l.scenarios {
 		if s.ReadBack != nil {
-			reads = append(reads, s.ReadBack)
+			s.ReadBack()
 		}
 	}
-	scenario.InTurn(reads, done)
 }
 
 // unfinished returns the names of the scenarios whose clients are still at work.

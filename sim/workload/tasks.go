@@ -21,6 +21,17 @@ func (t *tasks) Pause()                { t.Await(t.workload.later) }
 // EndTasks frees the tasks that still wait. It must be called once the run is over.
 func (l *Workload) EndTasks() { l.tasks.Close() }
 
+// forTasks returns the client with the methods that wait. It belongs to no scenario, so it is never Rotten.
+func (c *client) forTasks() sideClient { return sideClient{client: c, tasks: c.load.tasks} }
+
+// runPhase starts a script as a task, and sets done when it has returned.
+func (l *Workload) runPhase(done *bool, script func()) {
+	l.tasks.Go(func() {
+		script()
+		*done = true
+	})
+}
+
 // awaitAnswer waits for an answer, which may be nil. It returns a copy, because the client reuses its buffer while the task next waits.
 func (t *tasks) awaitAnswer(send func(done func(*scenario.Answer))) (answer *scenario.Answer) {
 	t.Await(func(done func()) {

@@ -274,7 +274,7 @@ func (l *Workload) Start() {
 		c.number = l.numbers
 		c.dial()
 	}
-	l.admin().whenReady(func() { l.createStream(0) })
+	l.tasks.Go(l.setUp)
 }
 
 func (l *Workload) admin() *client { return l.clients[l.adminAt] }

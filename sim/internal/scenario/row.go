@@ -146,8 +146,8 @@ func (e *Env) EachStep(step func(*keyed.Rand), done func()) {
 type Running struct {
 	// Done reports whether its clients have finished. The run fails unless they do within sim.DrainMax after the faults and operations.
 	Done func() bool
-	// ReadBack is called when the replicas are equal, and calls done once it has read what Judge needs.
-	ReadBack func(done func())
+	// ReadBack runs in a task when the replicas are equal, and reads what Judge needs.
+	ReadBack func()
 	// Judge is called at the end of the run, which comes early if a single server refuses its damaged disk. It reports to Env.Wrong.
 	Judge func()
 	// Seen is what its clients record, if workload.Observations has a field for that.

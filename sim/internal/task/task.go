@@ -80,9 +80,7 @@ func (r *Runner) Await(begin func(done func())) {
 	}
 
 	finished, suspended := false, false
-	// A callback that waits must fail always, and not only in the runs in which it is called later.
-	r.running = nil
-	begin(func() {
+	done := func() {
 		if finished {
 			panic("task: the function that ends an Await was called twice")
 		}
@@ -90,8 +88,9 @@ func (r *Runner) Await(begin func(done func())) {
 		if suspended {
 			r.resume(t)
 		}
-	})
-	r.running = t
+	}
+	// A callback that waits must fail always, and not only in the runs in which it is called later.
+	r.WithoutWaiting(func() { begin(done) })
 	if finished {
 		return
 	}
@@ -100,6 +99,14 @@ func (r *Runner) Await(begin func(done func())) {
 	if resumed := t.yield(struct{}{}); !resumed {
 		panic(closed{})
 	}
+}
+
+// WithoutWaiting calls f as if no task were running, so that f panics if it waits.
+func (r *Runner) WithoutWaiting(f func()) {
+	t := r.running
+	r.running = nil
+	f()
+	r.running = t
 }
 
 // All starts a task for each script, in order, and suspends the running task until all of them have ended.

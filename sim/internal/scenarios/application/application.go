@@ -72,7 +72,7 @@ func start(e *scenario.Env) scenario.Running {
 	r.watchStores()
 	r.watchHandoffs()
 	scenario.InTurn(setup, r.awaitService)
-	return scenario.Running{Done: func() bool { return r.done }, ReadBack: r.readBack, Judge: r.judge, Seen: &r.answer}
+	return scenario.Running{Done: func() bool { return r.done }, ReadBack: func() { e.Await(r.readBack) }, Judge: r.judge, Seen: &r.answer}
 }
 
 // create repeats a request until it succeeds, because a cluster that is still forming lacks servers for replicas.

@@ -5,8 +5,6 @@
 package causes
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -76,55 +74,45 @@ func start(e *scenario.Env) scenario.Running {
 		c.Engine.JetStream.Limits.ServerMaxStore = max(r.serverBytes, 0)
 	})
 
-	var steps []func(done func())
-	for i, draw := range e.Steps {
-		steps = append(steps, func(done func()) {
-			r.rand, r.stream = keyed.Key(draw).Rand("cause"), fmt.Sprint("CAUSE", i)
-			r.createStream(func() {
-				r.endure(r.strike(), done)
-				if i == 0 {
-					e.BeginFaults() // they end before the remedy, which a paused server would miss
-				}
-			})
-		})
-	}
-
-	finished := false
-	scenario.InTurn(steps, func() { finished = true })
-	return scenario.Running{Done: func() bool { return finished }}
+	return e.Run(r.story)
 }
 
-func (r *run) createStream(done func()) {
+func (r *run) story() {
+	for i, draw := range r.Steps {
+		r.rand, r.stream = keyed.Key(draw).Rand("cause"), fmt.Sprint("CAUSE", i)
+		r.createStream()
+
+		c := r.strike()
+		if i == 0 {
+			// The random faults end before the remedy, which a paused server would miss.
+			r.All(func() { r.endure(c) }, r.BeginFaults)
+		} else {
+			r.endure(c)
+		}
+
+		c.remedy()
+		r.awaitClear()
+	}
+}
+
+func (r *run) createStream() {
 	servers := r.World.Machines()
 	r.replicas = keyed.Pick(r.rand, 1, min(servers, 5))
 	r.client, r.acks = r.Connect(""), scenario.Acks{}
-	r.putStream("CREATE", "", func(info *jsapi.StreamInfo) {
-		for server := range servers {
-			if info.Cluster != nil && r.World.Name(server) == info.Cluster.Leader {
-				r.leader = server
-			}
+	info := r.putStream("CREATE", "")
+	for server := range servers {
+		if info.Cluster != nil && r.World.Name(server) == info.Cluster.Leader {
+			r.leader = server
 		}
-		r.home = (r.leader + 1) % servers
-		r.client = r.ConnectTo(r.home, "")
-		done()
-	})
+	}
+	r.home = (r.leader + 1) % servers
+	r.client = r.ConnectTo(r.home, "")
 }
 
 // putStream creates or updates the stream. options are JSON members, each after a comma.
-func (r *run) putStream(verb, options string, done func(*jsapi.StreamInfo)) {
-	body := fmt.Appendf(nil, `{"name":%q,"num_replicas":%d,"discard":"new"%s}`, r.stream, r.replicas, options)
-	r.client.Ask(scenario.Request{Subject: "$JS.API.STREAM." + verb + "." + r.stream, Body: body}, func(a *scenario.Answer) {
-		var info jsapi.StreamInfo
-		if failed(a) || json.Unmarshal(a.Payload, &info) != nil {
-			r.client.Later(func() { r.putStream(verb, options, done) })
-			return
-		}
-		done(&info)
-	})
-}
-
-func failed(a *scenario.Answer) bool {
-	return a == nil || a.Status != 0 || bytes.Contains(a.Payload, []byte(`"error"`))
+func (r *run) putStream(verb, options string) *jsapi.StreamInfo {
+	request := scenario.API("STREAM."+verb+"."+r.stream, `{"name":%q,"num_replicas":%d,"discard":"new"%s}`, r.stream, r.replicas, options)
+	return scenario.Query[jsapi.StreamInfo](r.client, request)
 }
 
 // strike puts one of the causes into effect.
@@ -139,7 +127,7 @@ func (r *run) strike() cause {
 func (r *run) smallLimit() int64 { return int64(r.rand.Between(3*payloadBytes, 10*payloadBytes)) }
 
 func (r *run) fillStream() cause {
-	update := func(options string) { r.putStream("UPDATE", options, func(*jsapi.StreamInfo) {}) }
+	update := func(options string) { r.Go(func() { r.putStream("UPDATE", options) }) }
 	update(keyed.Pick(r.rand, `,"max_msgs":3`, fmt.Sprint(`,"max_bytes":`, r.smallLimit())))
 	return cause{
 		want: []monitor.Problem{{Kind: monitor.ProblemStreamFull, Account: account, Stream: r.stream}}, healthy: true, remedy: func() { update("") },
@@ -200,40 +188,37 @@ func (r *run) stopServers() cause {
 }
 
 // publish publishes once, and reports the outcome after a pause.
-func (r *run) publish(pause int64, done func(served bool)) {
-	request := scenario.Request{Subject: r.stream, Body: make([]byte, payloadBytes), Wait: second}
-	r.client.Once(request, func(a *scenario.Answer) {
-		served := r.acks.Stored(r.client, a)
-		if !served {
-			pause = second / 2
-		}
-		r.At(r.World.Now()+pause, func() { done(served) })
-	})
+func (r *run) publish(pause time.Duration) (served bool) {
+	answer := r.client.Request(scenario.Request{Subject: r.stream, Body: make([]byte, payloadBytes), Wait: second})
+	served = r.acks.Stored(r.client, answer)
+	if !served {
+		pause = time.Second / 2
+	}
+	r.Sleep(pause)
+	return served
 }
 
-// endure publishes while a cause lasts, and then applies its remedy.
-func (r *run) endure(c cause, done func()) {
+// endure publishes while a cause lasts.
+func (r *run) endure(c cause) {
 	servedAt, end, judged := r.World.Now(), r.World.Now()+causeLasts, false
+	for {
+		served := r.publish(10 * time.Millisecond)
+		now := r.World.Now()
+		if now >= end {
+			break
+		}
 
-	var next func(served bool)
-	next = func(served bool) {
-		switch now := r.World.Now(); {
-		case now >= end:
-			if !judged {
-				r.Wrong("cause-harmless", "the publisher has not failed for long, although %+v should hold", c.want)
-			}
-			c.remedy()
-			r.awaitClear(now+clearedWithin, done)
-			return
-		case served:
+		if served {
 			servedAt = now
-		case now-servedAt >= namedAfter:
+		} else if now-servedAt >= namedAfter {
 			judged = true
 			r.judge(c)
 		}
-		r.publish(second/100, next)
 	}
-	next(true)
+
+	if !judged {
+		r.Wrong("cause-harmless", "the publisher has not failed for long, although %+v should hold", c.want)
+	}
 }
 
 func (r *run) judge(c cause) {
@@ -255,15 +240,17 @@ func (r *run) judge(c cause) {
 	}
 }
 
-func (r *run) awaitClear(limit int64, done func()) {
-	r.publish(5*second, func(served bool) {
-		switch listed := r.World.Problems(); {
-		case served && len(listed) == 0:
-			done()
-		case r.World.Now() > limit:
-			r.Wrong("problem-stale", "long after the remedy the servers list %+v; the publisher is served: %v", listed, served)
-		default:
-			r.awaitClear(limit, done)
+func (r *run) awaitClear() {
+	limit := r.World.Now() + clearedWithin
+	for {
+		served := r.publish(5 * time.Second)
+		listed := r.World.Problems()
+		if served && len(listed) == 0 {
+			return
 		}
-	})
+		if r.World.Now() > limit {
+			r.Wrong("problem-stale", "long after the remedy the servers list %+v; the publisher is served: %v", listed, served)
+			r.GiveUp()
+		}
+	}
 }

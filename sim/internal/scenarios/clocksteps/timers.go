@@ -15,9 +15,9 @@ import (
 type timer struct {
 	name  string
 	basis basis
-	// begin returns the steps that start it, and ended asks whether it has run out.
-	begin func(r *run, stream string, length time.Duration) []func(func())
-	ended func(r *run, stream string, done func(bool))
+	// begin starts it, and ended asks whether it has run out.
+	begin func(r *run, stream string, length time.Duration)
+	ended func(r *run, stream string) bool
 }
 
 // basis says from when a timer counts.
@@ -34,94 +34,91 @@ const (
 
 // waits are given as a span of time.
 var waits = []timer{
-	{"AGE", byTimestamp, func(r *run, stream string, length time.Duration) []func(func()) {
-		return steps(r.do(r.putStream("UPDATE", stream, fmt.Sprintf(`,"max_age":%d`, length))), r.publish(stream+".x"))
-	}, (*run).gone},
-	{"TTL", byTimestamp, func(r *run, stream string, length time.Duration) []func(func()) {
-		return steps(r.publish(stream+".x", "Nats-TTL: "+length.String()))
-	}, (*run).gone},
-	{"WINDOW", byStream, func(r *run, stream string, length time.Duration) []func(func()) {
-		return steps(r.do(r.putStream("UPDATE", stream, fmt.Sprintf(`,"duplicate_window":%d`, length))), r.publish(stream+".x", messageID))
-	}, (*run).forgotten},
-	{"ACKWAIT", byStream, func(r *run, stream string, length time.Duration) []func(func()) {
-		deliver := func(done func()) { r.awaitDelivery(stream, done) }
-		return steps(r.publish(stream+".x", messageID), r.createConsumer(stream, fmt.Sprintf(`"max_deliver":2,"ack_wait":%d`, length)), deliver)
-	}, (*run).delivers},
+	{name: "AGE", basis: byTimestamp, ended: (*run).gone, begin: func(r *run, stream string, length time.Duration) {
+		r.putStream("UPDATE", stream, fmt.Sprintf(`,"max_age":%d`, length))
+		r.publish(stream + ".x")
+	}},
+	{name: "TTL", basis: byTimestamp, ended: (*run).gone, begin: func(r *run, stream string, length time.Duration) {
+		r.publish(stream+".x", "Nats-TTL: "+length.String())
+	}},
+	{name: "WINDOW", basis: byStream, ended: (*run).forgotten, begin: func(r *run, stream string, length time.Duration) {
+		r.putStream("UPDATE", stream, fmt.Sprintf(`,"duplicate_window":%d`, length))
+		r.publish(stream+".x", messageID)
+	}},
+	{name: "ACKWAIT", basis: byStream, ended: (*run).delivers, begin: func(r *run, stream string, length time.Duration) {
+		r.publish(stream+".x", messageID)
+		r.createConsumer(stream, fmt.Sprintf(`"max_deliver":2,"ack_wait":%d`, length))
+		for !r.delivers(stream) { // A change of leader can end a pull request.
+			r.Pause()
+		}
+	}},
 }
 
 // dates are given as a point in time.
 var dates = []timer{
-	{"PAUSE", byDate, func(r *run, stream string, length time.Duration) []func(func()) {
-		return steps(r.publish(stream+".x"), r.createConsumer(stream, fmt.Sprintf(`"pause_until":%q`, date(r.now()+length))))
-	}, (*run).delivers},
-	{"SCHEDULE", byDate, func(r *run, stream string, length time.Duration) []func(func()) {
-		return steps(r.publish(stream+".x", "Nats-Schedule: @at "+date(r.now()+length), "Nats-Schedule-Target: "+stream+".fired"))
-	}, (*run).gone},
+	{name: "PAUSE", basis: byDate, ended: (*run).delivers, begin: func(r *run, stream string, length time.Duration) {
+		until := date(r.now() + length)
+		r.publish(stream + ".x")
+		r.createConsumer(stream, fmt.Sprintf(`"pause_until":%q`, until))
+	}},
+	{name: "SCHEDULE", basis: byDate, ended: (*run).gone, begin: func(r *run, stream string, length time.Duration) {
+		r.publish(stream+".x", "Nats-Schedule: @at "+date(r.now()+length), "Nats-Schedule-Target: "+stream+".fired")
+	}},
 }
+
+var allTimers = slices.Concat(waits, dates)
 
 const messageID = "Nats-Msg-Id: same"
 
-func steps(all ...func(func())) []func(func()) { return all }
-
-func (r *run) createConsumer(stream, options string) func(done func()) {
-	return r.do(api("CONSUMER.DURABLE.CREATE."+stream+".c",
+func (r *run) createConsumer(stream, options string) {
+	r.ask(scenario.API("CONSUMER.DURABLE.CREATE."+stream+".c",
 		`{"stream_name":%q,"config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"%[1]s.x",%s}}`, stream, options))
 }
 
-func (r *run) gone(stream string, done func(bool)) {
-	r.last(stream, "x", func(got *reply) { done(got.Error != nil) })
+func (r *run) gone(stream string) bool { return r.last(stream, "x").Error != nil }
+
+func (r *run) forgotten(stream string) bool { return !r.publish(stream+".x", messageID).Duplicate }
+
+func (r *run) delivers(stream string) (delivered bool) {
+	r.client.Fetch(scenario.Pull{Consumer: stream + ".c", Inbox: "_B.k", Batch: 1, Each: func(*scenario.Answer) { delivered = true }})
+	return delivered
 }
 
-func (r *run) forgotten(stream string, done func(bool)) {
-	r.ask(message(stream+".x", messageID), func(got *reply) { done(!got.Duplicate) })
-}
-
-func (r *run) delivers(stream string, done func(bool)) {
-	delivered := false
-	pull := scenario.Pull{Consumer: stream + ".c", Inbox: "_B.k", Batch: 1, Each: func(*scenario.Answer) { delivered = true }}
-	r.client.Pull(pull, func(*scenario.Answer) { done(delivered) })
-}
-
-// awaitDelivery pulls until a message comes, since a change of leader can end a request.
-func (r *run) awaitDelivery(stream string, done func()) {
-	r.delivers(stream, func(delivered bool) {
-		if delivered {
-			done()
-			return
-		}
-		r.client.Later(func() { r.awaitDelivery(stream, done) })
-	})
-}
-
-// forEach returns a step that does something for the streams of some timers in a phase, all at once.
-func forEach(phase string, kinds [][]timer, do func(t timer, stream string, done func())) func(done func()) {
-	var all []func(func())
-	for _, t := range slices.Concat(kinds...) {
-		all = append(all, func(done func()) { do(t, phase+"_"+t.name, done) })
+// forEach does something for the streams of some timers in a phase, all at once.
+func (r *run) forEach(phase string, timers []timer, do func(t timer, stream string)) {
+	var scripts []func()
+	for _, t := range timers {
+		scripts = append(scripts, func() { do(t, phase+"_"+t.name) })
 	}
-	return func(done func()) { scenario.Together(all, done) }
+	r.All(scripts...)
 }
 
-func (r *run) createAll(phase string) func(done func()) {
-	return forEach(phase, [][]timer{waits, dates}, func(_ timer, stream string, done func()) { r.createStream(stream)(done) })
+func (r *run) createAll(phases ...string) {
+	for _, phase := range phases {
+		r.forEach(phase, allTimers, func(_ timer, stream string) { r.createStream(stream) })
+	}
 }
 
-// touchAll leaves the present time of the servers in the streams of a phase.
-func (r *run) touchAll(phase string) func(done func()) {
-	return forEach(phase, [][]timer{waits, dates}, func(_ timer, stream string, done func()) { r.publish(stream + ".other")(done) })
+// touchAll leaves the present time of the servers in the streams of each phase.
+func (r *run) touchAll(phases ...string) {
+	for _, phase := range phases {
+		r.forEach(phase, allTimers, func(_ timer, stream string) { r.publish(stream + ".other") })
+	}
 }
 
-// beginAll starts timers, and watches them until they end.
-func (r *run) beginAll(phase string, length time.Duration, kinds ...[]timer) func(done func()) {
-	return forEach(phase, kinds, func(t timer, stream string, done func()) {
+// beginAll starts timers, each with a task that watches it until it ends.
+func (r *run) beginAll(phase string, length time.Duration, timers []timer) {
+	r.forEach(phase, timers, func(t timer, stream string) {
 		r.open++
 		asked := r.now()
-		scenario.InTurn(t.begin(r, stream, length), func() {
-			w := &watched{timer: t, stream: stream, length: length, asked: asked, begun: r.now(), stamp: asked}
-			r.readStamp(w, func() {
-				r.watch(w)
-				done()
-			})
+		t.begin(r, stream, length)
+
+		w := &watched{timer: t, stream: stream, length: length, asked: asked, begun: r.now(), stamp: asked}
+		r.readStamp(w)
+		r.Go(func() {
+			for r.stillRuns(w) {
+				r.Sleep(precision)
+			}
 		})
 	})
 }
@@ -135,19 +132,16 @@ type watched struct {
 	stamp time.Duration
 }
 
-func (r *run) readStamp(w *watched, done func()) {
+func (r *run) readStamp(w *watched) {
 	if w.basis != byTimestamp {
-		done()
 		return
 	}
-	r.last(w.stream, "x", func(got *reply) {
-		if got.Error == nil {
-			w.stamp = got.Message.Time.Sub(time.Unix(0, world.Epoch))
-		} else { // gone already, so it had the earliest time that any clock showed
-			w.stamp += min(r.step(), 0)
-		}
-		done()
-	})
+	got := r.last(w.stream, "x")
+	if got.Error == nil {
+		w.stamp = got.Message.Time.Sub(time.Unix(0, world.Epoch))
+	} else { // gone already, so it had the earliest time that any clock showed
+		w.stamp += min(r.step(), 0)
+	}
 }
 
 func (r *run) predatesCorrection(w *watched) bool {
@@ -171,9 +165,9 @@ func (r *run) recognizesSteps(w *watched) bool {
 	return !r.predatesCorrection(w) || !r.HasFaults() && (!obscure || r.Values["only_server"] != 0)
 }
 
-// watch asks for a timer until it has ended. One that ran while the clocks were wrong may begin again at their correction, and a message
+// stillRuns asks for a timer, and checks it. One that ran while the clocks were wrong may begin again at their correction, and a message
 // from the future lives until its timestamp is old.
-func (r *run) watch(w *watched) {
+func (r *run) stillRuns(w *watched) bool {
 	start := max(w.begun, r.correctedAt)
 	outlivesRun := w.stamp > w.begun+smallStep+precision
 	if !outlivesRun {
@@ -181,19 +175,19 @@ func (r *run) watch(w *watched) {
 	}
 	overdue := r.correctedAt != 0 && r.now() > start+w.length+precision
 
-	w.ended(r, w.stream, func(ended bool) {
-		switch passed, age := r.now()-w.asked, r.latestTime(w)-w.stamp; {
-		case ended && w.basis != byStream && age < w.length-precision:
-			r.Wrong("clock-early", "%s: a timer of %v has ended, although no clock has shown more than %v since its start", w.stream, w.length, age)
-		case ended && passed < w.length-precision && r.recognizesSteps(w):
-			r.Wrong("clock-early", "%s: a timer of %v has ended after %v", w.stream, w.length, passed)
-		case ended, overdue && outlivesRun:
-			r.open--
-		case overdue:
-			r.open--
-			r.Wrong("clock-late", "%s: a timer of %v has not ended after %v", w.stream, w.length, passed)
-		default:
-			r.after(precision, func() { r.watch(w) })
-		}
-	})
+	ended := w.ended(r, w.stream)
+	switch passed, age := r.now()-w.asked, r.latestTime(w)-w.stamp; {
+	case ended && w.basis != byStream && age < w.length-precision:
+		r.Wrong("clock-early", "%s: a timer of %v has ended, although no clock has shown more than %v since its start", w.stream, w.length, age)
+	case ended && passed < w.length-precision && r.recognizesSteps(w):
+		r.Wrong("clock-early", "%s: a timer of %v has ended after %v", w.stream, w.length, passed)
+	case ended, overdue && outlivesRun:
+		r.open--
+	case overdue:
+		r.open--
+		r.Wrong("clock-late", "%s: a timer of %v has not ended after %v", w.stream, w.length, passed)
+	default:
+		return true
+	}
+	return false
 }

@@ -46,13 +46,31 @@ type household struct {
 
 func startSessions(e *scenario.Env) scenario.Running {
 	h := &household{env: e, Fleet: &Fleet{client: e.Connect(""), dial: dialer(e.World), plan: e.Plan, messages: map[string]*message{}}}
-
-	const config = `{"name":%q,"subjects":["$MQTT.weir.>"],"num_replicas":%d,"max_bytes":%d}`
-	h.call("STREAM.CREATE."+mqtt.StreamName, fmt.Sprintf(config, mqtt.StreamName, e.Plan.SafeReplicas(), sessionStreamBytes), h.subscribe)
+	e.Go(h.story)
 	return scenario.Running{Done: h.Done}
 }
 
-func (h *household) subscribe(*reply) {
+func (h *household) story() {
+	const config = `{"name":%q,"subjects":["$MQTT.weir.>"],"num_replicas":%d,"max_bytes":%d}`
+	h.call("STREAM.CREATE."+mqtt.StreamName, fmt.Sprintf(config, mqtt.StreamName, h.plan.SafeReplicas(), sessionStreamBytes))
+	h.subscribe()
+	for r := range h.env.PacedSteps() {
+		h.step(r)
+	}
+
+	h.await(h.client.Steady)
+	h.fill()
+	h.restoreSessions()
+
+	h.sleeper.comeBack()
+	newcomer := newListener(h.Fleet, "newcomer", "settings/#")
+	h.expectAll("notes/", "mqtt-queue-lost", h.sleeper)
+	h.expectAll("settings/", "mqtt-retained-lost", newcomer)
+	h.retireAll()
+	h.finished = true
+}
+
+func (h *household) subscribe() {
 	h.workers = []*listener{newListener(h.Fleet, "worker-a", jobFilter), newListener(h.Fleet, "worker-b", jobFilter)}
 	h.deserter = newListener(h.Fleet, "deserter", jobFilter)
 	h.deserter.mute = true
@@ -60,16 +78,13 @@ func (h *household) subscribe(*reply) {
 	h.forgotten = newListener(h.Fleet, "forgotten", "videos/#")
 
 	all := append([]*listener{h.deserter, h.sleeper, h.forgotten}, h.workers...)
-	h.when(func() bool { return !slices.ContainsFunc(all, func(l *listener) bool { return !l.subscribed }) }, func() {
-		h.sleeper.retire()
-		h.forgotten.retire()
-		h.sender = newSender(h.Fleet)
+	h.await(func() bool { return !slices.ContainsFunc(all, func(l *listener) bool { return !l.subscribed }) })
+	h.sleeper.retire()
+	h.forgotten.retire()
+	h.sender = newSender(h.Fleet)
 
-		// Until its connection has ended for the servers too, a session is not absent, and what it is sent is in flight.
-		h.whenAbsent(h.forgotten.id, func() {
-			h.env.EachStep(h.step, func() { h.when(h.client.Steady, h.fill) })
-		})
-	})
+	// Until its connection has ended for the servers too, a session is not absent, and what it is sent is in flight.
+	h.awaitAbsence(h.forgotten.id)
 }
 
 func (h *household) step(r *keyed.Rand) {
@@ -104,35 +119,21 @@ func (h *household) fill() {
 	h.workers[1].retire()
 
 	accepted := func() bool { return len(h.sender.waiting) == 0 }
-	h.within(accepted, func() {
-		h.expect(accepted(), "mqtt-refused", "%d messages are not accepted beside a session that never returns", len(h.sender.waiting))
-		h.expectAll("jobs/", "mqtt-shared-lost", h.workers, func() { h.restoreSessions(h.restored) })
-	})
-}
-
-func (h *household) restored() {
-	h.sleeper.comeBack()
-	newcomer := newListener(h.Fleet, "newcomer", "settings/#")
-	h.expectAll("notes/", "mqtt-queue-lost", []*listener{h.sleeper}, func() {
-		h.expectAll("settings/", "mqtt-retained-lost", []*listener{newcomer}, func() {
-			h.retireAll()
-			h.finished = true
-		})
-	})
+	h.awaitDeliveries(accepted)
+	h.expect(accepted(), "mqtt-refused", "%d messages are not accepted beside a session that never returns", len(h.sender.waiting))
+	h.expectAll("jobs/", "mqtt-shared-lost", h.workers...)
 }
 
 // expectAll waits until each acknowledged message under a prefix has reached one of the listeners, and reports one that does not.
-func (h *household) expectAll(prefix, class string, listeners []*listener, done func()) {
+func (h *household) expectAll(prefix, class string, listeners ...*listener) {
 	missing := func(m *message) bool {
 		return m.due && strings.HasPrefix(m.topic, prefix) && !slices.ContainsFunc(listeners, func(l *listener) bool { return l.got[m.topic] })
 	}
 
-	h.within(func() bool { return !slices.ContainsFunc(h.sent, missing) }, func() {
-		if at := slices.IndexFunc(h.sent, missing); at >= 0 {
-			h.expect(false, class, "%s was acknowledged, and has not arrived for %s", h.sent[at].topic, listeners[0].filter)
-		}
-		done()
-	})
+	h.awaitDeliveries(func() bool { return !slices.ContainsFunc(h.sent, missing) })
+	if at := slices.IndexFunc(h.sent, missing); at >= 0 {
+		h.expect(false, class, "%s was acknowledged, and has not arrived for %s", h.sent[at].topic, listeners[0].filter)
+	}
 }
 
 // listener is a durable session with one filter at QoS 1.

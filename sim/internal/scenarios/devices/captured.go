@@ -1,7 +1,6 @@
 package devices
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,47 +36,46 @@ type reply struct {
 }
 
 // call repeats a request to the API until it succeeds or finds no message.
-func (f *Fleet) call(subject, body string, done func(*reply)) {
-	f.client.Ask(scenario.Request{Subject: "$JS.API." + subject, Body: []byte(body)}, func(a *scenario.Answer) {
+func (f *Fleet) call(subject, body string) *reply {
+	for {
 		var r reply
-		if json.Unmarshal(a.Payload, &r) != nil || r.Error != nil && r.Error.ErrCode != noMessage {
-			f.after(pollEvery, func() { f.call(subject, body, done) })
-			return
+		a := f.client.Insist(scenario.API(subject, "%s", body))
+		if a.Succeeded(noMessage) && a.Decode(&r) {
+			return &r
 		}
-		done(&r)
-	})
+		f.sleep(pollEvery)
+	}
 }
 
-func (f *Fleet) createCapturingStream(done func()) {
+func (f *Fleet) createCapturingStream() {
 	const config = `{"name":"KEPT","subjects":["kept.>"],"num_replicas":%d,"duplicate_window":3600000000000}`
-	f.call("STREAM.CREATE.KEPT", fmt.Sprintf(config, f.plan.SafeReplicas()), func(*reply) { done() })
+	f.call("STREAM.CREATE.KEPT", fmt.Sprintf(config, f.plan.SafeReplicas()))
 }
 
 // judgeCapturingStream checks that the stream has what was acknowledged, and a message of QoS 2 once.
-func (f *Fleet) judgeCapturingStream(done func()) {
-	stored := map[string]int{}
-	f.readCaptured(1, stored, func() {
-		// A clock that jumps can end the duplicate window.
-		skewed := slices.ContainsFunc(f.plan.Cluster.ClocksMillis, func(offset int64) bool { return offset != 0 })
-		windowHolds := (!skewed || f.plan.ClocksAgree()) && !f.hasFault(plan.FaultClock)
-		for _, m := range f.sent {
-			if strings.HasPrefix(m.topic, capturedTopics) {
-				f.expect(stored[m.payload] > 0 || !m.due, "mqtt-lost", "%s was acknowledged, and is not in the stream that captures it", m.payload)
-				f.expect(stored[m.payload] < 2 || m.qos < 2 || !windowHolds, "mqtt-doubled", "a stream has stored %s twice at QoS 2", m.payload)
-			}
+func (f *Fleet) judgeCapturingStream() {
+	stored := f.readCaptured()
+
+	// A clock that jumps can end the duplicate window.
+	skewed := slices.ContainsFunc(f.plan.Cluster.ClocksMillis, func(offset int64) bool { return offset != 0 })
+	windowHolds := (!skewed || f.plan.ClocksAgree()) && !f.hasFault(plan.FaultClock)
+	for _, m := range f.sent {
+		if strings.HasPrefix(m.topic, capturedTopics) {
+			f.expect(stored[m.payload] > 0 || !m.due, "mqtt-lost", "%s was acknowledged, and is not in the stream that captures it", m.payload)
+			f.expect(stored[m.payload] < 2 || m.qos < 2 || !windowHolds, "mqtt-doubled", "a stream has stored %s twice at QoS 2", m.payload)
 		}
-		done()
-	})
+	}
 }
 
-// readCaptured counts the payloads from a sequence on.
-func (f *Fleet) readCaptured(from uint64, stored map[string]int, done func()) {
-	f.call("STREAM.MSG.GET.KEPT", fmt.Sprintf(`{"seq":%d,"next_by_subj":">"}`, from), func(r *reply) {
+// readCaptured counts how often the stream has each payload.
+func (f *Fleet) readCaptured() map[string]int {
+	stored := map[string]int{}
+	for seq := uint64(1); ; {
+		r := f.call("STREAM.MSG.GET.KEPT", fmt.Sprintf(`{"seq":%d,"next_by_subj":">"}`, seq))
 		if r.Error != nil {
-			done()
-			return
+			return stored
 		}
 		stored[string(r.Message.Data)]++
-		f.readCaptured(r.Message.Seq+1, stored, done)
-	})
+		seq = r.Message.Seq + 1
+	}
 }

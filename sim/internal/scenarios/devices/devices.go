@@ -71,8 +71,24 @@ func Start(client scenario.Client, dial Dial, p *plan.Plan) *Fleet {
 	f := &Fleet{client: client, dial: dial, plan: p, messages: map[string]*message{}}
 	f.subscribers = []*subscriber{newSubscriber(f, "exactly", 2), newSubscriber(f, "at-least", 1)}
 	f.registers = newRegisters(f)
-	f.createCapturingStream(func() { f.when(f.prepared, f.begin) })
+	client.Go(f.story)
 	return f
+}
+
+func (f *Fleet) story() {
+	f.createCapturingStream()
+	f.await(f.prepared)
+	f.begin()
+	for _, key := range f.plan.MQTT.Steps {
+		f.step(keyed.Key(key).Rand("mqtt"))
+		f.sleep(time.Duration(f.plan.MQTT.EveryMillis) * time.Millisecond)
+	}
+
+	f.await(f.client.Steady)
+	f.conclude()
+	f.judge()
+	f.retireAll()
+	f.finished = true
 }
 
 // Done reports whether the clients have finished, or given up on a damaged server.
@@ -88,17 +104,6 @@ func (f *Fleet) begin() {
 	f.rivals = newRivals(f)
 	f.gauge = newGauge(f)
 	f.random = []*randomDevice{newRandomDevice(f, "random-a"), newRandomDevice(f, "random-b")}
-	f.run(f.plan.MQTT.Steps)
-}
-
-// run takes the steps of the script, one after each pause.
-func (f *Fleet) run(steps []uint64) {
-	if len(steps) == 0 {
-		f.when(f.client.Steady, f.conclude)
-		return
-	}
-	f.step(keyed.Key(steps[0]).Rand("mqtt"))
-	f.after(time.Duration(f.plan.MQTT.EveryMillis)*time.Millisecond, func() { f.run(steps[1:]) })
 }
 
 func (f *Fleet) step(r *keyed.Rand) {
@@ -125,7 +130,7 @@ func (f *Fleet) step(r *keyed.Rand) {
 	}
 }
 
-// conclude waits until everything has arrived, and judges the run.
+// conclude waits until everything has arrived.
 func (f *Fleet) conclude() {
 	f.testator.retire()
 	f.rivals.retire()
@@ -133,13 +138,13 @@ func (f *Fleet) conclude() {
 		d.retire()
 	}
 	f.registers.readAll()
-	f.when(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() }, func() {
-		complete := func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }
-		f.within(complete, func() {
-			// A will that is not due may arrive meanwhile, and its exchange has to end too.
-			f.gauge.conclude(func() { f.within(complete, f.judge) })
-		})
-	})
+	f.await(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() })
+
+	complete := func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }
+	f.awaitDeliveries(complete)
+	f.gauge.conclude()
+	// A will that is not due may arrive meanwhile, and its exchange has to end too.
+	f.awaitDeliveries(complete)
 }
 
 func (f *Fleet) judge() {
@@ -147,10 +152,7 @@ func (f *Fleet) judge() {
 		s.judge()
 	}
 	f.registers.judge()
-	f.judgeCapturingStream(func() {
-		f.retireAll()
-		f.finished = true
-	})
+	f.judgeCapturingStream()
 }
 
 // newMessage registers a message with a payload that no other has.
@@ -184,13 +186,14 @@ func (f *Fleet) after(d time.Duration, do func()) {
 	})
 }
 
-// when runs do once a condition holds.
-func (f *Fleet) when(holds func() bool, do func()) {
-	if holds() {
-		do()
-		return
+// sleep waits, and gives up if the clients are done by then.
+func (f *Fleet) sleep(d time.Duration) { f.client.Await(func(done func()) { f.after(d, done) }) }
+
+// await waits until a condition holds.
+func (f *Fleet) await(holds func() bool) {
+	for !holds() {
+		f.sleep(pollEvery)
 	}
-	f.after(pollEvery, func() { f.when(holds, do) })
 }
 
 func (f *Fleet) retireAll() {
@@ -199,10 +202,10 @@ func (f *Fleet) retireAll() {
 	}
 }
 
-// within runs do once a condition holds, or after deliveryTime without a new message. A busy disk delays messages and loses none.
-func (f *Fleet) within(holds func() bool, do func()) {
+// awaitDeliveries waits until a condition holds, or for deliveryTime without a new message. A busy disk delays messages and loses none.
+func (f *Fleet) awaitDeliveries(holds func() bool) {
 	began := f.client.Now()
-	f.when(func() bool { return holds() || f.client.Now() > max(began, f.consumedAt)+int64(deliveryTime) }, do)
+	f.await(func() bool { return holds() || f.client.Now() > max(began, f.consumedAt)+int64(deliveryTime) })
 }
 
 // expect reports a finding unless ok.

@@ -58,16 +58,14 @@ func (g *gauge) publish(qos uint8, retain bool) {
 }
 
 // conclude publishes plain values until the display shows one of them.
-func (g *gauge) conclude(done func()) {
+func (g *gauge) conclude() {
 	f, first := g.fleet, len(g.connections)
 	limit := f.client.Now() + int64(deliveryTime)
-	f.when(func() bool {
+	f.await(func() bool {
 		g.publish(0, false)
 		return g.display.shown >= first || f.client.Now() > limit
-	}, func() {
-		f.expect(g.display.shown >= first, "mqtt-last-value", "the display stays at %d, and the gauge is at %d", g.display.shown, len(g.connections)-1)
-		done()
 	})
+	f.expect(g.display.shown >= first, "mqtt-last-value", "the display stays at %d, and the gauge is at %d", g.display.shown, len(g.connections)-1)
 }
 
 func (d *display) connecting(p *mqttwire.Packet) {

@@ -82,13 +82,31 @@ func prepareMailboxes(e *scenario.Env) {
 func startMailboxes(e *scenario.Env) scenario.Running {
 	f := &Fleet{client: e.Connect(""), dial: dialer(e.World), plan: e.Plan, messages: map[string]*message{}}
 	o := &postOffice{Fleet: f, env: e, clocks: plan.ClocksOf(e.Plan), maxQueued: int(e.Values["max_queued"])}
-
-	const config = `{"name":%q,"subjects":["$MQTT.weir.>"],"num_replicas":%d}`
-	o.call("STREAM.CREATE."+mqtt.StreamName, fmt.Sprintf(config, mqtt.StreamName, e.Plan.SafeReplicas()), o.subscribe)
+	e.Go(o.story)
 	return scenario.Running{Done: o.Done}
 }
 
-func (o *postOffice) subscribe(*reply) {
+func (o *postOffice) story() {
+	const config = `{"name":%q,"subjects":["$MQTT.weir.>"],"num_replicas":%d}`
+	o.call("STREAM.CREATE."+mqtt.StreamName, fmt.Sprintf(config, mqtt.StreamName, o.plan.SafeReplicas()))
+	o.subscribe()
+	for r := range o.env.PacedSteps() {
+		o.step(r)
+	}
+
+	o.await(func() bool { return o.client.Steady() && o.publisher.idle() })
+	o.traveller.retire()
+	o.lodger.retire()
+	if o.env.Values["restore"] != 0 {
+		o.restoreSessions()
+	}
+
+	o.deliver()
+	o.awaitEmpty()
+	o.finish()
+}
+
+func (o *postOffice) subscribe() {
 	helpers, clerks := o.newAudience("helpers", chores, 1), o.newAudience("clerks", parcels, 2)
 	o.residents = []*recipient{
 		newRecipient(o, "host", o.newAudience("", "mail/", uint8(1+o.client.Key().Below(2, "QoS of the host")))),
@@ -112,11 +130,7 @@ func (o *postOffice) subscribe(*reply) {
 	o.publisher.durable, o.publisher.version = true, mqttwire.V5
 	o.publisher.connect()
 
-	o.when(func() bool { return !slices.ContainsFunc(all, func(r *recipient) bool { return !r.subscribed }) }, func() {
-		o.env.EachStep(o.step, func() {
-			o.when(func() bool { return o.client.Steady() && o.publisher.idle() }, o.conclude)
-		})
-	})
+	o.await(func() bool { return !slices.ContainsFunc(all, func(r *recipient) bool { return !r.subscribed }) })
 }
 
 func (o *postOffice) step(r *keyed.Rand) {
@@ -147,16 +161,6 @@ func (o *postOffice) step(r *keyed.Rand) {
 	}
 }
 
-func (o *postOffice) conclude() {
-	o.traveller.retire()
-	o.lodger.retire()
-	if o.env.Values["restore"] == 0 {
-		o.deliver()
-		return
-	}
-	o.restoreSessions(o.deliver)
-}
-
 // deliver lets the residents take what has waited, and the messages that they refuse last.
 func (o *postOffice) deliver() {
 	// One that does not answer stays away until the other members of its groups may have its deliveries.
@@ -169,13 +173,11 @@ func (o *postOffice) deliver() {
 		}
 	}
 
-	o.eventually("mqtt-queue-lost", o.missing, func() {
-		for _, r := range o.residents {
-			r.poison.End()
-			r.resume()
-		}
-		o.awaitEmpty(o.client.Now()+int64(deliveryTime), o.finish)
-	})
+	o.eventually("mqtt-queue-lost", o.missing)
+	for _, r := range o.residents {
+		r.poison.End()
+		r.resume()
+	}
 }
 
 // finish has the traveller return for the deliveries that have expired in flight.
@@ -183,18 +185,15 @@ func (o *postOffice) finish() {
 	o.traveller.poison.End()
 	o.traveller.settle()
 
-	o.eventually("mqtt-packet-id", o.unfinished, func() {
-		o.retireAll()
-		o.finished = true
-	})
+	o.eventually("mqtt-packet-id", o.unfinished)
+	o.retireAll()
+	o.finished = true
 }
 
 // eventually waits until there is no complaint, and reports one that stays.
-func (o *postOffice) eventually(class string, complaint func() string, done func()) {
-	o.within(func() bool { return complaint() == "" }, func() {
-		o.expect(complaint() == "", class, "%s", complaint())
-		done()
-	})
+func (o *postOffice) eventually(class string, complaint func() string) {
+	o.awaitDeliveries(func() bool { return complaint() == "" })
+	o.expect(complaint() == "", class, "%s", complaint())
 }
 
 // missing describes a message that has to arrive and has not, or returns "".
@@ -241,25 +240,26 @@ func (o *postOffice) unfinished() string {
 }
 
 // awaitEmpty waits until only the deliveries of the traveller are left.
-func (o *postOffice) awaitEmpty(deadline int64, done func()) {
-	o.call("MQTT.SESSION.LIST", "", func(list *reply) {
-		o.call("STREAM.INFO."+mqtt.StreamName, "", func(info *reply) {
-			empty, inFlight := true, 0
-			for _, s := range list.Sessions {
-				o.expect(s.Dropped == 0 || o.maxQueued > 0, "mqtt-queue-lost", "a session without a bound counts drops: %+v", s)
-				if s.ClientID == o.traveller.id {
-					inFlight, s.InFlight = s.InFlight, 0
-				}
-				empty = empty && s.Queued == 0 && s.QueuedBytes == 0 && s.InFlight == 0 && s.ClientID != o.lodger.id
-			}
-			empty = empty && info.State.Messages == inFlight
+func (o *postOffice) awaitEmpty() {
+	deadline := o.client.Now() + int64(deliveryTime)
+	for {
+		list := o.call("MQTT.SESSION.LIST", "")
+		info := o.call("STREAM.INFO."+mqtt.StreamName, "")
 
-			if !empty && o.client.Now() < deadline {
-				o.after(2*pollEvery, func() { o.awaitEmpty(deadline, done) })
-				return
+		empty, inFlight := true, 0
+		for _, s := range list.Sessions {
+			o.expect(s.Dropped == 0 || o.maxQueued > 0, "mqtt-queue-lost", "a session without a bound counts drops: %+v", s)
+			if s.ClientID == o.traveller.id {
+				inFlight, s.InFlight = s.InFlight, 0
 			}
+			empty = empty && s.Queued == 0 && s.QueuedBytes == 0 && s.InFlight == 0 && s.ClientID != o.lodger.id
+		}
+		empty = empty && info.State.Messages == inFlight
+
+		if empty || o.client.Now() >= deadline {
 			o.expect(empty, "mqtt-left-behind", "all is acknowledged or expired, but %d messages are stored for %v", info.State.Messages, list.Sessions)
-			done()
-		})
-	})
+			return
+		}
+		o.sleep(2 * pollEvery)
+	}
 }

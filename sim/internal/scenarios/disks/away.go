@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -71,48 +72,78 @@ type awayRun struct {
 	history int   // how often the stream was created
 	keys    []int // of its messages, by sequence from 1
 	sent    int   // messages of all histories
-	done    bool
 }
 
 // absence is one of a follower.
 type absence struct {
 	server int
-	sent   int // awayRun.sent at its beginning
-	last   bool
+	sent   int  // awayRun.sent at its beginning
+	last   bool // the random faults begin when it ends
 }
 
 func startAway(e *scenario.Env) scenario.Running {
 	r := &awayRun{Env: e, client: e.Connect(""), rand: e.World.Key().Rand("away"), life: e.Values["life"], judged: stream}
-	r.create(livedMessages, func() {
-		if r.life != startedOver {
-			r.leave(1, false)
-			return
-		}
+	if r.life == startedOver {
 		r.judged = mirror
-		r.api("CREATE."+mirror, fmt.Sprintf(`{"name":%q,"num_replicas":3,"mirror":{"name":%q}}`, mirror, stream), func([]byte) {
-			r.awaitMirror(func() { r.leave(1, true) })
-		})
-	})
-	return scenario.Running{Done: func() bool { return r.done }}
+		return e.Run(r.missNewOrigin)
+	}
+	return e.Run(r.missMessages)
 }
 
-func (r *awayRun) api(endpoint, body string, then func(reply []byte)) {
-	r.insist(scenario.Request{Subject: "$JS.API.STREAM." + endpoint, Body: []byte(body)}, then)
+// missMessages has two followers in turn miss messages.
+func (r *awayRun) missMessages() {
+	r.create(livedMessages)
+
+	a := r.leave(1)
+	r.publish(r.drawMissed())
+	r.comeBack(a)
+	r.promote(a.server)
+	r.publish(livedMessages / 2)
+
+	a = r.leave(r.rand.Between(1, 2))
+	a.last = true
+	r.publish(r.drawMissed())
+	r.comeBack(a)
+	r.promote(a.server)
+	r.read()
+}
+
+// missNewOrigin has a follower of the mirror miss that the origin is deleted and created again.
+func (r *awayRun) missNewOrigin() {
+	r.create(livedMessages)
+	r.api("CREATE."+mirror, fmt.Sprintf(`{"name":%q,"num_replicas":3,"mirror":{"name":%q}}`, mirror, stream))
+	r.awaitMirror()
+
+	a := r.leave(1)
+	a.last = true
+	r.api("DELETE."+stream, "")
+	// Until the others miss the server, the new stream could be placed on it.
+	r.Sleep(time.Duration(settleTime))
+	r.create(livedMessages + r.drawMissed())
+	r.awaitMirror()
+
+	r.comeBack(a)
+	r.promote(a.server)
+	r.awaitMirror()
+	r.read()
+}
+
+// drawMissed returns how many messages a follower misses.
+func (r *awayRun) drawMissed() int { return r.rand.Between(10, 30) }
+
+func (r *awayRun) api(endpoint, body string) (reply []byte) {
+	return r.insist(scenario.API("STREAM."+endpoint, "%s", body)).Payload
 }
 
 // insist repeats a request that random faults have left without a leader.
-func (r *awayRun) insist(request scenario.Request, then func(reply []byte)) {
-	r.client.Ask(request, func(a *scenario.Answer) {
-		if len(r.Faults) > 0 && bytes.Contains(a.Payload, []byte(`"err_code":10008`)) {
-			r.client.Later(func() { r.insist(request, then) })
-			return
-		}
-		then(a.Payload)
+func (r *awayRun) insist(request scenario.Request) *scenario.Answer {
+	return r.client.Repeat(request, func(a *scenario.Answer) bool {
+		return !r.HasFaults() || !bytes.Contains(a.Payload, []byte(`"err_code":10008`))
 	})
 }
 
 // create begins a history of the stream.
-func (r *awayRun) create(messages int, then func()) {
+func (r *awayRun) create(messages int) {
 	settings := [...]string{
 		limited:     `"num_replicas":3,"max_bytes":60000`,
 		compressed:  `"num_replicas":3,"compression":"s2"`,
@@ -125,7 +156,8 @@ func (r *awayRun) create(messages int, then func()) {
 
 	r.history, r.keys = r.history+1, nil
 	config := fmt.Sprintf(`{"name":%q,"subjects":["%s.*"],%s}`, stream, subject, settings[r.life])
-	r.api("CREATE."+stream, config, func([]byte) { r.publish(messages, then) })
+	r.api("CREATE."+stream, config)
+	r.publish(messages)
 }
 
 // payload returns that of a message in the current history. It shrinks to about half.
@@ -136,51 +168,39 @@ func (r *awayRun) payload(seq int) (payload []byte) {
 	return payload
 }
 
-func (r *awayRun) publish(messages int, then func()) {
-	if messages == 0 {
-		then()
-		return
+func (r *awayRun) publish(messages int) {
+	for range messages {
+		key := r.rand.Below(livedKeys)
+		r.keys = append(r.keys, key)
+		r.sent++
+		header := scenario.Header(fmt.Sprint("Nats-Msg-Id: ", r.sent))
+		r.insist(scenario.Request{Subject: fmt.Sprint(subject, ".", key), Header: header, Body: r.payload(len(r.keys))})
 	}
-
-	key := r.rand.Below(livedKeys)
-	r.keys = append(r.keys, key)
-	r.sent++
-	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", r.sent)
-	request := scenario.Request{Subject: fmt.Sprint(subject, ".", key), Header: header, Body: r.payload(len(r.keys))}
-	r.insist(request, func([]byte) { r.publish(messages-1, then) })
 }
 
 // awaitMirror waits until the mirror has all messages, and purges it if it has stopped.
-func (r *awayRun) awaitMirror(then func()) {
-	again := func([]byte) { r.At(r.World.Now()+second, func() { r.awaitMirror(then) }) }
-	r.api("INFO."+mirror, "", func(reply []byte) {
-		switch {
-		case bytes.Contains(reply, fmt.Appendf(nil, `"last_seq":%d,`, len(r.keys))):
-			then()
-		case bytes.Contains(reply, []byte("recreated")) && !bytes.Contains(reply, []byte(`"messages":0,`)):
-			r.api("PURGE."+mirror, "", again)
-		default:
-			again(nil)
-		}
-	})
-}
-
-// leave switches off the follower at a distance from the leader, and has it miss messages.
-func (r *awayRun) leave(distance int, last bool) {
-	r.At(r.World.Now()+second, func() {
-		leader, _ := r.World.Invariants.StreamLeader(r.judged)
-		a := absence{server: (leader + distance) % servers, sent: r.sent, last: last}
-		r.World.SwitchOff(a.server)
-
-		missed := r.rand.Between(10, 30)
-		if r.life != startedOver {
-			r.publish(missed, func() { r.comeBack(a) })
+func (r *awayRun) awaitMirror() {
+	for {
+		info := r.api("INFO."+mirror, "")
+		if bytes.Contains(info, fmt.Appendf(nil, `"last_seq":%d,`, len(r.keys))) {
 			return
 		}
-		recreate := func() { r.create(livedMessages+missed, func() { r.awaitMirror(func() { r.comeBack(a) }) }) }
-		// Until the others miss the server, the new stream could be placed on it.
-		r.api("DELETE."+stream, "", func([]byte) { r.At(r.World.Now()+settleTime, recreate) })
-	})
+
+		stopped := bytes.Contains(info, []byte("recreated")) && !bytes.Contains(info, []byte(`"messages":0,`))
+		if stopped {
+			r.api("PURGE."+mirror, "")
+		}
+		r.Sleep(time.Second)
+	}
+}
+
+// leave switches off the follower at a distance from the leader.
+func (r *awayRun) leave(distance int) absence {
+	r.Sleep(time.Second)
+	leader, _ := r.World.Invariants.StreamLeader(r.judged)
+	a := absence{server: (leader + distance) % servers, sent: r.sent}
+	r.World.SwitchOff(a.server)
+	return a
 }
 
 // comeBack starts the follower, and publishes until it is current.
@@ -190,25 +210,19 @@ func (r *awayRun) comeBack(a absence) {
 		r.BeginFaults()
 	}
 
-	var poll func()
-	poll = func() {
-		current := r.current(a.server)
-		if !current && r.World.Now() < deadline {
-			r.publish(1, func() { r.At(r.World.Now()+second/5, poll) })
-			return
-		}
-		if !current {
-			r.Wrong(notCaughtUp, "%s is still behind with %s", world.Name(a.server), r.judged)
-		}
-
-		// The first block that it needs may begin with messages that it has.
-		missed := r.sent - a.sent + inFlight
-		if fetched := r.World.Invariants.FetchedBytes(a.server) - before; fetched > missed*storedBytes+awayBlockBytes {
-			r.Wrong(fetchedTooMuch, "%s has fetched %d bytes of blocks for %d messages of %d bytes", world.Name(a.server), fetched, missed, storedBytes)
-		}
-		r.goOn(a)
+	for !r.current(a.server) && r.World.Now() < deadline {
+		r.publish(1)
+		r.Sleep(time.Second / 5)
 	}
-	poll()
+	if !r.current(a.server) {
+		r.Wrong(notCaughtUp, "%s is still behind with %s", world.Name(a.server), r.judged)
+	}
+
+	// The first block that it needs may begin with messages that it has.
+	missed := r.sent - a.sent + inFlight
+	if fetched := r.World.Invariants.FetchedBytes(a.server) - before; fetched > missed*storedBytes+awayBlockBytes {
+		r.Wrong(fetchedTooMuch, "%s has fetched %d bytes of blocks for %d messages of %d bytes", world.Name(a.server), fetched, missed, storedBytes)
+	}
 }
 
 // current reports whether a follower has applied all that its leader has.
@@ -222,36 +236,23 @@ func (r *awayRun) current(server int) bool {
 	return leading != nil && own.Applied().Index >= leading.Applied().Index
 }
 
-// goOn makes a follower that has caught up the leader. Its blocks are then those that the next one meets, or that the client reads.
-func (r *awayRun) goOn(a absence) {
-	preferred := fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, r.World.Name(a.server))
-	r.client.Once(scenario.Request{Subject: "$JS.API.STREAM.LEADER.STEPDOWN." + r.judged, Body: preferred}, func(*scenario.Answer) {
-		switch {
-		case !a.last:
-			r.publish(livedMessages/2, func() { r.leave(r.rand.Between(1, 2), true) })
-		case r.life == startedOver:
-			r.awaitMirror(func() { r.read(len(r.keys)) })
-		default:
-			r.read(len(r.keys))
-		}
-	})
+// promote makes a follower that has caught up the leader. Its blocks are then those that the next one meets, or that the client reads.
+func (r *awayRun) promote(server int) {
+	r.client.Request(scenario.API("STREAM.LEADER.STEPDOWN."+r.judged, `{"placement":{"preferred":%q}}`, r.World.Name(server)))
 }
 
-// read checks a sample of the messages from seq down, as far as every life of the stream keeps them.
-func (r *awayRun) read(seq int) {
-	if r.done = seq <= len(r.keys)-livedKeys; r.done {
-		return
-	}
+// read checks a sample of the newest messages, as far as every life of the stream keeps them.
+func (r *awayRun) read() {
+	for seq := len(r.keys); seq > len(r.keys)-livedKeys; seq -= r.rand.Between(1, 5) {
+		want := r.payload(seq)
+		if r.life == overwritten && slices.Contains(r.keys[seq:], r.keys[seq-1]) {
+			want = nil
+		}
 
-	want := r.payload(seq)
-	if r.life == overwritten && slices.Contains(r.keys[seq:], r.keys[seq-1]) {
-		want = nil
-	}
-	r.api("MSG.GET."+r.judged, fmt.Sprintf(`{"seq":%d}`, seq), func(reply []byte) {
+		reply := r.api("MSG.GET."+r.judged, fmt.Sprintf(`{"seq":%d}`, seq))
 		var got struct{ Message struct{ Data []byte } }
 		if json.Unmarshal(reply, &got) != nil || !bytes.Equal(got.Message.Data, want) {
 			r.Wrong("wrong-after-catch-up", "message %d of %s reads as %.200s", seq, r.judged, reply)
 		}
-		r.read(seq - r.rand.Between(1, 5))
-	})
+	}
 }

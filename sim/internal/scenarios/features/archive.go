@@ -33,60 +33,82 @@ const archiveChunkBytes = 1024
 const backupStall = 2 * time.Second
 
 // TakeBackup asks for the archive of a stream until a complete one has arrived. Chunks are core messages, which faults may drop.
-func TakeBackup(client scenario.Client, stream string, consumers bool, done func(*Archive)) {
-	takeBackup(client, stream, object{"no_consumers": !consumers}, done)
+func TakeBackup(client scenario.Client, stream string, consumers bool) *Archive {
+	return takeBackup(client, stream, object{"no_consumers": !consumers})
 }
 
 // takeBackup is TakeBackup with any members of the request.
-func takeBackup(client scenario.Client, stream string, members object, done func(*Archive)) {
-	client.WhenReady(func() {
-		inbox := fmt.Sprint("_B.", stream, "-", client.Now())
-		taken := &Archive{ChunkBytes: archiveChunkBytes}
-		ended, over, heard := false, false, client.Now()
-		// The response and the chunks take different ways, so either may come last.
-		finish := func() {
-			if ended && taken.Config != nil && !over {
-				over = true
-				client.Unsubscribe(inbox, 0)
-				done(taken)
-			}
+func takeBackup(client scenario.Client, stream string, members object) *Archive {
+	for {
+		client.Await(client.WhenReady)
+		d := &download{
+			client: client, inbox: fmt.Sprint("_B.", stream, "-", client.Now()),
+			archive: &Archive{ChunkBytes: archiveChunkBytes}, heardAt: client.Now(), ended: scenario.NewSignal(client),
 		}
-		client.Subscribe(inbox, inbox, func(m *scenario.Answer) {
-			heard = client.Now()
-			taken.data = append(taken.data, m.Payload...)
-			if len(m.Reply) > 0 {
-				client.Respond(m, "")
-			}
-			if len(m.Payload) == 0 {
-				_, ended = taken.read()
-				finish()
-			}
-		})
-		var watch func()
-		watch = func() {
-			switch stalled := heard + int64(backupStall); {
-			case over || client.Rotten():
-			case client.Now() < stalled:
-				client.At(stalled, watch)
-			default:
-				over = true
-				takeBackup(client, stream, members, done)
-			}
+		client.Subscribe(d.inbox, d.inbox, d.receive)
+		client.Go(func() { d.request(stream, members) })
+		d.ended.Wait()
+
+		if d.complete() {
+			client.Unsubscribe(d.inbox, 0)
+			return d.archive
 		}
-		options := object{"deliver_subject": inbox}
-		maps.Copy(options, members)
-		if !client.Steady() {
-			options["chunk_size"] = archiveChunkBytes
-			options["window_size"] = archiveChunkBytes
+	}
+}
+
+// download is one attempt to take a backup. The response and the chunks take different ways, so either may complete it.
+type download struct {
+	client       scenario.Client
+	inbox        string
+	archive      *Archive
+	hasAllChunks bool
+	heardAt      int64
+	// ended fires once the archive is complete, or the chunks have stalled.
+	ended *scenario.Signal
+}
+
+func (d *download) complete() bool { return d.hasAllChunks && d.archive.Config != nil }
+
+func (d *download) receive(chunk *scenario.Answer) {
+	d.heardAt = d.client.Now()
+	d.archive.data = append(d.archive.data, chunk.Payload...)
+	if len(chunk.Reply) > 0 {
+		d.client.Respond(chunk, "")
+	}
+
+	if len(chunk.Payload) == 0 {
+		_, d.hasAllChunks = d.archive.read()
+	}
+	if d.complete() {
+		d.ended.Fire()
+	}
+}
+
+// request asks for the backup, and then watches for a stall.
+func (d *download) request(stream string, members object) {
+	options := object{"deliver_subject": d.inbox}
+	maps.Copy(options, members)
+	if !d.client.Steady() {
+		options["chunk_size"] = archiveChunkBytes
+		options["window_size"] = archiveChunkBytes
+	}
+
+	answer := d.client.Request(apiRequest("STREAM.SNAPSHOT."+stream, options))
+	if begun, ok := succeeded(answer); ok {
+		d.archive.Config, d.archive.LastSeq = configOf(answer.Payload), begun.State.Last
+	}
+	if d.complete() {
+		d.ended.Fire()
+	}
+
+	for !d.ended.Fired() && !d.client.Rotten() {
+		stalledAt := d.heardAt + int64(backupStall)
+		if d.client.Now() >= stalledAt {
+			d.ended.Fire()
+			return
 		}
-		client.Once(apiRequest("STREAM.SNAPSHOT."+stream, options), func(a *scenario.Answer) {
-			if begun, ok := succeeded(a); ok {
-				taken.Config, taken.LastSeq = configOf(a.Payload), begun.State.Last
-			}
-			finish()
-			watch()
-		})
-	})
+		d.client.SleepUntil(stalledAt)
+	}
 }
 
 // configOf returns the configuration in a response. Its numbers stay exact.
@@ -168,68 +190,58 @@ func (c *contents) progressOf(name string) *consumer.Progress {
 // restoreMax is how long restores may fail without faults. An attempt that a fault has broken off keeps the name for some seconds.
 const restoreMax = 30 * time.Second
 
-// Restore sends the archive until its stream exists. If the server keeps refusing it after the faults have ended, done gets the reason.
-func (a *Archive) Restore(client scenario.Client, done func(refusal string)) {
-	r := &restore{script: script{client: client}, archive: a, name: fmt.Sprint(a.Config["name"]), done: done}
-	r.begin()
-}
-
-// restore is a series of attempts to restore an archive.
-type restore struct {
-	script
-	archive *Archive
-	name    string
-	done    func(refusal string)
-	// failingSince is when an attempt first failed without faults, or 0.
-	failingSince int64
-}
-
-func (r *restore) begin() {
-	begin := apiRequest("STREAM.RESTORE."+r.name, object{"config": r.archive.Config})
-	begin.Wait = scenario.AnswerMax
-	r.client.Once(begin, func(a *scenario.Answer) {
-		if begun, ok := succeeded(a); ok {
-			r.archive.upload(r.client, begun.DeliverSubject, r.archive.data, func() { r.done("") }, r.failed)
-			return
+// Restore sends the archive until its stream exists. If the server keeps refusing it after the faults have ended, it returns the reason.
+func (a *Archive) Restore(client scenario.Client) (refusal string) {
+	s, name := script{client: client}, fmt.Sprint(a.Config["name"])
+	var failingSince int64 // when an attempt first failed without faults, or 0
+	for {
+		last, ok := a.tryRestore(client, name)
+		if ok {
+			return ""
 		}
-		r.failed(a)
-	})
-}
-
-// upload sends the rest of the archive in chunks, and then the empty message that ends it.
-func (a *Archive) upload(client scenario.Client, to string, rest []byte, done func(), failed func(*scenario.Answer)) {
-	n := min(len(rest), a.ChunkBytes)
-	client.Once(scenario.Request{Subject: to, Body: rest[:n], Wait: scenario.AnswerMax}, func(got *scenario.Answer) {
-		switch _, ok := succeeded(got); {
-		case n == 0 && ok:
-			done()
-		case n > 0 && got != nil && got.Status == 0 && len(got.Payload) == 0:
-			client.At(client.Now()+int64(a.Pause), func() { a.upload(client, to, rest[n:], done, failed) })
-		default:
-			failed(got)
+		if failingSince == 0 && client.Steady() {
+			failingSince = client.Now()
 		}
-	})
+
+		s.retrySlowly()
+		if s.exists(name) {
+			return "" // An attempt has succeeded after all.
+		}
+
+		overdue := failingSince != 0 && client.Now()-failingSince > int64(restoreMax)
+		switch {
+		case overdue && last == nil:
+			return "no answer"
+		case overdue:
+			return fmt.Sprintf("status %d, %s", last.Status, last.Payload)
+		}
+	}
 }
 
-// failed tries again, unless an attempt has succeeded after all.
-func (r *restore) failed(a *scenario.Answer) {
-	reason := "no answer"
-	if a != nil {
-		reason = fmt.Sprintf("status %d, %s", a.Status, a.Payload)
+// tryRestore makes one attempt. It returns the last answer, which may be nil.
+func (a *Archive) tryRestore(client scenario.Client, name string) (last *scenario.Answer, ok bool) {
+	request := apiRequest("STREAM.RESTORE."+name, object{"config": a.Config})
+	request.Wait = scenario.AnswerMax
+	last = client.Request(request)
+
+	begun, ok := succeeded(last)
+	if !ok {
+		return last, false
 	}
-	if r.failingSince == 0 && r.client.Steady() {
-		r.failingSince = r.client.Now()
+	return a.upload(client, begun.DeliverSubject)
+}
+
+// upload sends the archive in chunks, and then the empty message that ends it. It returns the last answer, which may be nil.
+func (a *Archive) upload(client scenario.Client, to string) (last *scenario.Answer, ok bool) {
+	for chunk := range slices.Chunk(a.data, a.ChunkBytes) {
+		last = client.Request(scenario.Request{Subject: to, Body: chunk, Wait: scenario.AnswerMax})
+		confirmed := last != nil && last.Status == 0 && len(last.Payload) == 0
+		if !confirmed {
+			return last, false
+		}
+		client.Sleep(a.Pause)
 	}
-	r.poll(func() {
-		r.call(apiRequest("STREAM.INFO."+r.name, nil), streamNotFound, func(info *reply) {
-			switch {
-			case info.Error == nil:
-				r.done("")
-			case r.failingSince != 0 && r.client.Now()-r.failingSince > int64(restoreMax):
-				r.done(reason)
-			default:
-				r.begin()
-			}
-		})
-	})
+
+	last = client.Request(scenario.Request{Subject: to, Wait: scenario.AnswerMax})
+	return last, last.Succeeded()
 }

@@ -3,6 +3,7 @@ package features
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"weir/model/archive"
 	"weir/sim/internal/keyed"
@@ -60,30 +61,34 @@ type fate struct {
 func startBackup(e *scenario.Env) scenario.Running {
 	b := &backupRun{script: script{client: e.Connect("")}, spec: e.Plan.Backup}
 	b.rand = b.client.Key().Rand("backup steps")
-	name, staged := b.spec.Name, b.rand.Chance(600)
+	return b.run(b.story)
+}
 
-	steps := []func(func()){
-		ensure(b.client, "STREAM.CREATE."+name, "%s", encodeObject(b.config(name))),
-		ensureConsumer(b.client, name+".c", second, ""),
-		ensureConsumer(b.client, name+".idle", second, ""),
-		func(done func()) { b.publishShare(0, done) },
-		b.consume,
-		func(done func()) { e.At(b.spec.AtMillis*millisecond, done) },
-	}
+func (b *backupRun) story() {
+	name, staged := b.spec.Name, b.rand.Chance(600)
+	b.client.Ensure(apiRequest("STREAM.CREATE."+name, b.config(name)))
+	b.client.Await(ensureConsumer(b.client, name+".c", second, ""))
+	b.client.Await(ensureConsumer(b.client, name+".idle", second, ""))
+	b.publishShare(0)
+	b.consume()
+
+	b.client.SleepUntil(b.spec.AtMillis * millisecond)
 	for round := 1; round <= backupRounds; round++ {
-		steps = append(steps, func(done func()) { b.round(round, done) })
+		b.round(round)
 		if staged && round < backupRounds {
-			steps = append(steps, b.appendToStage)
+			b.appendToStage()
 		}
 	}
 	if staged {
-		steps = append(steps, b.finishStage)
+		b.finishStage()
 	} else {
-		steps = append(steps, b.restoreAtOnce)
+		b.restoreAtOnce()
 	}
 
-	scenario.InTurn(append(steps, b.compareCopy, b.whenSteady, b.compareCopy, b.compareReads), func() { b.finished = true })
-	return scenario.Running{Done: b.Done}
+	b.compareCopy()
+	b.client.AwaitSteady()
+	b.compareCopy()
+	b.compareReads()
 }
 
 func (b *backupRun) config(name string) object {
@@ -99,12 +104,15 @@ func (b *backupRun) updatedConfig(name string) object {
 }
 
 // round begins a backup and everything else within a few commits of each other.
-func (b *backupRun) round(n int, done func()) {
-	parts := []func(func()){b.backUp, b.consume, b.deleteOne, b.update, func(done func()) { b.publishShare(n, done) }}
+func (b *backupRun) round(n int) {
+	parts := []func(){b.backUp, b.consume, b.deleteOne, b.update, func() { b.publishShare(n) }}
 	for i, part := range parts {
-		parts[i] = func(done func()) { b.after(int64(b.rand.LogBetween(1, 50)), func() { part(done) }) }
+		parts[i] = func() {
+			b.client.Sleep(time.Duration(b.rand.LogBetween(1, 50)) * time.Millisecond)
+			part()
+		}
 	}
-	scenario.Together(parts, done)
+	b.client.All(parts...)
 }
 
 // message returns the publish for a sequence. Its payload is incompressible, so that an archive takes several chunks.
@@ -118,22 +126,16 @@ func (b *backupRun) message(seq uint64) scenario.Request {
 }
 
 // publishShare publishes the messages of a round. Round 0 precedes the backups.
-func (b *backupRun) publishShare(round int, done func()) {
-	i := len(b.fates)
-	if i >= b.spec.Count*(round+1)/(backupRounds+1) {
-		done()
-		return
-	}
-
-	b.fates = append(b.fates, fate{})
-	b.call(b.message(backupFirstSeq+uint64(i)), wrongLastSequence, func(*reply) {
+func (b *backupRun) publishShare(round int) {
+	for i := len(b.fates); i < b.spec.Count*(round+1)/(backupRounds+1); i++ {
+		b.fates = append(b.fates, fate{})
+		b.client.Ensure(b.message(backupFirstSeq+uint64(i)), wrongLastSequence)
 		b.fates[i].stored = true
-		b.publishShare(round, done)
-	})
+	}
 }
 
 // consume pulls a few messages, and acknowledges each, puts it off for good, or leaves it.
-func (b *backupRun) consume(done func()) {
+func (b *backupRun) consume() {
 	each := func(a *scenario.Answer) {
 		d, _ := response.ParseDelivery(a.Reply)
 		i := d.StreamSeq - backupFirstSeq
@@ -160,28 +162,26 @@ func (b *backupRun) consume(done func()) {
 		})
 	}
 	pull := scenario.Pull{Consumer: b.spec.Name + ".c", Inbox: "_B.p", Batch: b.rand.Between(1, 4), Each: each}
-	b.client.Pull(pull, func(*scenario.Answer) { done() })
+	b.client.Fetch(pull)
 }
 
 // deleteOne deletes a message, most often at one of the ends, where the marks of an incremental backup are.
-func (b *backupRun) deleteOne(done func()) {
+func (b *backupRun) deleteOne() {
 	i := keyed.Pick(b.rand, 0, len(b.fates)-1, b.rand.Below(len(b.fates)), b.rand.Below(len(b.fates)))
 	b.fates[i].deletionSent = true
 	request := apiRequest("STREAM.MSG.DELETE."+b.spec.Name, object{"seq": backupFirstSeq + i, "no_erase": b.rand.Chance(600)})
-	b.client.Once(request, func(a *scenario.Answer) {
-		if !refused(a) {
-			b.fates[i].deleted = true
-		}
-		done()
-	})
+	a := b.client.Request(request)
+	if a.Succeeded() {
+		b.fates[i].deleted = true
+	}
 }
 
-func (b *backupRun) update(done func()) {
-	b.client.Once(apiRequest("STREAM.UPDATE."+b.spec.Name, b.updatedConfig(b.spec.Name)), func(*scenario.Answer) { done() })
+func (b *backupRun) update() {
+	b.client.Request(apiRequest("STREAM.UPDATE."+b.spec.Name, b.updatedConfig(b.spec.Name)))
 }
 
 // backUp takes the next backup, and judges the point that it makes with those before.
-func (b *backupRun) backUp(done func()) {
+func (b *backupRun) backUp() {
 	since, before := &archive.Since{}, slices.Clone(b.fates)
 	if earlier := b.point.state.Increment; earlier != nil {
 		since.Base = earlier.Base
@@ -190,17 +190,14 @@ func (b *backupRun) backUp(done func()) {
 		since.Below = backupFirstSeq + uint64(b.rand.Below(len(b.fates)))
 	}
 
-	takeBackup(b.client, b.spec.Name, object{"weir_since": since}, func(a *Archive) {
-		next, _ := a.read()
-		wrong := b.addIncrement(next, since)
-		if wrong == "" {
-			wrong = b.judgePoint(before)
-		}
-		if wrong != "" {
-			b.expect(false, "backup", "the backup of %s up to sequence %d %s", b.spec.Name, next.state.LastSeq, wrong)
-			b.finished = true
-			return
-		}
-		done()
-	})
+	a := takeBackup(b.client, b.spec.Name, object{"weir_since": since})
+	next, _ := a.read()
+	wrong := b.addIncrement(next, since)
+	if wrong == "" {
+		wrong = b.judgePoint(before)
+	}
+	if wrong != "" {
+		b.expect(false, "backup", "the backup of %s up to sequence %d %s", b.spec.Name, next.state.LastSeq, wrong)
+		b.stop()
+	}
 }

@@ -95,42 +95,39 @@ func standingOf(p *consumer.Progress, seq uint64) string {
 }
 
 // compareCopy checks that a backup of the restored stream shows the point.
-func (b *backupRun) compareCopy(done func()) {
-	TakeBackup(b.client, b.copyName(), true, func(a *Archive) {
-		defer done()
-		got, _ := a.read()
-		want := &b.point
-		b.expect(slices.Equal(got.messages, want.messages) && got.state.LastSeq == want.state.LastSeq, "restore",
-			"%s has %.3v up to sequence %d, want %.3v up to %d", b.copyName(), got.messages, got.state.LastSeq, want.messages, want.state.LastSeq)
-		b.expect(b.stage.lastSeq == 0 || strings.HasPrefix(got.state.Lineage, stageIdentity), "restore",
-			"%s has the lineage %q, and not the identity of its label", b.copyName(), got.state.Lineage)
+func (b *backupRun) compareCopy() {
+	a := TakeBackup(b.client, b.copyName(), true)
+	got, _ := a.read()
+	want := &b.point
+	b.expect(slices.Equal(got.messages, want.messages) && got.state.LastSeq == want.state.LastSeq, "restore",
+		"%s has %.3v up to sequence %d, want %.3v up to %d", b.copyName(), got.messages, got.state.LastSeq, want.messages, want.state.LastSeq)
+	b.expect(b.stage.lastSeq == 0 || strings.HasPrefix(got.state.Lineage, stageIdentity), "restore",
+		"%s has the lineage %q, and not the identity of its label", b.copyName(), got.state.Lineage)
 
-		for i := range want.consumers {
-			c := &want.consumers[i]
-			restored := got.progressOf(c.Name)
-			if restored == nil {
-				b.expect(b.stage.mayTrimLate, "restore", "%s lacks the consumer %s", b.copyName(), c.Name)
-				continue
-			}
-			differs := func(m archived) bool { return standingOf(restored, m.seq) != standingOf(&c.Progress, m.seq) }
-			b.expect(!slices.ContainsFunc(want.messages, differs), "restore", "consumer %s of %s is at %+v, want %+v", c.Name, b.copyName(), *restored, c.Progress)
+	for i := range want.consumers {
+		c := &want.consumers[i]
+		restored := got.progressOf(c.Name)
+		if restored == nil {
+			b.expect(b.stage.mayTrimLate, "restore", "%s lacks the consumer %s", b.copyName(), c.Name)
+			continue
 		}
-	})
+		differs := func(m archived) bool { return standingOf(restored, m.seq) != standingOf(&c.Progress, m.seq) }
+		b.expect(!slices.ContainsFunc(want.messages, differs), "restore", "consumer %s of %s is at %+v, want %+v", c.Name, b.copyName(), *restored, c.Progress)
+	}
 }
 
 // compareReads checks without archives that the messages which both streams have are the same, with their headers and times.
-func (b *backupRun) compareReads(done func()) {
-	originals, count := map[uint64]string{}, 0
-	compare := func(r *reply) {
+func (b *backupRun) compareReads() {
+	originals := map[uint64]string{}
+	for r := range b.storedMessages(b.spec.Name, 1) {
+		originals[r.Message.Seq] = fmt.Sprint(r.Message)
+	}
+
+	count := 0
+	for r := range b.storedMessages(b.copyName(), 1) {
 		count++
 		want, got := originals[r.Message.Seq], fmt.Sprint(r.Message)
 		b.expect(want == "" || got == want, "restore", "%s has %.60q, the original has %.60q", b.copyName(), got, want)
 	}
-
-	b.readAll(b.spec.Name, 1, func(r *reply) { originals[r.Message.Seq] = fmt.Sprint(r.Message) }, func() {
-		b.readAll(b.copyName(), 1, compare, func() {
-			b.expect(count == len(b.point.messages), "restore", "%s shows %d messages, want %d", b.copyName(), count, len(b.point.messages))
-			done()
-		})
-	})
+	b.expect(count == len(b.point.messages), "restore", "%s shows %d messages, want %d", b.copyName(), count, len(b.point.messages))
 }

@@ -1,7 +1,6 @@
 package features
 
 import (
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -30,98 +29,78 @@ func (b *backupRun) archiveOf(c contents) *Archive {
 	return &Archive{Config: b.updatedConfig(b.copyName()), ChunkBytes: archiveChunkBytes, Pause: pause, data: c.encode()}
 }
 
-func (b *backupRun) restoreAtOnce(done func()) {
-	b.archiveOf(b.point).Restore(b.client, func(refusal string) {
-		if refusal != "" {
-			b.expect(false, "restore-refused", "the backup of %s cannot be restored: %s", b.spec.Name, refusal)
-			b.finished = true
-			return
-		}
-		done()
-	})
+func (b *backupRun) restoreAtOnce() {
+	refusal := b.archiveOf(b.point).Restore(b.client)
+	if refusal != "" {
+		b.expect(false, "restore-refused", "the backup of %s cannot be restored: %s", b.spec.Name, refusal)
+		b.stop()
+	}
 }
 
-// askStage sends one request about the staged copy. done gets nil unless it succeeds.
-func (b *backupRun) askStage(action string, trim jsapi.Trim, done func(*jsapi.RestoreResponse)) {
+// askStage sends one request about the staged copy. It returns nil unless the request succeeds.
+func (b *backupRun) askStage(action string, trim jsapi.Trim) *jsapi.RestoreResponse {
 	stage := jsapi.StageRequest{Action: action, Label: stageLabel, Trim: trim}
 	request := apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.updatedConfig(b.copyName()), "weir_stage": stage})
 	request.Wait = scenario.AnswerMax
-	b.client.Once(request, func(a *scenario.Answer) {
-		var r jsapi.RestoreResponse
-		if refused(a) || json.Unmarshal(a.Payload, &r) != nil || r.Staged == nil {
-			done(nil)
-			return
-		}
+	a := b.client.Request(request)
 
-		last := r.Staged.State.LastSeq
-		b.expect(last >= b.stage.lastSeq, "restore", "the staged %s has gone back from sequence %d to %d", b.copyName(), b.stage.lastSeq, last)
-		done(&r)
-	})
+	var r jsapi.RestoreResponse
+	if !a.Succeeded() || !a.Decode(&r) || r.Staged == nil {
+		return nil
+	}
+
+	last := r.Staged.State.LastSeq
+	b.expect(last >= b.stage.lastSeq, "restore", "the staged %s has gone back from sequence %d to %d", b.copyName(), b.stage.lastSeq, last)
+	return &r
 }
 
 // sendToStage makes one attempt to send what the staged copy lacks of the point.
-func (b *backupRun) sendToStage(action string, done func(ok bool)) {
-	b.askStage(action, jsapi.Trim{}, func(r *jsapi.RestoreResponse) {
-		if r == nil {
-			done(false)
-			return
-		}
+func (b *backupRun) sendToStage(action string) (ok bool) {
+	r := b.askStage(action, jsapi.Trim{})
+	if r == nil {
+		return false
+	}
 
-		rest := b.point
-		rest.messages = slices.DeleteFunc(slices.Clone(rest.messages), func(m archived) bool { return m.seq <= r.Staged.State.LastSeq })
-		if action == jsapi.StageAppend {
-			rest.consumers = nil
-		}
-		a := b.archiveOf(rest)
-		a.upload(b.client, r.DeliverSubject, a.data, func() { done(true) }, func(*scenario.Answer) {
-			b.stage.mayTrimLate = b.stage.mayTrimLate || action == jsapi.StageFinish
-			done(false)
-		})
-	})
+	rest := b.point
+	rest.messages = slices.DeleteFunc(slices.Clone(rest.messages), func(m archived) bool { return m.seq <= r.Staged.State.LastSeq })
+	if action == jsapi.StageAppend {
+		rest.consumers = nil
+	}
+	_, ok = b.archiveOf(rest).upload(b.client, r.DeliverSubject)
+	if !ok && action == jsapi.StageFinish {
+		b.stage.mayTrimLate = true
+	}
+	return ok
 }
 
 // appendToStage brings the staged copy up to the point. It has to stay hidden.
-func (b *backupRun) appendToStage(done func()) {
-	b.sendToStage(jsapi.StageAppend, func(ok bool) {
-		if !ok {
-			b.poll(func() { b.appendToStage(done) })
-			return
-		}
+func (b *backupRun) appendToStage() {
+	for !b.sendToStage(jsapi.StageAppend) {
+		b.retrySlowly()
+	}
+	b.stage.lastSeq = b.point.state.LastSeq
 
-		b.stage.lastSeq = b.point.state.LastSeq
-		b.call(apiRequest("STREAM.INFO."+b.copyName(), nil), streamNotFound, func(r *reply) {
-			b.expect(r.Error != nil, "restore", "the staged %s is visible before its last archive", b.copyName())
-			done()
-		})
-	})
+	visible := b.exists(b.copyName())
+	b.expect(!visible, "restore", "the staged %s is visible before its last archive", b.copyName())
 }
 
 // finishStage removes what the original has lost and sends the last archive, until the copy is visible.
-func (b *backupRun) finishStage(done func()) {
-	failed := func() {
-		b.call(apiRequest("STREAM.INFO."+b.copyName(), nil), streamNotFound, func(r *reply) {
-			if r.Error == nil {
-				done()
-				return
-			}
-			b.poll(func() { b.finishStage(done) })
-		})
-	}
-
-	b.askStage(jsapi.StageTrim, b.trim(), func(r *jsapi.RestoreResponse) {
-		if r == nil {
+func (b *backupRun) finishStage() {
+	for {
+		finished := false
+		trimmed := b.askStage(jsapi.StageTrim, b.trim()) != nil
+		if trimmed {
+			finished = b.sendToStage(jsapi.StageFinish)
+		} else {
 			b.stage.mayTrimLate = true
-			failed()
+		}
+
+		// An attempt without a clear outcome may have succeeded.
+		if finished || b.exists(b.copyName()) {
 			return
 		}
-		b.sendToStage(jsapi.StageFinish, func(ok bool) {
-			if !ok {
-				failed()
-				return
-			}
-			done()
-		})
-	})
+		b.retrySlowly()
+	}
 }
 
 // trim names each sequence that the point lacks in just one way: as before all messages, as before those of its subject, or by itself.

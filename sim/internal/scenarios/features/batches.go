@@ -23,7 +23,7 @@ var BatchesRow = scenario.Row{
 	Start: func(e *scenario.Env) scenario.Running {
 		b := StartBatches(e.Admin(), e.Plan.Batches)
 		moveBatchesLeader(e)
-		return scenario.Running{Seen: b, ReadBack: b.Read, Judge: func() { judgeBatches(e, b.Final) }}
+		return scenario.Running{Seen: b, ReadBack: func() { e.Await(b.Read) }, Judge: func() { judgeBatches(e, b.Final) }}
 	},
 }
 

@@ -18,7 +18,7 @@ var CountersRow = scenario.Row{
 	Draw:     drawCounters,
 	Start: func(e *scenario.Env) scenario.Running {
 		c := StartCounters(e.Admin(), e.Plan.Counters)
-		return scenario.Running{Seen: c, ReadBack: c.Read, Judge: func() { judgeCounters(e, c.Final) }}
+		return scenario.Running{Seen: c, ReadBack: func() { e.Await(c.Read) }, Judge: func() { judgeCounters(e, c.Final) }}
 	},
 }
 

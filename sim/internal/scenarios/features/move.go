@@ -1,7 +1,6 @@
 package features
 
 import (
-	"encoding/json"
 	"fmt"
 	"strconv"
 
@@ -79,8 +78,16 @@ func StartMove(client scenario.Client, spec *plan.Move) *Move {
 	from := fmt.Sprintf(`{"name":%q,"subjects":["%s.>"],"retention":%q,"num_replicas":%d,"duplicate_window":%d}`,
 		m.spec.Name, m.spec.Name, retention, max(m.spec.Replicas, 1), moveWindowNanos)
 	to := fmt.Sprintf(`{"name":%q,`+copies+`,"allow_direct":true,"num_replicas":%d}`, m.to(), m.spec.Name, max(m.spec.Replicas, 1))
-	client.At(m.spec.AtMillis*1_000_000, func() {
-		m.create(m.spec.Name, from, func() { m.create(m.to(), to, m.begin) })
+
+	client.Go(func() {
+		client.SleepUntil(m.spec.AtMillis * millisecond)
+		client.Ensure(scenario.API("STREAM.CREATE."+m.spec.Name, "%s", from))
+		client.Ensure(scenario.API("STREAM.CREATE."+m.to(), "%s", to))
+		// Without the sourcing consumer, messages would be dropped for lack of interest.
+		for m.info(m.spec.Name).State.Consumers == 0 {
+			client.Retry()
+		}
+		m.publish()
 	})
 	for i, at := range m.spec.StepMillis {
 		name := []string{m.spec.Name, m.to()}[i%2]
@@ -89,105 +96,38 @@ func StartMove(client scenario.Client, spec *plan.Move) *Move {
 	return m
 }
 
-func (m *Move) create(name, config string, then func()) {
-	m.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.CREATE." + name, Body: []byte(config)}, func(a *scenario.Answer) {
-		if refused(a) {
-			m.retry(func() { m.create(name, config, then) })
-			return
-		}
-		then()
-	})
-}
-
-// moveInfo holds the relevant fields of a STREAM.INFO response.
-type moveInfo struct {
-	Error json.RawMessage `json:"error"`
-	State struct {
-		Messages  uint64 `json:"messages"`
-		First     uint64 `json:"first_seq"`
-		Last      uint64 `json:"last_seq"`
-		Consumers int    `json:"consumer_count"`
-	} `json:"state"`
-}
-
-func (m *Move) info(name string, next func(*moveInfo)) {
-	m.client.Ask(apiRequest("STREAM.INFO."+name, nil), func(a *scenario.Answer) {
-		var info moveInfo
-		if json.Unmarshal(a.Payload, &info) != nil || info.Error != nil {
-			m.retry(func() { m.info(name, next) })
-			return
-		}
-		next(&info)
-	})
-}
-
-// begin waits for the sourcing consumer, since earlier messages would be dropped for lack of interest.
-func (m *Move) begin() {
-	m.info(m.spec.Name, func(info *moveInfo) {
-		if info.State.Consumers == 0 {
-			m.retry(m.begin)
-			return
-		}
-		m.publish()
-	})
-}
+func (m *Move) info(name string) *reply { return m.query(apiRequest("STREAM.INFO."+name, nil)) }
 
 func (m *Move) publish() {
-	if m.sent == m.spec.Count {
-		return
-	}
-	number := strconv.Itoa(m.sent + 1)
-	id := []byte("NATS/1.0\r\nNats-Msg-Id: " + number + "\r\n\r\n")
-	m.client.Ask(scenario.Request{Subject: m.spec.Name + ".x", Header: id, Body: []byte(number)}, func(a *scenario.Answer) {
-		if refused(a) {
-			m.retry(m.publish)
-			return
-		}
+	for m.sent < m.spec.Count {
+		number := strconv.Itoa(m.sent + 1)
+		m.client.Ensure(scenario.Request{Subject: m.spec.Name + ".x", Header: scenario.Header("Nats-Msg-Id: " + number), Body: []byte(number)})
 		m.sent++
-		m.publish()
-	})
+	}
 }
 
 // Read reads the other stream once it has everything and the first one is empty.
-func (m *Move) Read(done func()) {
-	if m.client.Rotten() {
-		done()
-		return
-	}
-	if m.sent < m.spec.Count {
-		m.client.Later(func() { m.Read(done) })
-		return
-	}
-	m.info(m.spec.Name, func(from *moveInfo) {
-		if from.State.Messages > 0 {
-			m.client.Later(func() { m.Read(done) })
+func (m *Move) Read() {
+	for {
+		if m.client.Rotten() {
 			return
 		}
-		m.info(m.to(), func(to *moveInfo) {
-			final := &MoveFinal{Sent: m.sent}
-			m.readNext(max(to.State.First, 1), to.State.Last, final, func() {
-				m.final = final
-				done()
-			})
-		})
-	})
-}
+		moved := m.sent == m.spec.Count && m.info(m.spec.Name).State.Messages == 0
+		if moved {
+			break
+		}
+		m.client.Pause()
+	}
 
-func (m *Move) readNext(seq, last uint64, final *MoveFinal, done func()) {
-	if seq > last {
-		done()
-		return
-	}
-	m.client.Ask(apiRequest("DIRECT.GET."+m.to(), object{"seq": seq}), func(a *scenario.Answer) {
-		if a.Status != 0 && a.Status != 404 { // an error says nothing about the message
-			m.client.Later(func() { m.readNext(seq, last, final, done) })
-			return
-		}
+	state := m.info(m.to()).State
+	final := &MoveFinal{Sent: m.sent}
+	for seq := max(state.First, 1); seq <= state.Last; seq++ {
+		a := m.client.Repeat(apiRequest("DIRECT.GET."+m.to(), object{"seq": seq}), conclusive)
 		if number, err := strconv.Atoi(string(a.Payload)); a.Status == 0 && err == nil {
 			final.Taken = append(final.Taken, number)
 		}
-		m.readNext(seq+1, last, final, done)
-	})
+	}
+	m.final = final
 }
 
 // judgeMove judges a stream that has taken over the messages of another one, which is empty now: it has each that was acknowledged, once

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -19,9 +20,7 @@ var ObjectsRow = scenario.Row{
 	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	In:       func(p *plan.Plan) bool { return p.Objects != nil },
 	Draw:     func(d *scenario.Draw) { d.Plan.Objects = new(d.Spread(d.Rand.Between(4, 12))) },
-	Start: func(e *scenario.Env) scenario.Running {
-		return scenario.Running{Done: StartObjects(e.Connect(""), e.Plan).Done}
-	},
+	Start:    startObjects,
 }
 
 const (
@@ -62,105 +61,124 @@ func (v version) metadata() []byte {
 
 func metadataSubject(name int) string { return fmt.Sprint("$O.files.M.", name) }
 
-// StartObjects runs p.Objects on a client that nothing else uses.
-func StartObjects(client scenario.Client, p *plan.Plan) *Objects {
+func startObjects(e *scenario.Env) scenario.Running {
+	client, p := e.Connect(""), e.Plan
 	o := &Objects{script: script{client: client}, spec: p.Objects, abandoned: map[string]bool{}, config: object{
 		"name": objectStream, "subjects": []string{"$O.files.C.>", "$O.files.M.>"}, "num_replicas": p.SafeReplicas(),
 		"discard": "new", "allow_rollup_hdrs": true, "allow_direct": true,
 	}}
-	client.At(o.spec.AtMillis*millisecond, func() {
-		o.call(apiRequest("STREAM.CREATE."+objectStream, o.config), 0, func(*reply) { o.step(0) })
-	})
-	return o
+	return o.run(o.story)
 }
 
-func (o *Objects) step(at int) {
-	if at == len(o.spec.Steps) || at > 1 && o.client.Steady() {
-		o.whenSteady(o.audit)
+func (o *Objects) story() {
+	o.client.SleepUntil(o.spec.AtMillis * millisecond)
+	o.client.Ensure(apiRequest("STREAM.CREATE."+objectStream, o.config))
+	for i, key := range o.spec.Steps {
+		if i > 1 && o.client.Steady() {
+			break
+		}
+		o.step(keyed.Key(key).Rand("objects"))
+		o.client.Sleep(time.Duration(o.spec.EveryMillis) * time.Millisecond)
+	}
+
+	o.client.AwaitSteady()
+	o.audit()
+}
+
+// step checks the metadata of an object, and then gets or puts the object.
+func (o *Objects) step(r *keyed.Rand) {
+	name := r.Below(objectNames)
+	info := o.query(apiRequest("STREAM.MSG.GET."+objectStream, object{"last_by_subj": metadataSubject(name)}), messageNotFound)
+	v := o.current[name]
+	o.expect(bytes.Equal(info.Message.Data, v.metadata()), "object", "object %d is %q, want %q", name, info.Message.Data, v.metadata())
+
+	if v.chunks > 0 && r.Chance(500) {
+		o.download(v)
 		return
 	}
-	r := keyed.Key(o.spec.Steps[at]).Rand("objects")
-	name, next := r.Below(objectNames), func() { o.after(o.spec.EveryMillis, func() { o.step(at + 1) }) }
-	o.call(apiRequest("STREAM.MSG.GET."+objectStream, object{"last_by_subj": metadataSubject(name)}), messageNotFound, func(info *reply) {
-		v := o.current[name]
-		o.expect(bytes.Equal(info.Message.Data, v.metadata()), "object", "object %d is %q, want %q", name, info.Message.Data, v.metadata())
-		if v.chunks > 0 && r.Chance(500) {
-			o.download(v, next)
-			return
-		}
-		o.upload(r.Between(0, chunksMax), func(v version) { o.replace(name, v, info.Message.Seq, next) })
-	})
+	next := o.upload(r.Between(0, chunksMax))
+	o.replace(name, next, info.Message.Seq)
 }
 
 // upload publishes the chunks of a new version. If one fails, it purges them and starts over.
-func (o *Objects) upload(chunks int, done func(version)) {
-	o.ids++
-	v := version{o.ids, chunks}
-	var publishes []func(func())
-	for i := range chunks {
-		publishes = append(publishes, func(answered func()) {
-			o.client.Once(scenario.Request{Subject: v.subject(), Body: v.chunk(i)}, func(a *scenario.Answer) {
-				if _, ok := succeeded(a); !ok {
+func (o *Objects) upload(chunks int) version {
+	for {
+		o.ids++
+		v := version{o.ids, chunks}
+		var publishes []func()
+		for i := range chunks {
+			publishes = append(publishes, func() {
+				ack := o.client.Request(scenario.Request{Subject: v.subject(), Body: v.chunk(i)})
+				if !ack.Succeeded() {
 					o.abandoned[v.subject()] = true
 				}
-				answered()
 			})
-		})
-	}
-	scenario.Together(publishes, func() {
-		if o.abandoned[v.subject()] {
-			o.purge(v, func() { o.poll(func() { o.upload(chunks, done) }) })
-			return
 		}
-		done(v)
-	})
+		o.client.All(publishes...)
+
+		if !o.abandoned[v.subject()] {
+			return v
+		}
+		o.purge(v)
+		o.retrySlowly()
+	}
 }
 
 // replace makes v the current version of the object whose metadata has the sequence seq.
-func (o *Objects) replace(name int, v version, seq uint64, done func()) {
+func (o *Objects) replace(name int, v version, seq uint64) {
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Rollup: sub\r\nNats-Expected-Last-Subject-Sequence: %d\r\n\r\n", seq)
-	o.call(scenario.Request{Subject: metadataSubject(name), Header: header, Body: v.metadata()}, wrongLastSequence, func(*reply) {
-		previous := o.current[name]
-		o.current[name] = v
-		o.purge(previous, done)
-	})
+	o.client.Ensure(scenario.Request{Subject: metadataSubject(name), Header: header, Body: v.metadata()}, wrongLastSequence)
+
+	previous := o.current[name]
+	o.current[name] = v
+	o.purge(previous)
 }
 
-func (o *Objects) purge(v version, done func()) {
-	o.call(apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()}), 0, func(*reply) { done() })
+func (o *Objects) purge(v version) {
+	o.client.Ensure(apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()}))
 }
 
 // download reads the chunks of a version, and starts over with a new consumer if deliveries were lost.
-func (o *Objects) download(v version, done func()) {
-	o.client.WhenReady(func() {
-		o.ids++
-		inbox, received, ended := fmt.Sprint("_O.", o.ids), 0, false
-		end := func(next func()) {
-			if !ended {
-				ended = true
-				o.client.Unsubscribe(inbox, 0)
-				o.retry(next)
-			}
+func (o *Objects) download(v version) {
+	for complete := false; !complete; {
+		complete = o.tryDownload(v)
+		o.client.Retry()
+	}
+}
+
+// tryDownload waits for the last chunk or for a timeout, whichever comes first.
+func (o *Objects) tryDownload(v version) (complete bool) {
+	o.client.Await(o.client.WhenReady)
+	o.ids++
+	inbox, received := fmt.Sprint("_O.", o.ids), 0
+	create := apiRequest("CONSUMER.CREATE."+objectStream, object{"stream_name": objectStream, "config": object{
+		"deliver_subject": inbox, "filter_subject": v.subject(), "ack_policy": "none", "max_deliver": 1,
+		"flow_control": true, "idle_heartbeat": 5 * second, "mem_storage": true, "num_replicas": 1,
+	}})
+
+	ended := scenario.NewSignal(o.client)
+	o.client.Subscribe(inbox, inbox, func(m *scenario.Answer) {
+		d, ok := response.ParseDelivery(m.Reply)
+		if ended.Fired() || !ok || d.ConsumerSeq != uint64(received+1) {
+			return
 		}
-		o.client.Subscribe(inbox, inbox, func(m *scenario.Answer) {
-			d, ok := response.ParseDelivery(m.Reply)
-			if ended || !ok || d.ConsumerSeq != uint64(received+1) {
-				return
-			}
-			// nats.go takes the chunk with nothing pending for the last one.
-			o.expect(bytes.Equal(m.Payload, v.chunk(received)) && d.Pending == uint64(v.chunks-received-1), "object",
-				"chunk %d of %s is %.10q, with %d pending", received, v.metadata(), m.Payload, d.Pending)
-			if received++; received == v.chunks {
-				end(done)
-			}
-		})
-		o.client.Once(apiRequest("CONSUMER.CREATE."+objectStream, object{"stream_name": objectStream, "config": object{
-			"deliver_subject": inbox, "filter_subject": v.subject(), "ack_policy": "none", "max_deliver": 1,
-			"flow_control": true, "idle_heartbeat": 5 * second, "mem_storage": true, "num_replicas": 1,
-		}}), func(*scenario.Answer) {
-			o.client.At(o.client.Now()+scenario.AnswerMax, func() { end(func() { o.download(v, done) }) })
-		})
+		// nats.go takes the chunk with nothing pending for the last one.
+		o.expect(bytes.Equal(m.Payload, v.chunk(received)) && d.Pending == uint64(v.chunks-received-1), "object",
+			"chunk %d of %s is %.10q, with %d pending", received, v.metadata(), m.Payload, d.Pending)
+		received++
+		if received == v.chunks {
+			ended.Fire()
+		}
 	})
+	o.client.Go(func() {
+		o.client.Request(create)
+		o.client.Sleep(time.Duration(scenario.AnswerMax))
+		ended.Fire()
+	})
+
+	ended.Wait()
+	o.client.Unsubscribe(inbox, 0)
+	return received == v.chunks
 }
 
 // audit seals the bucket and compares its messages with the current objects.
@@ -177,16 +195,14 @@ func (o *Objects) audit() {
 
 	// The request names what sealing implies. Without that, a repeat after a lost answer is refused.
 	maps.Copy(o.config, object{"sealed": true, "deny_delete": true, "deny_purge": true, "allow_rollup_hdrs": false})
-	o.call(apiRequest("STREAM.UPDATE."+objectStream, o.config), 0, func(*reply) {
-		o.readAll(objectStream, 1, func(r *reply) {
-			if m := &r.Message; !o.abandoned[m.Subject] {
-				got = append(got, m.Subject+" "+string(m.Data))
-			}
-		}, func() {
-			o.finished = true
-			slices.Sort(got)
-			slices.Sort(want)
-			o.expect(slices.Equal(got, want), "object", "the bucket holds %.24q, want %.24q", got, want)
-		})
-	})
+	o.client.Ensure(apiRequest("STREAM.UPDATE."+objectStream, o.config))
+	for r := range o.storedMessages(objectStream, 1) {
+		if m := &r.Message; !o.abandoned[m.Subject] {
+			got = append(got, m.Subject+" "+string(m.Data))
+		}
+	}
+
+	slices.Sort(got)
+	slices.Sort(want)
+	o.expect(slices.Equal(got, want), "object", "the bucket holds %.24q, want %.24q", got, want)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -54,71 +55,63 @@ func startOperator(e *scenario.Env) scenario.Running {
 		replicas = e.Plan.SafeReplicas()
 	}
 
-	steps := []func(func()){ensure(o.client, "STREAM.CREATE."+roamingStream, `{"name":%q,"num_replicas":%d}`, roamingStream, replicas)}
-	for i, key := range e.Steps {
-		r := keyed.Key(key).Rand("operator")
-		together := []func(func()){o.publish, func(done func()) { o.move(r, done) }, func(done func()) { o.monitor(r, done) }}
-		steps = append(steps,
-			func(done func()) { e.At(int64(i)*e.EveryMillis*millisecond, done) },
-			func(done func()) { scenario.Together(together, done) })
-	}
-	steps = append(steps, o.whenSteady, o.compare, o.checkAccount)
+	return o.run(func() {
+		o.client.Ensure(scenario.API("STREAM.CREATE."+roamingStream, `{"name":%q,"num_replicas":%d}`, roamingStream, replicas))
+		for i, key := range e.Steps {
+			r := keyed.Key(key).Rand("operator")
+			e.SleepUntil(int64(i) * e.EveryMillis * millisecond)
+			e.All(o.publish, func() { o.move(r) }, func() { o.monitor(r) })
+		}
 
-	scenario.InTurn(steps, func() { o.finished = true })
-	return scenario.Running{Done: o.Done}
+		o.client.AwaitSteady()
+		o.compare()
+		o.checkAccount()
+	})
 }
 
-func (o *operator) publish(done func()) {
-	o.call(numbered(roamingStream, o.published+1), wrongLastSequence, func(*reply) {
-		o.published++
-		done()
-	})
+func (o *operator) publish() {
+	o.client.Ensure(numbered(roamingStream, o.published+1), wrongLastSequence)
+	o.published++
 }
 
 // move asks for a move, and every other time cancels it while it may be under way. Either request may be refused.
-func (o *operator) move(r *keyed.Rand, done func()) {
+func (o *operator) move(r *keyed.Rand) {
 	from := object{"server": world.Name(r.Below(o.plan.Nodes))}
-	cancels, delay := r.Chance(500), int64(r.LogBetween(1, 300))*millisecond
+	cancels, delay := r.Chance(500), time.Duration(r.LogBetween(1, 300))*time.Millisecond
 
-	o.system.Once(apiRequest("ACCOUNT.STREAM.MOVE.$G."+roamingStream, from), func(a *scenario.Answer) {
-		if _, moves := succeeded(a); !moves || !cancels {
-			done()
-			return
-		}
-		o.system.At(o.system.Now()+delay, func() {
-			o.system.Once(apiRequest("ACCOUNT.STREAM.CANCEL_MOVE.$G."+roamingStream, nil), func(*scenario.Answer) { done() })
-		})
-	})
+	moves := o.system.Request(apiRequest("ACCOUNT.STREAM.MOVE.$G."+roamingStream, from)).Succeeded()
+	if moves && cancels {
+		o.system.Sleep(delay)
+		o.system.Request(apiRequest("ACCOUNT.STREAM.CANCEL_MOVE.$G."+roamingStream, nil))
+	}
 }
 
 // monitor asks all servers for a document, and checks the first that arrives.
-func (o *operator) monitor(r *keyed.Rand, done func()) {
+func (o *operator) monitor(r *keyed.Rand) {
 	request := keyed.Pick(r, monitoringRequests...)
-	o.system.Once(scenario.Request{Subject: "$SYS.REQ." + request.subject, Body: []byte(request.body)}, func(a *scenario.Answer) {
-		defer done()
-		if a == nil {
-			return
-		}
+	a := o.system.Request(scenario.Request{Subject: "$SYS.REQ." + request.subject, Body: []byte(request.body)})
+	if a == nil {
+		return
+	}
 
-		var got struct {
-			Error *response.Error `json:"error"`
-			Data  json.RawMessage `json:"data"`
-		}
-		sound := json.Unmarshal(a.Payload, &got) == nil && got.Error == nil && len(got.Data) > 0
-		o.expect(sound, "monitoring-failed", "%s %s was answered with status %d, %s", request.subject, request.body, a.Status, a.Payload)
-	})
+	var got struct {
+		Error *response.Error `json:"error"`
+		Data  json.RawMessage `json:"data"`
+	}
+	sound := json.Unmarshal(a.Payload, &got) == nil && got.Error == nil && len(got.Data) > 0
+	o.expect(sound, "monitoring-failed", "%s %s was answered with status %d, %s", request.subject, request.body, a.Status, a.Payload)
 }
 
-func (o *operator) compare(done func()) {
+func (o *operator) compare() {
 	var got, want []string
 	for seq := range o.published {
 		want = append(want, fmt.Sprint(seq+1))
 	}
 
-	o.readAll(roamingStream, 1, func(r *reply) { got = append(got, string(r.Message.Data)) }, func() {
-		o.expect(slices.Equal(got, want), "not-conserved", "after its moves %s has the messages %v, want %v", roamingStream, got, want)
-		done()
-	})
+	for r := range o.storedMessages(roamingStream, 1) {
+		got = append(got, string(r.Message.Data))
+	}
+	o.expect(slices.Equal(got, want), "not-conserved", "after its moves %s has the messages %v, want %v", roamingStream, got, want)
 }
 
 // accountInfo is what INFO says of an account, as far as it is checked.
@@ -127,10 +120,8 @@ type accountInfo struct {
 }
 
 // checkAccount expects the account to count the plan's streams and this one. Those of other scenarios come and go.
-func (o *operator) checkAccount(done func()) {
-	query(&o.script, "INFO", func(info *accountInfo) {
-		least := len(o.plan.Streams) + 1
-		o.expect(info.Streams >= least, "monitoring-failed", "the account counts %d streams, want at least %d", info.Streams, least)
-		done()
-	})
+func (o *operator) checkAccount() {
+	info := scenario.Query[accountInfo](o.client, apiRequest("INFO", nil))
+	least := len(o.plan.Streams) + 1
+	o.expect(info.Streams >= least, "monitoring-failed", "the account counts %d streams, want at least %d", info.Streams, least)
 }

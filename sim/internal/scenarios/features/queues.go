@@ -1,7 +1,6 @@
 package features
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
@@ -81,19 +80,22 @@ func drawQueueConsumers(q *plan.Queue, r *keyed.Rand) {
 
 func startQueues(e *scenario.Env) scenario.Running {
 	var queues []*Queue
-	var reads []func(func())
 	for i := range e.Plan.Queues {
 		q := StartQueue(e.Admin(), &e.Plan.Queues[i])
 		for k := range q.poisons {
 			q.poisons[k] = NewPoison(e.Plan, q.consumer(k))
 		}
-		queues, reads = append(queues, q), append(reads, q.ReadBack)
+		queues = append(queues, q)
 	}
 
 	return scenario.Running{
-		Seen:     queues,
-		Done:     func() bool { return !slices.ContainsFunc(queues, func(q *Queue) bool { return !q.Done() }) },
-		ReadBack: func(done func()) { scenario.InTurn(reads, done) },
+		Seen: queues,
+		Done: func() bool { return !slices.ContainsFunc(queues, func(q *Queue) bool { return !q.Done() }) },
+		ReadBack: func() {
+			for _, q := range queues {
+				q.ReadBack()
+			}
+		},
 		Judge: func() {
 			for _, q := range queues {
 				judgeQueue(q, plan.ClocksOf(e.Plan), e.WrongAt)
@@ -126,7 +128,7 @@ type Queue struct {
 	Held []int
 
 	poisons   []Poison // by consumer
-	busy      int      // running workers and publishers
+	finished  bool     // the publisher and all workers have ended
 	published bool     // no message is to come
 	// repeated says that a request to create something was sent more than once, so that a copy of it may still be on its way.
 	repeated bool
@@ -162,10 +164,10 @@ type QueuePeek struct {
 
 // StartQueue schedules the creation of a queue and the step-downs of its leader.
 func StartQueue(client scenario.Client, spec *plan.Queue) *Queue {
-	q := &Queue{client: client, Spec: spec, Dropped: history.Never, Gone: history.Never, busy: 1}
+	q := &Queue{client: client, Spec: spec, Dropped: history.Never, Gone: history.Never}
 	q.Deliveries = make([][]QueueDelivery, len(spec.Consumers))
 	q.poisons = make([]Poison, len(spec.Consumers))
-	client.At(spec.AtMillis*1_000_000, q.create)
+	client.Go(q.story)
 	for _, at := range spec.StepMillis {
 		client.At(at*1_000_000, func() {
 			client.Once(scenario.Request{Subject: "$JS.API.STREAM.LEADER.STEPDOWN." + spec.Name}, func(*scenario.Answer) {})
@@ -175,25 +177,43 @@ func StartQueue(client scenario.Client, spec *plan.Queue) *Queue {
 }
 
 // Done reports whether the publisher and all workers have finished.
-func (q *Queue) Done() bool { return q.busy == 0 }
+func (q *Queue) Done() bool { return q.finished }
 
-// insist repeats a request until it is not refused.
-func (q *Queue) insist(subject string, config map[string]any, done func()) {
-	body, err := json.Marshal(config)
-	if err != nil {
-		panic("scenario: a configuration of a queue cannot be encoded: " + err.Error())
+// story creates the queue, and runs the publisher, a worker for each consumer, and the changes that the plan asks for.
+func (q *Queue) story() {
+	q.client.SleepUntil(q.Spec.AtMillis * millisecond)
+	q.create()
+
+	parts := []func(){q.publish}
+	for i := range q.Spec.Consumers {
+		q.createConsumer(i)
+		parts = append(parts, func() { q.work(i) })
 	}
-	q.client.Once(scenario.Request{Subject: subject, Body: body}, func(m *scenario.Answer) {
-		answered := m != nil && m.Status != response.NoResponders
-		if answered && !refused(m) {
-			done()
+	if q.Spec.PauseMillis > 0 {
+		parts = append(parts, func() { q.client.Go(q.pause) }) // The queue may finish before the pause is due.
+	}
+	if q.Spec.DropMillis > 0 {
+		parts = append(parts, q.drop)
+	}
+	q.client.All(parts...)
+	q.finished = true
+}
+
+// insist is like Client.Ensure, but notes whether the request was repeated.
+func (q *Queue) insist(endpoint string, config object) {
+	for {
+		a := q.client.Request(apiRequest(endpoint, config))
+		if a.Succeeded() {
 			return
 		}
+
 		q.repeated = true
-		if !answered || !q.client.Rotten() {
-			q.client.Later(func() { q.insist(subject, config, done) })
+		if answered := a != nil && a.Status != response.NoResponders; answered {
+			q.client.Retry()
+		} else {
+			q.client.Pause()
 		}
-	})
+	}
 }
 
 func (q *Queue) create() {
@@ -205,16 +225,12 @@ func (q *Queue) create() {
 		"name": q.Spec.Name, "subjects": []string{q.Spec.Name + ".>"}, "retention": retention, "storage": "file",
 		"allow_direct": true, "num_replicas": max(q.Spec.Replicas, 1),
 	}
-	q.insist("$JS.API.STREAM.CREATE."+q.Spec.Name, config, func() { q.createConsumer(0) })
+	q.insist("STREAM.CREATE."+q.Spec.Name, config)
 }
 
 func (q *Queue) consumer(i int) string { return q.Spec.Name + ".q" + strconv.Itoa(i) }
 
 func (q *Queue) createConsumer(i int) {
-	if i == len(q.Spec.Consumers) {
-		q.begin()
-		return
-	}
 	c := &q.Spec.Consumers[i]
 	config := map[string]any{
 		"durable_name": "q" + strconv.Itoa(i), "ack_policy": "explicit", "deliver_policy": "all",
@@ -223,116 +239,89 @@ func (q *Queue) createConsumer(i int) {
 	if c.Key >= 0 {
 		config["filter_subject"] = q.Spec.Subject(c.Key)
 	}
-	q.insist("$JS.API.CONSUMER.DURABLE.CREATE."+q.consumer(i), map[string]any{"stream_name": q.Spec.Name, "config": config},
-		func() { q.createConsumer(i + 1) })
-}
-
-// begin starts the publisher and a worker for each consumer.
-func (q *Queue) begin() {
-	q.publish()
-	for i := range q.Spec.Consumers {
-		q.busy++
-		q.work(i)
-	}
-	if at := q.Spec.PauseMillis; at > 0 {
-		q.client.At(at*1_000_000, q.pause)
-	}
-	if at := q.Spec.DropMillis; at > 0 {
-		q.busy++
-		q.client.At(at*1_000_000, q.drop)
-	}
+	q.insist("CONSUMER.DURABLE.CREATE."+q.consumer(i), map[string]any{"stream_name": q.Spec.Name, "config": config})
 }
 
 func (q *Queue) publish() {
-	if len(q.Sent) == q.Spec.Count {
-		q.published = true
-		q.busy--
-		return
-	}
-	number := len(q.Sent) + 1
-	key := int(q.client.Key().Below(uint64(q.Spec.Keys), "queue", uint64(number)))
-	q.Sent = append(q.Sent, QueueMessage{Key: key, Return: history.Never})
-	q.client.Once(scenario.Request{Subject: q.Spec.Subject(key), Body: []byte(strconv.Itoa(number))}, func(m *scenario.Answer) {
-		var a response.Result
-		if m != nil && m.Status == 0 && json.Unmarshal(m.Payload, &a) == nil && a.Error == nil {
-			q.Sent[number-1].Seq, q.Sent[number-1].Return = a.Seq, q.client.Now()
+	for number := 1; number <= q.Spec.Count; number++ {
+		key := int(q.client.Key().Below(uint64(q.Spec.Keys), "queue", uint64(number)))
+		q.Sent = append(q.Sent, QueueMessage{Key: key, Return: history.Never})
+
+		a := q.client.Request(scenario.Request{Subject: q.Spec.Subject(key), Body: []byte(strconv.Itoa(number))})
+		if ack, ok := succeeded(a); ok {
+			q.Sent[number-1].Seq, q.Sent[number-1].Return = ack.Seq, q.client.Now()
 		}
-		q.client.At(q.client.Now()+q.Spec.EveryMillis*1_000_000, q.publish)
-	})
+		q.client.Sleep(time.Duration(q.Spec.EveryMillis) * time.Millisecond)
+	}
+	q.published = true
 }
 
 // pause pauses the first consumer.
 func (q *Queue) pause() {
-	until := q.client.Now() + q.Spec.PauseForMillis*1_000_000
-	body := fmt.Appendf(nil, `{"pause_until":%q}`, time.Unix(0, world.Epoch+until).UTC().Format(time.RFC3339Nano))
-	q.client.Once(scenario.Request{Subject: "$JS.API.CONSUMER.PAUSE." + q.consumer(0), Body: body}, func(m *scenario.Answer) {
-		if m != nil && m.Status == 0 && !refused(m) {
-			q.Paused, q.PausedUntil = q.client.Now(), until
-		}
-	})
+	q.client.SleepUntil(q.Spec.PauseMillis * millisecond)
+	until := q.client.Now() + q.Spec.PauseForMillis*millisecond
+	date := time.Unix(0, world.Epoch+until).UTC().Format(time.RFC3339Nano)
+
+	a := q.client.Request(scenario.API("CONSUMER.PAUSE."+q.consumer(0), `{"pause_until":%q}`, date))
+	if a.Succeeded() {
+		q.Paused, q.PausedUntil = q.client.Now(), until
+	}
 }
 
 // drop deletes the last consumer.
 func (q *Queue) drop() {
-	last := len(q.Spec.Consumers) - 1
-	q.Dropped = min(q.Dropped, q.client.Now())
-	q.client.Ask(scenario.Request{Subject: "$JS.API.CONSUMER.DELETE." + q.consumer(last)}, func(m *scenario.Answer) {
-		var a response.Result
-		if json.Unmarshal(m.Payload, &a) != nil || a.Error != nil && a.Error.ErrCode != consumerNotFound {
-			q.client.Later(q.drop)
-			return
-		}
-		q.Gone = q.client.Now()
-		q.busy--
-	})
+	q.client.SleepUntil(q.Spec.DropMillis * millisecond)
+	q.Dropped = q.client.Now()
+	request := apiRequest("CONSUMER.DELETE."+q.consumer(len(q.Spec.Consumers)-1), nil)
+	q.client.Repeat(request, func(a *scenario.Answer) bool { return a.Succeeded(consumerNotFound) })
+	q.Gone = q.client.Now()
 }
 
 // work pulls messages for a consumer until nothing is left and the run is about to end, or the consumer is deleted.
 func (q *Queue) work(i int) {
-	if i == len(q.Spec.Consumers)-1 && q.Dropped != history.Never {
-		q.busy--
-		return
+	dropped := func() bool { return i == len(q.Spec.Consumers)-1 && q.Dropped != history.Never }
+	for !dropped() && !q.client.Steady() {
+		q.pull(i)
+		q.client.Pause()
 	}
-	if !q.client.Steady() {
-		q.pull(i, func() { q.work(i) })
-		return
-	}
-	q.client.Ask(scenario.Request{Subject: "$JS.API.CONSUMER.INFO." + q.consumer(i)}, func(m *scenario.Answer) {
+
+	for !dropped() {
 		var info struct {
 			Error      *response.Error `json:"error"`
 			AckPending uint64          `json:"num_ack_pending"`
 			Pending    uint64          `json:"num_pending"`
 			Paused     bool            `json:"paused"`
 		}
+		decoded := q.client.Insist(apiRequest("CONSUMER.INFO."+q.consumer(i), nil)).Decode(&info)
+
 		lastUnanswered := len(q.Sent) > 0 && q.Sent[len(q.Sent)-1].Return == history.Never // a shrunk plan may send nothing
 		publishing := len(q.Sent) < q.Spec.Count || lastUnanswered && !q.published
+		empty := info.Pending == 0 && info.AckPending == 0
 		switch {
-		case json.Unmarshal(m.Payload, &info) != nil || info.Error != nil || publishing && info.Pending+info.AckPending == 0:
-			q.client.Later(func() { q.work(i) })
-		case info.Pending == 0 && info.AckPending == 0:
-			q.busy--
+		case !decoded, info.Error != nil, empty && publishing:
+		case empty:
+			return
 		case info.Paused && q.client.Now() > q.PausedUntil: // the clock of the server was set back
-			request := scenario.Request{Subject: "$JS.API.CONSUMER.PAUSE." + q.consumer(i)}
-			q.client.Ask(request, func(*scenario.Answer) { q.client.Later(func() { q.work(i) }) })
+			q.client.Insist(apiRequest("CONSUMER.PAUSE."+q.consumer(i), nil))
 		default:
 			if info.Pending == 0 && info.AckPending == 1 {
 				q.poisons[i].End()
 			}
-			q.pull(i, func() { q.work(i) })
+			q.pull(i)
 		}
-	})
+		q.client.Pause()
+	}
 }
 
 // pull asks for a few messages and answers each.
-func (q *Queue) pull(i int, done func()) {
-	q.client.WhenReady(func() {
-		asked := q.client.Now()
-		pull := scenario.Pull{
-			Consumer: q.consumer(i), Inbox: "_Q.q", Batch: 5, ExpiresNanos: second,
-			Each: func(m *scenario.Answer) { q.delivered(i, asked, m) },
-		}
-		q.client.Pull(pull, func(*scenario.Answer) { q.client.Later(done) })
-	})
+func (q *Queue) pull(i int) {
+	q.client.Await(q.client.WhenReady)
+	asked := q.client.Now()
+	pull := scenario.Pull{
+		Consumer: q.consumer(i), Inbox: "_Q.q", Batch: 5, ExpiresNanos: second,
+		Each: func(m *scenario.Answer) { q.delivered(i, asked, m) },
+	}
+	q.client.Fetch(pull)
 }
 
 // delivered records a delivery. The client drops, naks or acks the message, sometimes after checking that the stream has it.
@@ -356,9 +345,12 @@ func (q *Queue) delivered(i int, asked int64, m *scenario.Answer) {
 	case !q.client.Steady() && roll < spec.VanishPerMille+spec.NakPerMille:
 		q.client.Respond(m, "-NAK")
 	case roll%4 == 0:
-		q.peek(number, meta.StreamSeq, func() { q.ack(i, at) })
+		q.client.Go(func() {
+			q.peek(number, meta.StreamSeq)
+			q.ack(i, at)
+		})
 	default:
-		q.ack(i, at)
+		q.client.Go(func() { q.ack(i, at) })
 	}
 }
 
@@ -366,84 +358,70 @@ func (q *Queue) delivered(i int, asked int64, m *scenario.Answer) {
 func (q *Queue) ack(i, at int) {
 	d := &q.Deliveries[i][at]
 	d.Acked = q.client.Now()
-	q.client.Once(scenario.Request{Subject: d.reply}, func(m *scenario.Answer) {
-		if m != nil && m.Status == 0 {
-			q.Deliveries[i][at].Confirmed = q.client.Now()
-		}
-	})
+	m := q.client.Request(scenario.Request{Subject: d.reply})
+	if m != nil && m.Status == 0 {
+		q.Deliveries[i][at].Confirmed = q.client.Now()
+	}
 }
 
 // peek reads a message by its sequence.
-func (q *Queue) peek(number int, seq uint64, done func()) {
+func (q *Queue) peek(number int, seq uint64) {
 	call := q.client.Now()
 	ask := scenario.Request{Subject: "$JS.API.DIRECT.GET." + q.Spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
-	q.client.Once(ask, func(m *scenario.Answer) {
-		if m != nil && (m.Status == 0 || m.Status == 404) {
-			q.Peeks = append(q.Peeks, QueuePeek{Number: number, Call: call, Return: q.client.Now(), Found: m.Status == 0})
-		}
-		done()
-	})
+	m := q.client.Request(ask)
+	if m != nil && (m.Status == 0 || m.Status == 404) {
+		q.Peeks = append(q.Peeks, QueuePeek{Number: number, Call: call, Return: q.client.Now(), Found: m.Status == 0})
+	}
 }
 
-// ReadBack reads the messages that a settled queue still holds, then calls next.
-func (q *Queue) ReadBack(next func()) {
+// ReadBack reads the messages that a settled queue still holds.
+func (q *Queue) ReadBack() {
 	q.Settled = q.Done()
 	if !q.Settled {
-		next()
 		return
 	}
-	q.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.INFO." + q.Spec.Name}, func(m *scenario.Answer) {
-		var info response.Result
-		if json.Unmarshal(m.Payload, &info) != nil || info.Error != nil {
-			if q.client.Rotten() {
-				next()
-				return
-			}
-			q.client.Later(func() { q.ReadBack(next) })
-			return
-		}
-		q.Read = true
-		var reads []func(done func())
-		for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
-			reads = append(reads, func(done func()) { q.readSeq(seq, done) })
-		}
-		scenario.Together(reads, func() { q.lookForRevival(next) })
-	})
+
+	request := apiRequest("STREAM.INFO."+q.Spec.Name, nil)
+	info, ok := succeeded(q.client.Repeat(request, func(a *scenario.Answer) bool { return a.Succeeded() || q.client.Rotten() }))
+	if !ok {
+		return
+	}
+
+	q.Read = true
+	var reads []func()
+	for seq := max(info.State.First, 1); seq <= info.State.Last; seq++ {
+		reads = append(reads, func() { q.readSeq(seq) })
+	}
+	q.client.All(reads...)
+	q.lookForRevival()
 }
 
 // lookForRevival asks whether the deleted consumer exists, if a late copy of a request may have created it again.
-func (q *Queue) lookForRevival(next func()) {
+func (q *Queue) lookForRevival() {
 	if !q.repeated || q.Gone == history.Never {
-		next()
 		return
 	}
-	q.client.Ask(scenario.Request{Subject: "$JS.API.CONSUMER.INFO." + q.consumer(len(q.Spec.Consumers)-1)}, func(m *scenario.Answer) {
-		var a response.Result
-		if json.Unmarshal(m.Payload, &a) != nil || a.Error != nil && a.Error.ErrCode != consumerNotFound && !q.client.Rotten() {
-			q.client.Later(func() { q.lookForRevival(next) })
-			return
-		}
-		q.Revived = a.Error == nil
-		next()
-	})
+	request := apiRequest("CONSUMER.INFO."+q.consumer(len(q.Spec.Consumers)-1), nil)
+	info := q.client.Repeat(request, func(a *scenario.Answer) bool { return a.Succeeded(consumerNotFound) || q.client.Rotten() })
+	q.Revived = info.Succeeded()
 }
 
-func (q *Queue) readSeq(seq uint64, done func()) {
-	ask := scenario.Request{Subject: "$JS.API.DIRECT.GET." + q.Spec.Name, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}
-	q.client.Ask(ask, func(m *scenario.Answer) {
+func (q *Queue) readSeq(seq uint64) {
+	for {
+		m := q.client.Insist(scenario.API("DIRECT.GET."+q.Spec.Name, `{"seq":%d}`, seq))
 		number, err := strconv.Atoi(string(m.Payload))
 		switch {
 		case m.Status == 0 && err == nil:
 			q.Held = append(q.Held, number)
+			return
 		case m.Status == 404:
+			return
 		case q.client.Rotten():
 			q.Read = false // bytes are damaged
-		default:
-			q.client.Later(func() { q.readSeq(seq, done) })
 			return
 		}
-		done()
-	})
+		q.client.Pause()
+	}
 }
 
 // judgeQueue checks a stream with interest or work queue retention. A message stays until every matching consumer has acknowledged it and is

@@ -5,7 +5,6 @@ package features
 
 import (
 	"encoding/json"
-	"fmt"
 	"strings"
 
 	"weir/sim/internal/plan"
@@ -27,15 +26,15 @@ func refused(a *scenario.Answer) bool {
 	return !ok || result.Error != nil
 }
 
+// conclusive reports whether the answer to a direct get is a message or "not found". An error says nothing about the message.
+func conclusive(a *scenario.Answer) bool { return a.Status == 0 || a.Status == 404 }
+
 // ensure returns a step that repeats an idempotent API request until it succeeds. The step never ends on a damaged single server.
 func ensure(client scenario.Client, subject, format string, args ...any) func(done func()) {
 	return func(done func()) {
-		client.Ask(scenario.Request{Subject: "$JS.API." + subject, Body: fmt.Appendf(nil, format, args...)}, func(a *scenario.Answer) {
-			if !refused(a) {
-				done()
-			} else if !client.Rotten() {
-				client.Later(func() { ensure(client, subject, format, args...)(done) })
-			}
+		client.Go(func() {
+			client.Ensure(scenario.API(subject, format, args...))
+			done()
 		})
 	}
 }

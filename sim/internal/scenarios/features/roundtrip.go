@@ -21,7 +21,7 @@ var RoundTripRow = scenario.Row{
 	Name: "round-trip", PerMille: 1000, Epilogue: true, AvoidsDamage: true,
 	In:    func(p *plan.Plan) bool { return p.RoundTrip != nil },
 	Draw:  func(d *scenario.Draw) { d.Plan.RoundTrip = &plan.RoundTrip{} },
-	Start: func(e *scenario.Env) scenario.Running { return scenario.Running{Done: StartRoundTrip(e).Done} },
+	Start: startRoundTrip,
 }
 
 // RoundTrip checks that whatever state a run has reached can be backed up and restored. It backs up all streams of an account, deletes them,
@@ -55,39 +55,47 @@ const roundTripBytesMax = 256 << 10
 // lastRequestsMax is how long the last requests of other clients may take to have their effect.
 const lastRequestsMax = time.Second
 
-// StartRoundTrip starts the round trip. The faults and all other clients must have ended.
-func StartRoundTrip(e *scenario.Env) *RoundTrip {
+// startRoundTrip starts the round trip. The faults and all other clients must have ended.
+func startRoundTrip(e *scenario.Env) scenario.Running {
 	client, p := e.Connect(""), e.Plan
 	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
 	t.clocks, t.world, t.retentions = plan.ClocksOf(p), e.World, map[string]string{}
 	t.identities, t.startedAt = map[string]string{}, client.Now()
-	client.At(client.Now()+int64(lastRequestsMax), t.begin)
-	return t
+	return t.run(t.story)
 }
 
-func (t *RoundTrip) begin() {
-	query(&t.script, "STREAM.LIST", func(list *streamList) {
-		if t.world.HasDeadRoute() || t.copiesAdvance(list) || t.awaitsOrigin(list) {
-			t.client.At(t.client.Now()+int64(lastRequestsMax), t.begin)
-			return
+func (t *RoundTrip) story() {
+	var backups, deletions []func()
+	var restored []*trip
+	for _, s := range t.awaitRest().Streams {
+		trip := &trip{RoundTrip: t, name: s.Config.Name}
+		deletions = append(deletions, trip.delete)
+		t.retentions[trip.name] = s.Config.Retention
+		damaged := t.world.Damaged(func(stream string) bool { return stream == trip.name })
+		costly := s.State.Bytes > roundTripBytesMax || strings.HasPrefix(trip.name, manyPrefix)
+		if !costly && !damaged {
+			backups = append(backups, trip.backUp)
+			restored = append(restored, trip)
 		}
+	}
 
-		var backups, deletions, restores []func(func())
-		for _, s := range list.Streams {
-			trip := &trip{RoundTrip: t, name: s.Config.Name}
-			deletions = append(deletions, trip.delete)
-			t.retentions[trip.name] = s.Config.Retention
-			damaged := t.world.Damaged(func(stream string) bool { return stream == trip.name })
-			costly := s.State.Bytes > roundTripBytesMax || strings.HasPrefix(trip.name, manyPrefix)
-			if !costly && !damaged {
-				backups = append(backups, trip.backUp)
-				restores = append(restores, trip.restore)
-			}
+	t.client.All(backups...)
+	t.client.All(deletions...)
+	for _, trip := range restored {
+		trip.restore()
+	}
+}
+
+// awaitRest lists the streams once nothing is on its way to them.
+func (t *RoundTrip) awaitRest() *streamList {
+	for {
+		t.client.Sleep(lastRequestsMax)
+		list := scenario.Query[streamList](t.client, apiRequest("STREAM.LIST", nil))
+		changing := t.world.HasDeadRoute() || t.copiesAdvance(list) || t.awaitsOrigin(list)
+		if !changing {
+			return list
 		}
-		scenario.Together(backups, func() {
-			scenario.Together(deletions, func() { scenario.InTurn(restores, func() { t.finished = true }) })
-		})
-	})
+	}
 }
 
 // copiesAdvance reports whether a mirror or source is behind its origin, and was not at the same place in the previous list.
@@ -117,18 +125,6 @@ func (t *RoundTrip) awaitsOrigin(list *streamList) bool {
 
 type streamList struct {
 	Streams []streamInfo `json:"streams"`
-}
-
-// query repeats a request to the API until it succeeds, and decodes the response.
-func query[T any](s *script, api string, done func(*T)) {
-	s.client.Ask(apiRequest(api, nil), func(a *scenario.Answer) {
-		decoded := new(T)
-		if _, ok := succeeded(a); !ok || json.Unmarshal(a.Payload, decoded) != nil {
-			s.retry(func() { query(s, api, done) })
-			return
-		}
-		done(decoded)
-	})
 }
 
 // streamInfo is what STREAM.INFO says, as far as it is compared.
@@ -257,23 +253,21 @@ type trip struct {
 }
 
 // look describes the stream and takes a backup of it.
-func (t *trip) look(done func(*view)) {
-	// A consumer that has ended releases its messages over several entries, and is in no list that would explain that.
-	consumers, releasing := t.interest()
-	if releasing {
-		t.retry(func() { t.look(done) })
-		return
-	}
+func (t *trip) look() *view {
+	for {
+		// A consumer that has ended releases its messages over several entries, and is in no list that would explain that.
+		consumers, releasing := t.interest()
+		if releasing {
+			t.client.Retry()
+			continue
+		}
 
-	query(&t.script, "STREAM.INFO."+t.name, func(info *streamInfo) {
-		query(&t.script, "CONSUMER.LIST."+t.name, func(list *struct{ Consumers []consumerInfo }) {
-			if left, _ := t.interest(); left < consumers {
-				t.look(done)
-				return
-			}
-			TakeBackup(t.client, t.name, t.withConsumers, func(a *Archive) { done(&view{*info, list.Consumers, a}) })
-		})
-	})
+		info := scenario.Query[streamInfo](t.client, apiRequest("STREAM.INFO."+t.name, nil))
+		list := scenario.Query[struct{ Consumers []consumerInfo }](t.client, apiRequest("CONSUMER.LIST."+t.name, nil))
+		if remaining, _ := t.interest(); remaining >= consumers {
+			return &view{*info, list.Consumers, TakeBackup(t.client, t.name, t.withConsumers)}
+		}
+	}
 }
 
 // interest returns how many consumers the leader of an interest stream has, and whether it is still removing what none of them wants.
@@ -302,74 +296,74 @@ func (t *trip) noteMQTTDeadline() {
 // shortMQTTTimersMax is how long after the end of the other clients the short timers of MQTT sessions have run out.
 const shortMQTTTimersMax = 4 * time.Second
 
-func (t *trip) backUp(done func()) {
-	// A timer that runs out during the round trip would excuse any missing message, so the short ones are awaited.
+// awaitShortMQTTTimers sets mqttDeadline. A timer that runs out during the round trip would excuse any missing message, so it first waits
+// for the short ones.
+func (t *trip) awaitShortMQTTTimers() {
 	t.noteMQTTDeadline()
-	if t.mqttDeadline != 0 && time.Duration(t.client.Now()-t.startedAt) < shortMQTTTimersMax {
-		t.retry(func() { t.backUp(done) })
-		return
+	for t.mqttDeadline != 0 && time.Duration(t.client.Now()-t.startedAt) < shortMQTTTimersMax {
+		t.client.Retry()
+		t.noteMQTTDeadline()
 	}
+}
 
+func (t *trip) backUp() {
 	withoutPerMille := uint64(200)
 	if t.retentions[t.name] == "interest" { // it has to keep messages that nobody is owed
 		withoutPerMille = 500
 	}
 	t.withConsumers = slices.Contains(t.without, checkNoConsumers) || !t.client.Key().Chance(withoutPerMille, "without consumers "+t.name)
-	t.look(func(v *view) {
+
+	for t.before == nil {
+		t.awaitShortMQTTTimers()
+		v := t.look()
 		// A copy that has just connected reports no lag yet, and a consumer that has just stored its dead letter has nothing pending.
-		if v.archive.LastSeq != v.State.Last && !v.expires() {
-			t.backUp(done)
-			return
+		changedMeanwhile := v.archive.LastSeq != v.State.Last && !v.expires()
+		if !changedMeanwhile {
+			t.before = v
 		}
+	}
 
-		t.before = v
-		taken, _ := v.archive.read()
-		t.identities[t.name], _, _ = strings.Cut(taken.state.Lineage, ":")
-		done()
-	})
+	taken, _ := t.before.archive.read()
+	t.identities[t.name], _, _ = strings.Cut(taken.state.Lineage, ":")
 }
 
-func (t *trip) delete(done func()) {
-	t.client.Ask(apiRequest("STREAM.DELETE."+t.name, nil), func(a *scenario.Answer) {
-		var got reply
-		answered := a.Status == 0 && json.Unmarshal(a.Payload, &got) == nil
-		if !answered || got.Error != nil && got.Error.ErrCode != streamNotFound && !got.Error.IsUnconfirmedDeletion() {
-			t.retry(func() { t.delete(done) })
-			return
-		}
-		done()
-	})
+func (t *trip) delete() {
+	for !StreamDeleted(t.client.Insist(apiRequest("STREAM.DELETE."+t.name, nil))) {
+		t.client.Retry()
+	}
 }
 
-func (t *trip) restore(done func()) {
+// StreamDeleted reports whether an answer to STREAM.DELETE says that the stream is gone.
+func StreamDeleted(a *scenario.Answer) bool {
+	var got response.Result
+	return a.Decode(&got) && (got.Error == nil || got.Error.ErrCode == streamNotFound || got.Error.IsUnconfirmedDeletion())
+}
+
+func (t *trip) restore() {
 	archive := t.before.archive
 	archive.ChunkBytes = roundTripBytesMax
 	// One replica shows the same state at a third of the cost, wherever the stream was placed.
 	delete(archive.Config, "placement")
 	archive.Config["num_replicas"] = 1
-	archive.Restore(t.client, func(refusal string) {
-		if refusal != "" {
-			t.expect(slices.Contains(t.without, checkRefusals), "restore-refused", "the backup of %s cannot be restored: %s", t.name, refusal)
-			done()
-			return
-		}
-		t.look(func(after *view) {
-			difference := t.compare(after)
-			t.expect(difference == "", "round-trip", "%s is not as it was backed up: %s", t.name, difference)
-			var pulls []func(func())
-			for i := range after.consumers {
-				pulls = append(pulls, func(done func()) { t.goOn(&after.consumers[i], after.expires(), done) })
-			}
-			scenario.InTurn(pulls, func() { t.delete(done) })
-		})
-	})
+	refusal := archive.Restore(t.client)
+	if refusal != "" {
+		t.expect(slices.Contains(t.without, checkRefusals), "restore-refused", "the backup of %s cannot be restored: %s", t.name, refusal)
+		return
+	}
+
+	after := t.look()
+	difference := t.compare(after)
+	t.expect(difference == "", "round-trip", "%s is not as it was backed up: %s", t.name, difference)
+	for i := range after.consumers {
+		t.goOn(&after.consumers[i], after.expires())
+	}
+	t.delete()
 }
 
 // goOn pulls from a restored consumer. It must deliver nothing that was acknowledged, and something if it has messages and may.
-func (t *trip) goOn(c *consumerInfo, expires bool, done func()) {
+func (t *trip) goOn(c *consumerInfo, expires bool) {
 	o := c.options()
 	if o.DeliverSubject != "" || len(o.Groups) > 0 || c.mayEnd() || c.Pending+uint64(c.AckPending) == 0 {
-		done()
 		return
 	}
 	delivered := 0
@@ -380,12 +374,11 @@ func (t *trip) goOn(c *consumerInfo, expires bool, done func()) {
 			c.Name, t.name, d.StreamSeq, c.AckFloor.Stream)
 	}
 	pull := scenario.Pull{Consumer: t.name + "." + c.Name, Inbox: "_T.t", Batch: 2, Each: each}
-	t.client.Pull(pull, func(last *scenario.Answer) {
-		waits := o.PauseUntil != "" || o.Replay == "original" || o.Metadata["weir.order_per_subject"] == "true" ||
-			o.MaxAckPending > 0 && c.AckPending >= o.MaxAckPending
-		refused := last != nil && last.Status == 404
-		t.expect(delivered > 0 || !refused || c.Pending == 0 || waits || expires, "round-trip",
-			"the restored consumer %s of %s has %d messages pending, and delivers none", c.Name, t.name, c.Pending)
-		done()
-	})
+	last := t.client.Fetch(pull)
+
+	waits := o.PauseUntil != "" || o.Replay == "original" || o.Metadata["weir.order_per_subject"] == "true" ||
+		o.MaxAckPending > 0 && c.AckPending >= o.MaxAckPending
+	refused := last != nil && last.Status == 404
+	t.expect(delivered > 0 || !refused || c.Pending == 0 || waits || expires, "round-trip",
+		"the restored consumer %s of %s has %d messages pending, and delivers none", c.Name, t.name, c.Pending)
 }

@@ -74,36 +74,38 @@ type Schedules struct {
 	client scenario.Client
 	spec   *plan.Schedules
 	seen   []*ScheduleSeen
-	busy   int
-	end    int64 // when the repeating schedules were ended
+	// finished is set once all schedules are published.
+	finished bool
 }
 
 // StartSchedules creates the stream and publishes the schedules at their times.
 func StartSchedules(client scenario.Client, spec *plan.Schedules) *Schedules {
-	s := &Schedules{client: client, spec: spec, busy: 1}
-	s.create()
+	s := &Schedules{client: client, spec: spec}
+	client.Go(s.story)
 	return s
 }
 
-func (s *Schedules) create() {
+func (s *Schedules) story() {
 	body := fmt.Appendf(nil, `{"name":%q,"subjects":["%s.>"],"storage":"file","allow_direct":true,"num_replicas":%d,"allow_msg_schedules":true}`,
 		s.spec.Name, s.spec.Name, max(s.spec.Replicas, 1))
-	s.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.CREATE." + s.spec.Name, Body: body}, func(a *scenario.Answer) {
-		if refused(a) && !s.client.Rotten() {
-			s.later(s.create)
-			return
-		}
-		s.busy--
-		for i := range s.spec.Each {
-			s.seen = append(s.seen, &ScheduleSeen{})
-			s.busy++
-			s.client.At(s.spec.Each[i].AtMillis*1_000_000, func() { s.publish(i) })
-		}
-	})
+	create := scenario.Request{Subject: "$JS.API.STREAM.CREATE." + s.spec.Name, Body: body}
+	for refused(s.client.Insist(create)) && !s.client.Rotten() {
+		s.pause()
+	}
+
+	var publishes []func()
+	for i := range s.spec.Each {
+		s.seen = append(s.seen, &ScheduleSeen{})
+		publishes = append(publishes, func() { s.publish(i) })
+	}
+	s.client.All(publishes...)
+	s.finished = true
 }
 
 func (s *Schedules) publish(i int) {
 	spec := &s.spec.Each[i]
+	s.client.SleepUntil(spec.AtMillis * millisecond)
+
 	pattern := fmt.Sprintf("@every %ds", spec.Seconds)
 	if !spec.Repeats {
 		pattern = "@at " + time.Unix(0, world.Epoch+s.due(i)).UTC().Format(time.RFC3339Nano)
@@ -112,26 +114,19 @@ func (s *Schedules) publish(i int) {
 		Subject: fmt.Sprintf("%s.at.%d", s.spec.Name, i), Body: strconv.AppendInt(nil, int64(i), 10),
 		Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Schedule: %s\r\nNats-Schedule-Target: %s.to.%d\r\n\r\n", pattern, s.spec.Name, i),
 	}
-	if !spec.Sourced {
-		s.send(i, ask)
-		return
-	}
-	source := fmt.Sprintf("%s.from.%d", s.spec.Name, i)
-	s.client.Once(scenario.Request{Subject: source, Body: ask.Body}, func(a *scenario.Answer) {
-		if !refused(a) {
+	if spec.Sourced {
+		source := fmt.Sprintf("%s.from.%d", s.spec.Name, i)
+		ack := s.client.Request(scenario.Request{Subject: source, Body: ask.Body})
+		if ack.Succeeded() {
 			ask.Header = fmt.Appendf(bytes.TrimSuffix(ask.Header, []byte("\r\n")), "Nats-Schedule-Source: %s\r\n\r\n", source)
 			ask.Body = []byte("replaced by the source")
 		}
-		s.send(i, ask)
-	})
-}
+	}
 
-func (s *Schedules) send(i int, ask scenario.Request) {
-	s.client.Once(ask, func(a *scenario.Answer) {
-		if s.busy--; !refused(a) {
-			s.seen[i].AckedAt = s.client.Now()
-		}
-	})
+	ack := s.client.Request(ask)
+	if ack.Succeeded() {
+		s.seen[i].AckedAt = s.client.Now()
+	}
 }
 
 // due returns when a one-shot schedule should fire.
@@ -140,84 +135,68 @@ func (s *Schedules) due(i int) int64 {
 }
 
 // Read reads the stream back, once the schedules that do not repeat have fired, or are overdue.
-func (s *Schedules) Read(done func()) {
+func (s *Schedules) Read() {
+	for !s.finished && !s.client.Rotten() {
+		s.pause()
+	}
 	if s.client.Rotten() {
-		done()
 		return
 	}
-	if s.busy > 0 {
-		s.later(func() { s.Read(done) })
-		return
+
+	for i := range s.seen {
+		s.awaitFiring(i)
 	}
-	s.wait(0, func() { s.finish(done) })
+	// The purge ends the schedules that repeat.
+	purge := scenario.API("STREAM.PURGE."+s.spec.Name, `{"filter":"%s.at.*"}`, s.spec.Name)
+	for refused(s.client.Insist(purge)) {
+		s.pause()
+	}
+	s.readFired()
 }
 
-func (s *Schedules) later(f func()) { s.client.At(s.client.Now()+retryNanos, f) }
+func (s *Schedules) pause() { s.client.Sleep(time.Duration(retryNanos)) }
 
-// wait waits until each one-shot schedule from i on has fired, which removes it, or is overdue.
-func (s *Schedules) wait(i int, done func()) {
-	if i == len(s.seen) {
-		done()
-		return
-	}
-	ask := scenario.Request{
-		Subject: "$JS.API.DIRECT.GET." + s.spec.Name,
-		Body:    fmt.Appendf(nil, `{"last_by_subj":"%s.at.%d"}`, s.spec.Name, i),
-	}
-	s.client.Ask(ask, func(a *scenario.Answer) {
-		now := s.client.Now()
-		if !s.spec.Each[i].Repeats && a.Status != 404 && now <= max(s.due(i), s.seen[i].AckedAt)+ScheduleOverdue+second {
-			s.client.At(now+second, func() { s.wait(i, done) })
+// awaitFiring waits until a one-shot schedule has fired, which removes it, or is overdue.
+func (s *Schedules) awaitFiring(i int) {
+	deadline := max(s.due(i), s.seen[i].AckedAt) + ScheduleOverdue + second
+	for {
+		a := s.client.Insist(scenario.API("DIRECT.GET."+s.spec.Name, `{"last_by_subj":"%s.at.%d"}`, s.spec.Name, i))
+		if s.spec.Each[i].Repeats || a.Status == 404 || s.client.Now() > deadline {
 			return
 		}
-		s.wait(i+1, done)
-	})
-}
-
-// finish ends the schedules that repeat, and reads what was published.
-func (s *Schedules) finish(done func()) {
-	request := scenario.Request{Subject: "$JS.API.STREAM.PURGE." + s.spec.Name, Body: fmt.Appendf(nil, `{"filter":"%s.at.*"}`, s.spec.Name)}
-	s.client.Ask(request, func(a *scenario.Answer) {
-		if refused(a) {
-			s.later(func() { s.finish(done) })
-			return
-		}
-		s.end = s.client.Now()
-		s.read(1, done)
-	})
-}
-
-// read reads the published messages from a sequence on.
-func (s *Schedules) read(seq uint64, done func()) {
-	ask := scenario.Request{
-		Subject: "$JS.API.DIRECT.GET." + s.spec.Name,
-		Body:    fmt.Appendf(nil, `{"seq":%d,"next_by_subj":"%s.to.*"}`, seq, s.spec.Name),
+		s.client.Sleep(time.Second)
 	}
-	s.client.Ask(ask, func(a *scenario.Answer) {
+}
+
+// readFired reads what the schedules have published, and sets Final. They must just have ended.
+func (s *Schedules) readFired() {
+	endedAt := s.client.Now()
+	for seq := uint64(1); ; {
+		a := s.client.Insist(scenario.API("DIRECT.GET."+s.spec.Name, `{"seq":%d,"next_by_subj":"%s.to.*"}`, seq, s.spec.Name))
 		if a.Status == 404 {
-			s.Final = &SchedulesFinal{Seen: s.seen, At: s.end}
-			done()
+			s.Final = &SchedulesFinal{Seen: s.seen, At: endedAt}
 			return
 		}
+
 		at, err := time.Parse(time.RFC3339Nano, response.Field(a.Header, "Nats-Time-Stamp"))
 		found, noSeq := strconv.ParseUint(response.Field(a.Header, "Nats-Sequence"), 10, 64)
 		i, noSchedule := strconv.Atoi(string(a.Payload))
 		if a.Status == 0 && (noSchedule != nil || i >= len(s.seen)) {
 			s.client.Wrong("fired-wrong", "%s: a schedule published %q", s.spec.Name, a.Payload)
-			done()
 			return
 		}
 		if a.Status != 0 || err != nil || noSeq != nil {
-			s.later(func() { s.read(seq, done) })
-			return
+			s.pause()
+			continue
 		}
+
 		fired := Fired{At: at.UnixNano() - world.Epoch}
 		if next, err := time.Parse(time.RFC3339Nano, response.Field(a.Header, "Nats-Schedule-Next")); err == nil {
 			fired.Next = next.UnixNano() - world.Epoch
 		}
 		s.seen[i].Fired = append(s.seen[i].Fired, fired)
-		s.read(found+1, done)
-	})
+		seq = found + 1
+	}
 }
 
 // judgeSchedules checks scheduled messages: each due time fires once and never early, and missed times are coalesced into one message. If clocks

@@ -2,6 +2,7 @@ package features
 
 import (
 	"encoding/json"
+	"iter"
 	"time"
 
 	"weir/sim/internal/response"
@@ -78,16 +79,53 @@ func succeeded(a *scenario.Answer) (r reply, ok bool) {
 // after runs f after a number of milliseconds.
 func (s *script) after(millis int64, f func()) { s.client.At(s.client.Now()+millis*millisecond, f) }
 
-// call repeats a request until it succeeds or fails with the expected error code, which is 0 for none.
-func (s *script) call(r scenario.Request, expected int, done func(*reply)) {
-	s.client.Ask(r, func(a *scenario.Answer) {
-		var got reply
-		if a.Status != 0 || json.Unmarshal(a.Payload, &got) != nil || got.Error != nil && got.Error.ErrCode != expected {
-			s.retry(func() { s.call(r, expected, done) })
-			return
-		}
-		done(&got)
+// run starts the task of the script, which is finished when story returns.
+func (s *script) run(story func()) scenario.Running {
+	s.client.Go(func() {
+		story()
+		s.finished = true
 	})
+	return scenario.Running{Done: s.Done}
+}
+
+// stop finishes the script after a finding that it cannot go on from. It never returns.
+func (s *script) stop() {
+	s.finished = true
+	s.client.GiveUp()
+}
+
+// query repeats a request until it succeeds or fails with an expected error code.
+func (s *script) query(r scenario.Request, expected ...int) *reply {
+	return scenario.Query[reply](s.client, r, expected...)
+}
+
+// exists reports whether a stream exists.
+func (s *script) exists(stream string) bool {
+	return s.query(apiRequest("STREAM.INFO."+stream, nil), streamNotFound).Error == nil
+}
+
+// retrySlowly is Client.Retry with a longer pause, for conditions that take seconds.
+func (s *script) retrySlowly() {
+	s.client.Sleep(time.Second / 2)
+	s.client.Retry()
+}
+
+// storedMessages reads the messages of a stream from a sequence on.
+func (s *script) storedMessages(stream string, from uint64) iter.Seq[*reply] {
+	return func(yield func(*reply) bool) {
+		for seq := from; ; {
+			r := s.query(apiRequest("STREAM.MSG.GET."+stream, object{"seq": seq, "next_by_subj": ">"}), messageNotFound)
+			if r.Error != nil || !yield(r) {
+				return
+			}
+			seq = r.Message.Seq + 1
+		}
+	}
+}
+
+// call is query with a callback. The expected error code is 0 for none.
+func (s *script) call(r scenario.Request, expected int, done func(*reply)) {
+	s.client.Go(func() { done(s.query(r, expected)) })
 }
 
 func (s *script) retry(f func()) {
@@ -101,11 +139,10 @@ func (s *script) poll(f func()) { s.client.At(s.client.Now()+second/2, func() { 
 
 // whenSteady runs f once the faults have ended.
 func (s *script) whenSteady(f func()) {
-	if s.client.Steady() {
+	s.client.Go(func() {
+		s.client.AwaitSteady()
 		f()
-		return
-	}
-	s.retry(func() { s.whenSteady(f) })
+	})
 }
 
 // expect reports a finding unless ok.
@@ -117,13 +154,11 @@ func (s *script) expect(ok bool, class, format string, args ...any) {
 
 // readAll visits the messages of a stream from a sequence on, then calls done.
 func (s *script) readAll(stream string, from uint64, visit func(*reply), done func()) {
-	s.call(apiRequest("STREAM.MSG.GET."+stream, object{"seq": from, "next_by_subj": ">"}), messageNotFound, func(r *reply) {
-		if r.Error != nil {
-			done()
-			return
+	s.client.Go(func() {
+		for r := range s.storedMessages(stream, from) {
+			visit(r)
 		}
-		visit(r)
-		s.readAll(stream, r.Message.Seq+1, visit, done)
+		done()
 	})
 }
 

@@ -52,48 +52,49 @@ func startSparse(e *scenario.Env) scenario.Running {
 		mirror["compression"] = "s2"
 	}
 
-	steps := []func(func()){
-		ensure(s.client, "STREAM.CREATE."+sparseOrigin, "%s", encodeObject(origin)),
-		ensure(s.client, "STREAM.CREATE."+sparseMirror, "%s", encodeObject(mirror)),
-	}
-	for i, key := range e.Steps {
-		r := keyed.Key(key).Rand("sparse")
-		steps = append(steps, func(done func()) { e.At(int64(i)*e.EveryMillis*millisecond, done) })
-		steps = append(steps, slices.Repeat([]func(func()){s.publish}, r.Between(1, 8))...)
-		steps = append(steps, s.awaitMirror, func(done func()) { s.deleteOne(r, done) }, func(done func()) { s.jump(r, done) })
-	}
-	steps = append(steps, s.whenSteady, s.compare)
-	steps = append(steps, ensureConsumer(s.client, sparseMirror+".odd", never, `,"filter_subject":"`+sparseSubject(1)+`"`), s.consume)
+	return s.run(func() {
+		s.client.Ensure(apiRequest("STREAM.CREATE."+sparseOrigin, origin))
+		s.client.Ensure(apiRequest("STREAM.CREATE."+sparseMirror, mirror))
+		for i, key := range e.Steps {
+			r := keyed.Key(key).Rand("sparse")
+			e.SleepUntil(int64(i) * e.EveryMillis * millisecond)
+			for range r.Between(1, 8) {
+				s.publish()
+			}
+			s.awaitMirror()
+			s.deleteOne(r)
+			s.jump(r)
+		}
 
-	scenario.InTurn(steps, func() { s.finished = true })
-	return scenario.Running{Done: s.Done}
+		s.client.AwaitSteady()
+		s.compare()
+		e.Await(ensureConsumer(s.client, sparseMirror+".odd", never, `,"filter_subject":"`+sparseSubject(1)+`"`))
+		s.consume()
+	})
 }
 
 func sparseSubject(seq uint64) string { return sparseOrigin + "." + strconv.FormatUint(seq%2, 10) }
 
-func (s *sparse) publish(done func()) {
-	s.call(numbered(sparseSubject(s.next), s.next), wrongLastSequence, func(*reply) {
-		s.held = append(s.held, s.next)
-		s.next++
-		done()
-	})
+func (s *sparse) publish() {
+	s.client.Ensure(numbered(sparseSubject(s.next), s.next), wrongLastSequence)
+	s.held = append(s.held, s.next)
+	s.next++
 }
 
-func (s *sparse) awaitMirror(done func()) {
-	s.call(apiRequest("STREAM.INFO."+sparseMirror, nil), 0, func(r *reply) {
-		if r.State.Last < s.next-1 {
-			s.retry(func() { s.awaitMirror(done) })
+func (s *sparse) awaitMirror() {
+	for {
+		state := s.query(apiRequest("STREAM.INFO."+sparseMirror, nil)).State
+		if state.Last >= s.next-1 {
+			s.expect(state.Messages == uint64(len(s.held)), "sparse", "the mirror counts %d messages, want those of %v", state.Messages, s.held)
 			return
 		}
-		s.expect(r.State.Messages == uint64(len(s.held)), "sparse", "the mirror counts %d messages, want those of %v", r.State.Messages, s.held)
-		done()
-	})
+		s.client.Retry()
+	}
 }
 
 // deleteOne deletes any message of the mirror, every other time.
-func (s *sparse) deleteOne(r *keyed.Rand, done func()) {
+func (s *sparse) deleteOne(r *keyed.Rand) {
 	if r.Chance(500) {
-		done()
 		return
 	}
 
@@ -105,34 +106,32 @@ func (s *sparse) deleteOne(r *keyed.Rand, done func()) {
 	if i == 0 {
 		repeated = deleteFailed // the stream then begins behind the message
 	}
-	s.call(request, repeated, func(*reply) { done() })
+	s.client.Ensure(request, repeated)
 }
 
 // jump leaves a gap of about one of the sizes, or one that ends just below its next multiple.
-func (s *sparse) jump(r *keyed.Rand, done func()) {
+func (s *sparse) jump(r *keyed.Rand) {
 	size := keyed.Pick[uint64](r, pageSeqs, gapSeqs, gapSeqs, chunkSeqs)
 	if r.Chance(500) {
 		s.next += size - uint64(r.Below(3))
 	} else {
 		s.next = max(s.next, (s.next/size+1)*size-uint64(r.Below(4)))
 	}
-	s.call(apiRequest("STREAM.PURGE."+sparseOrigin, object{"seq": s.next}), 0, func(*reply) { done() })
+	s.client.Ensure(apiRequest("STREAM.PURGE."+sparseOrigin, object{"seq": s.next}))
 }
 
 // compare reads the mirror from message to message.
-func (s *sparse) compare(done func()) {
+func (s *sparse) compare() {
 	var got []uint64
-	s.readAll(sparseMirror, 1, func(r *reply) {
+	for r := range s.storedMessages(sparseMirror, 1) {
 		got = append(got, r.Message.Seq)
 		s.expectPayload(r.Message.Seq, r.Message.Data)
-	}, func() {
-		s.expect(slices.Equal(got, s.held), "sparse", "the mirror has the messages %v, want %v", got, s.held)
-		done()
-	})
+	}
+	s.expect(slices.Equal(got, s.held), "sparse", "the mirror has the messages %v, want %v", got, s.held)
 }
 
 // consume pulls the odd messages once. Those that arrive must leave none out, and count the rest.
-func (s *sparse) consume(done func()) {
+func (s *sparse) consume() {
 	odd := slices.DeleteFunc(slices.Clone(s.held), func(seq uint64) bool { return seq%2 == 0 })
 	began := s.client.Now()
 	var previous, skipped uint64 // the position of the last delivery, and the consumer sequences of recalled ones
@@ -150,7 +149,7 @@ func (s *sparse) consume(done func()) {
 		s.expect(inPlace || d.Count > 1, "sparse", "of the messages %v, one was delivered as %+v", odd, d)
 	}
 	pull := scenario.Pull{Consumer: sparseMirror + ".odd", Inbox: "_S.sparse", Batch: len(odd) + 1, ExpiresNanos: second, Each: each}
-	s.client.Pull(pull, func(*scenario.Answer) { done() })
+	s.client.Fetch(pull)
 }
 
 func (s *sparse) expectPayload(seq uint64, payload []byte) {

@@ -1,9 +1,9 @@
 package features
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
@@ -78,31 +78,33 @@ type TTLStream struct {
 	client scenario.Client
 	spec   *plan.TTLStream
 	seen   []*TTLSeen
-	busy   int
+	// finished is set once all messages are published and watched.
+	finished bool
 }
 
 // StartTTLStream creates the stream and publishes the messages at their times.
 func StartTTLStream(client scenario.Client, spec *plan.TTLStream) *TTLStream {
-	v := &TTLStream{client: client, spec: spec, busy: 1}
-	v.create()
+	v := &TTLStream{client: client, spec: spec}
+	client.Go(v.story)
 	return v
 }
 
-func (v *TTLStream) create() {
+func (v *TTLStream) story() {
 	body := fmt.Appendf(nil, `{"name":%q,"subjects":["%s.>"],"storage":"file","allow_direct":true,"num_replicas":%d,"max_msgs_per_subject":1,`+
 		`"allow_msg_ttl":true,"subject_delete_marker_ttl":%d}`, v.spec.Name, v.spec.Name, max(v.spec.Replicas, 1), 3600*second)
-	v.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.CREATE." + v.spec.Name, Body: body}, func(m *scenario.Answer) {
-		if refused(m) && !v.client.Rotten() {
-			v.client.Later(v.create)
-			return
-		}
-		v.busy--
-		for i := range v.spec.Messages {
-			v.seen = append(v.seen, &TTLSeen{})
-			v.busy++
-			v.client.At(v.spec.Messages[i].AtMillis*1_000_000, func() { v.publish(i) })
-		}
-	})
+	request := scenario.Request{Subject: "$JS.API.STREAM.CREATE." + v.spec.Name, Body: body}
+	v.client.Repeat(request, func(a *scenario.Answer) bool { return a.Succeeded() || v.client.Rotten() })
+
+	var lives []func()
+	for i := range v.spec.Messages {
+		v.seen = append(v.seen, &TTLSeen{})
+		lives = append(lives, func() {
+			v.publish(i)
+			v.watch(i)
+		})
+	}
+	v.client.All(lives...)
+	v.finished = true
 }
 
 func (v *TTLStream) subject(i int) string { return fmt.Sprintf("%s.%d", v.spec.Name, i) }
@@ -112,94 +114,82 @@ func (v *TTLStream) publish(i int) {
 	if seconds := v.spec.Messages[i].Seconds; seconds > 0 {
 		ttl = fmt.Sprint(seconds)
 	}
-	ask := scenario.Request{Subject: v.subject(i), Header: []byte("NATS/1.0\r\nNats-TTL: " + ttl + "\r\n\r\n"), Body: []byte("alive")}
-	c, seen := v.client, v.seen[i]
-	c.WhenReady(func() {
-		seen.SentAt = v.client.Now()
-		c.Once(ask, func(m *scenario.Answer) {
-			v.busy--
-			if m == nil || refused(m) {
-				return
-			}
-			seen.AckedAt = v.client.Now()
-			// Shortly before its end, and far from it, the message has to be there.
-			ttl := int64(v.spec.Messages[i].Seconds) * second
-			for _, part := range []int64{ttl / 2, ttl - second/4} {
-				if at := seen.SentAt + part; ttl > 0 && at > seen.AckedAt {
-					v.busy++
-					v.client.At(at, func() { v.look(i, func(TTLState) { v.busy-- }) })
-				}
-			}
-		})
-	})
+
+	v.client.SleepUntil(v.spec.Messages[i].AtMillis * millisecond)
+	v.client.Await(v.client.WhenReady)
+	v.seen[i].SentAt = v.client.Now()
+	ack := v.client.Request(scenario.Request{Subject: v.subject(i), Header: scenario.Header("Nats-TTL: " + ttl), Body: []byte("alive")})
+	if ack.Succeeded() {
+		v.seen[i].AckedAt = v.client.Now()
+	}
+}
+
+// watch looks at an acknowledged message far from its end, and shortly before it. The message has to be there both times.
+func (v *TTLStream) watch(i int) {
+	seen, ttl := v.seen[i], int64(v.spec.Messages[i].Seconds)*second
+	if seen.AckedAt == 0 || ttl <= 0 {
+		return
+	}
+
+	var looks []func()
+	for _, part := range []int64{ttl / 2, ttl - second/4} {
+		if at := seen.SentAt + part; at > seen.AckedAt {
+			looks = append(looks, func() {
+				v.client.SleepUntil(at)
+				v.look(i)
+			})
+		}
+	}
+	v.client.All(looks...)
 }
 
 // look reads what is on the subject of a message.
-func (v *TTLStream) look(i int, done func(TTLState)) {
-	ask := scenario.Request{Subject: "$JS.API.DIRECT.GET." + v.spec.Name, Body: fmt.Appendf(nil, `{"last_by_subj":%q}`, v.subject(i))}
-	v.client.Ask(ask, func(m *scenario.Answer) {
-		if m.Status != 0 && m.Status != 404 { // an error says nothing about the message
-			v.client.Later(func() { v.look(i, done) })
-			return
-		}
-		state := TTLNone
-		switch {
-		case string(m.Payload) == "alive":
-			state = TTLStored
-		case strings.Contains(string(m.Header), "Nats-Marker-Reason: MaxAge"):
-			state = TTLMarked
-		}
-		if seen := v.seen[i]; state != TTLStored && seen.GoneAt == 0 {
-			seen.GoneAt = v.client.Now()
-		}
-		done(state)
-	})
+func (v *TTLStream) look(i int) TTLState {
+	m := v.client.Repeat(scenario.API("DIRECT.GET."+v.spec.Name, `{"last_by_subj":%q}`, v.subject(i)), conclusive)
+	state := TTLNone
+	switch {
+	case string(m.Payload) == "alive":
+		state = TTLStored
+	case strings.Contains(string(m.Header), "Nats-Marker-Reason: MaxAge"):
+		state = TTLMarked
+	}
+
+	if seen := v.seen[i]; state != TTLStored && seen.GoneAt == 0 {
+		seen.GoneAt = v.client.Now()
+	}
+	return state
 }
 
 // Read reads the TTL stream back once every expiring message is gone or overdue.
-func (v *TTLStream) Read(done func()) {
+func (v *TTLStream) Read() {
+	for !v.finished && !v.client.Rotten() {
+		v.client.Pause()
+	}
 	if v.client.Rotten() {
-		done()
 		return
 	}
-	if v.busy > 0 {
-		v.client.Later(func() { v.Read(done) })
-		return
-	}
-	var reads []func(done func())
+
+	var reads []func()
 	for i := range v.seen {
-		reads = append(reads, func(done func()) { v.end(i, done) })
+		reads = append(reads, func() { v.end(i) })
 	}
-	scenario.Together(reads, func() { v.readLast(done) })
+	v.client.All(reads...)
+
+	info := scenario.Query[response.Result](v.client, apiRequest("STREAM.INFO."+v.spec.Name, nil))
+	v.Final = &TTLFinal{Seen: v.seen, Last: info.State.Last}
 }
 
 // end waits until a message has ended, or should have.
-func (v *TTLStream) end(i int, done func()) {
-	v.look(i, func(state TTLState) {
-		seen, now := v.seen[i], v.client.Now()
-		ttl := int64(v.spec.Messages[i].Seconds) * second
-		if state == TTLStored && ttl > 0 && now <= max(seen.AckedAt, seen.SentAt)+ttl+TTLOverdue {
-			v.client.At(now+second, func() { v.end(i, done) })
-			return
-		}
-		seen.Final, seen.FinalAt = state, now
-		done()
-	})
-}
+func (v *TTLStream) end(i int) {
+	seen, ttl := v.seen[i], int64(v.spec.Messages[i].Seconds)*second
+	deadline := max(seen.AckedAt, seen.SentAt) + ttl + TTLOverdue
 
-func (v *TTLStream) readLast(done func()) {
-	v.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.INFO." + v.spec.Name}, func(m *scenario.Answer) {
-		var info struct {
-			Error *response.Error      `json:"error"`
-			State response.StreamState `json:"state"`
-		}
-		if json.Unmarshal(m.Payload, &info) != nil || info.Error != nil {
-			v.client.Later(func() { v.readLast(done) })
-			return
-		}
-		v.Final = &TTLFinal{Seen: v.seen, Last: info.State.Last}
-		done()
-	})
+	state := v.look(i)
+	for state == TTLStored && ttl > 0 && v.client.Now() <= deadline {
+		v.client.Sleep(time.Second)
+		state = v.look(i)
+	}
+	seen.Final, seen.FinalAt = state, v.client.Now()
 }
 
 // judgeTTLs checks messages with TTLs: none expires early or remains long after its TTL, and exactly one marker replaces it. If clocks jump,

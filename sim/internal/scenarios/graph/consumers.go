@@ -20,70 +20,69 @@ func (s *stream) living() []*consumer {
 	return slices.DeleteFunc(slices.Clone(s.consumers), func(c *consumer) bool { return !c.current() })
 }
 
-func (o *owner) addConsumer(r *keyed.Rand, done func()) {
+func (o *owner) addConsumer(r *keyed.Rand) {
 	s := o.stream
 	if len(s.living()) >= consumersMax || o.doubtAt != 0 {
-		done()
 		return
 	}
 	o.graph.consumers++
 	c := &consumer{
 		period: requested(o.client.Now()), name: fmt.Sprint("c", o.graph.consumers), acked: map[*message]bool{}, withheld: map[uint64]string{},
 	}
-	o.putConsumer(c, o.drawConsumer(r, c.name), func() {
-		if len(c.configs) > 0 {
-			c.begun = o.client.Now()
-			s.consumers = append(s.consumers, c)
-		}
-		done()
-	})
+	o.putConsumer(c, o.drawConsumer(r, c.name))
+	if len(c.configs) > 0 {
+		c.begun = o.client.Now()
+		s.consumers = append(s.consumers, c)
+	}
 }
 
-// withConsumer calls f with one of the living consumers. Without one it adds one instead.
-func (o *owner) withConsumer(r *keyed.Rand, done func(), f func(*consumer)) {
+// pickOrAddConsumer returns one of the living consumers. If there is none, it adds one instead, and returns nil.
+func (o *owner) pickOrAddConsumer(r *keyed.Rand) *consumer {
 	if living := o.stream.living(); len(living) > 0 {
-		f(keyed.Pick(r, living...))
+		return keyed.Pick(r, living...)
+	}
+	o.addConsumer(r)
+	return nil
+}
+
+func (o *owner) updateConsumer(r *keyed.Rand) {
+	c := o.pickOrAddConsumer(r)
+	if c == nil {
 		return
 	}
-	o.addConsumer(r, done)
-}
-
-func (o *owner) updateConsumer(r *keyed.Rand, done func()) {
-	o.withConsumer(r, done, func(c *consumer) {
-		d := &draft{owner: o, r: r, config: clone(c.config)}
-		d.change(consumerFields(), append(drawFields(r, consumerFieldNames), keyed.Pick(r, "filter_subject", "max_deliver", "description")))
-		o.putConsumer(c, d.config, done)
-	})
+	d := &draft{owner: o, r: r, config: clone(c.config)}
+	d.change(consumerFields(), append(drawFields(r, consumerFieldNames), keyed.Pick(r, "filter_subject", "max_deliver", "description")))
+	o.putConsumer(c, d.config)
 }
 
 // putConsumer creates or updates a consumer, and records the configuration if it is accepted.
-func (o *owner) putConsumer(c *consumer, config object, done func()) {
+func (o *owner) putConsumer(c *consumer, config object) {
 	v := convert[consumerVersion](config)
 	v.period = requested(o.client.Now())
 	if len(c.configs) > 0 && c.configs[len(c.configs)-1].DeliverSubject != v.DeliverSubject {
 		// A new deliver subject gets all pending messages at once, whatever their delays.
 		maps.DeleteFunc(c.withheld, func(_ uint64, why string) bool { return why == longNak })
 	}
-	o.change("CONSUMER.DURABLE.CREATE."+o.name+"."+c.name, object{"stream_name": o.name, "config": config}, func(refusal *response.Error) {
-		if refusal == nil {
-			v.begun = o.client.Now()
-			if len(c.configs) > 0 {
-				c.configs[len(c.configs)-1].ended = v.begun
-			}
-			c.config = config
-			c.configs = append(c.configs, v)
-		} else if o.doubtAt != 0 && len(c.configs) > 0 {
-			c.unknown = true // the reason may not have held for an earlier attempt
+	refusal := o.change("CONSUMER.DURABLE.CREATE."+o.name+"."+c.name, object{"stream_name": o.name, "config": config})
+	if refusal == nil {
+		v.begun = o.client.Now()
+		if len(c.configs) > 0 {
+			c.configs[len(c.configs)-1].ended = v.begun
 		}
-		done()
-	})
+		c.config = config
+		c.configs = append(c.configs, v)
+	} else if o.doubtAt != 0 && len(c.configs) > 0 {
+		c.unknown = true // the reason may not have held for an earlier attempt
+	}
 }
 
-func (o *owner) deleteConsumer(r *keyed.Rand, done func()) {
-	o.withConsumer(r, done, func(c *consumer) {
-		c.mayEnd = o.client.Now()
-		o.change("CONSUMER.DELETE."+o.name+"."+c.name, nil, func(*response.Error) { done() })
-	})
+func (o *owner) deleteConsumer(r *keyed.Rand) {
+	c := o.pickOrAddConsumer(r)
+	if c == nil {
+		return
+	}
+	c.mayEnd = o.client.Now()
+	o.change("CONSUMER.DELETE."+o.name+"."+c.name, nil)
 }
 
 // delivery is a message that a consumer has delivered.
@@ -94,19 +93,19 @@ type delivery struct {
 	reply   string
 }
 
-func (o *owner) fetch(r *keyed.Rand, done func()) {
+func (o *owner) fetch(r *keyed.Rand) {
 	if living := o.stream.living(); len(living) > 0 {
-		o.fetchFrom(keyed.Pick(r, living...), r, done)
+		o.fetchFrom(keyed.Pick(r, living...), r)
 		return
 	}
-	o.publish(r, done)
+	o.publish(r)
 }
 
 // pushTime is how long an owner listens to a push consumer.
 const pushTime = 100 * time.Millisecond
 
 // fetchFrom takes some messages from a consumer and then answers them.
-func (o *owner) fetchFrom(c *consumer, r *keyed.Rand, done func()) {
+func (o *owner) fetchFrom(c *consumer, r *keyed.Rand) {
 	c.asked = true
 	var got []delivery
 	listening := true
@@ -122,34 +121,35 @@ func (o *owner) fetchFrom(c *consumer, r *keyed.Rand, done func()) {
 		o.checkNotWithheld(c, d.seq)
 		got = append(slices.DeleteFunc(got, func(earlier delivery) bool { return earlier.seq == d.seq }), d)
 	}
-	answerAll := func() {
-		listening = false
-		var replies []func(func())
-		for _, d := range got {
-			replies = append(replies, func(done func()) { o.answer(c, d, r, done) })
-		}
-		scenario.Together(replies, done)
+	o.listen(c, r, receive)
+	listening = false
+
+	var replies []func()
+	for _, d := range got {
+		replies = append(replies, func() { o.answer(c, d, r) })
 	}
+	o.client.All(replies...)
+}
+
+// listen sends one pull request, or subscribes to a push consumer for pushTime.
+func (o *owner) listen(c *consumer, r *keyed.Rand, receive func(*answer)) {
 	config := c.configs[len(c.configs)-1]
 	if config.DeliverSubject == "" {
 		pull := scenario.Pull{Consumer: o.name + "." + c.name, Inbox: "_G.g", Batch: r.Between(1, 5), Each: receive}
 		if len(config.Groups) > 0 {
 			pull.Members = fmt.Sprintf(`,"group":%q`, config.Groups[0])
 		}
-		o.client.Pull(pull, func(*answer) { answerAll() })
+		o.client.Fetch(pull)
 		return
 	}
-	o.client.WhenReady(func() {
-		sid := fmt.Sprint(c.name, "-", o.client.Now())
-		group, _ := c.config["deliver_group"].(string)
-		o.client.QueueSubscribe(sid, config.DeliverSubject, group, receive)
-		o.client.Flush(func() {
-			o.client.At(o.client.Now()+int64(pushTime), func() {
-				o.client.Unsubscribe(sid, 0)
-				answerAll()
-			})
-		})
-	})
+
+	o.client.Await(o.client.WhenReady)
+	sid := fmt.Sprint(c.name, "-", o.client.Now())
+	group, _ := c.config["deliver_group"].(string)
+	o.client.QueueSubscribe(sid, config.DeliverSubject, group, receive)
+	o.client.Await(o.client.Flush)
+	o.client.Sleep(pushTime)
+	o.client.Unsubscribe(sid, 0)
 }
 
 // checkNotWithheld checks that a confirmed answer still counts, whatever has been changed, moved or restored since.
@@ -167,11 +167,10 @@ const defaultAckWait = 30 * time.Second
 var longNak = fmt.Sprintf(`-NAK {"delay":%d}`, ages)
 
 // answer acknowledges a delivery, refuses it, or lets it time out.
-func (o *owner) answer(c *consumer, d delivery, r *keyed.Rand, done func()) {
+func (o *owner) answer(c *consumer, d delivery, r *keyed.Rand) {
 	policy := c.configs[0].AckPolicy
 	body := keyed.Pick(r, "+ACK", "+ACK", "+ACK", "+TERM", "-NAK", longNak, "")
 	if body == "" || policy == "none" || body == longNak && !o.graph.uses(longNaks) {
-		done()
 		return
 	}
 	if body[0] == '+' {
@@ -184,13 +183,12 @@ func (o *owner) answer(c *consumer, d delivery, r *keyed.Rand, done func()) {
 		}
 	}
 	sentAt := o.client.Now()
-	o.client.Once(request{Subject: d.reply, Body: []byte(body)}, func(a *answer) {
-		// A push consumer may have passed its ack wait, and then repeats the delivery whatever delay comes too late.
-		leapt := !o.graph.clocks.TooEarly(sentAt+int64(defaultAckWait), o.client.Now())
-		late := c.config["deliver_subject"] != nil && (leapt || slices.ContainsFunc(c.configs, (*consumerVersion).waitsBriefly))
-		if a != nil && a.Status == 0 && len(a.Payload) == 0 && (body[0] == '+' || body == longNak && !late) {
-			c.withheld[d.seq] = body
-		}
-		done()
-	})
+	a := o.client.Request(request{Subject: d.reply, Body: []byte(body)})
+
+	// A push consumer may have passed its ack wait, and then repeats the delivery whatever delay comes too late.
+	leapt := !o.graph.clocks.TooEarly(sentAt+int64(defaultAckWait), o.client.Now())
+	late := c.config["deliver_subject"] != nil && (leapt || slices.ContainsFunc(c.configs, (*consumerVersion).waitsBriefly))
+	if a != nil && a.Status == 0 && len(a.Payload) == 0 && (body[0] == '+' || body == longNak && !late) {
+		c.withheld[d.seq] = body
+	}
 }

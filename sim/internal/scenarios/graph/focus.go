@@ -31,7 +31,7 @@ func (o *owner) drawFavoured(r *keyed.Rand) action {
 		names = []string{"read"}
 	}
 
-	all := append(actions(), action{"read", 0, true, func(o *owner, _ *keyed.Rand, done func()) { o.read(done) }})
+	all := append(actions(), action{"read", 0, true, func(o *owner, _ *keyed.Rand) { o.read() }})
 	name := keyed.Pick(r, names...)
 	return all[slices.IndexFunc(all, func(a action) bool { return a.name == name })]
 }

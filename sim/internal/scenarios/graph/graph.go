@@ -22,7 +22,6 @@ import (
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
-	"weir/sim/internal/scenario"
 )
 
 // Env is what the graph needs of the simulation.
@@ -53,13 +52,12 @@ type Graph struct {
 	links []*link
 	// consumers counts the consumers, which all have different names. A late ack can therefore never reach a successor.
 	consumers int
-	working   int // owners with steps left
 	finished  bool
 }
 
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
-	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), clocks: plan.ClocksOf(p), scaled: p.Node.Scale > 0, working: p.Graph.Streams}
+	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), clocks: plan.ClocksOf(p), scaled: p.Node.Scale > 0}
 	for i := range g.spec.Streams {
 		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i), seen: map[place]*message{}}
 		if i == 0 && g.spec.Via == plan.ViaAccount {
@@ -72,10 +70,24 @@ func Start(env Env, p *plan.Plan) *Graph {
 		o := g.owners[key%uint64(len(g.owners))]
 		o.steps = append(o.steps, step{key: key, at: int64(i) * g.spec.EveryMillis * int64(time.Millisecond)})
 	}
-	for _, o := range g.owners {
-		o.create(keyed.Key(g.spec.Config).Rand("graph stream", uint64(o.index)), o.nextStep)
-	}
+	g.client().Go(g.run)
 	return g
+}
+
+func (g *Graph) run() {
+	var owners []func()
+	for _, o := range g.owners {
+		owners = append(owners, o.run)
+	}
+	g.client().All(owners...)
+
+	g.conclude()
+	g.promoteMirrors()
+	// Only with lowered thresholds do sweeps take several steps. In the other runs the round trip gets the streams as they are.
+	if g.scaled {
+		g.dismantle()
+	}
+	g.finished = true
 }
 
 // Done reports whether the graph has been judged, or cannot be because one of its streams is damaged.
@@ -102,67 +114,49 @@ func (g *Graph) uses(kind string) bool {
 // catchUpMax is how long copies and sourcing consumers may take to follow the last change once the faults have ended.
 const catchUpMax = time.Minute
 
-// ownerFinished begins the verdict after the last step of the last owner.
-func (g *Graph) ownerFinished() {
-	g.working--
-	if g.working == 0 {
-		g.conclude(g.client().Now()+int64(catchUpMax), time.Second/2)
-	}
-}
-
 // conclude reads all streams and judges them, again and again until all is well or the deadline has passed. Origins are read before their
 // copies, so a message that moves meanwhile is seen at least once.
-func (g *Graph) conclude(deadline int64, pause time.Duration) {
-	var reads []func(func())
-	for _, o := range g.owners {
-		reads = append(reads, o.audit)
-	}
+func (g *Graph) conclude() {
 	client := g.client()
-	inTurn(reads, func() {
+	deadline := client.Now() + int64(catchUpMax)
+	for pause := time.Second / 2; ; pause = min(2*pause, catchUpMax/4) {
+		for _, o := range g.owners {
+			o.audit()
+		}
+
 		found := g.judge()
-		if found != nil && client.Now() < deadline {
-			client.At(client.Now()+int64(pause), func() { g.conclude(deadline, min(2*pause, catchUpMax/4)) })
+		if found == nil {
 			return
 		}
-		if found != nil {
+		if client.Now() >= deadline {
 			g.report(found)
+			return
 		}
-		g.promoteMirrors()
-	})
+		client.Sleep(pause)
+	}
 }
 
 // promoteMirrors follows the verdict with a failover: the mirrors of schedules take them over, and must not fire them again.
 func (g *Graph) promoteMirrors() {
-	var promotions []func(func())
 	for _, o := range g.owners {
 		if o.stream == nil || !o.stream.fired || o.stream.config().Mirror == nil {
 			continue
 		}
-		promotions = append(promotions, func(done func()) {
-			o.update(keyed.Key(g.spec.Config).Rand("graph promotion"), []string{"mirror"}, func() {
-				o.client.At(o.client.Now()+int64(time.Second), func() { o.read(done) })
-			})
-		})
+		o.update(keyed.Key(g.spec.Config).Rand("graph promotion"), "mirror")
+		o.client.Sleep(time.Second)
+		o.read()
 	}
-	inTurn(promotions, func() {
-		// Only then do sweeps take several steps. In the other runs the round trip gets the streams as they are.
-		if g.scaled {
-			g.dismantle()
-			return
-		}
-		g.finished = true
-	})
 }
 
 // dismantle ends the run with sweeps through all that it has left in the streams.
 func (g *Graph) dismantle() {
-	var streams []func(func())
+	var streams []func()
 	for _, o := range g.owners {
 		if o.stream != nil && o.stream.config().Retention != workQueue {
 			streams = append(streams, o.dismantle)
 		}
 	}
-	scenario.Together(streams, func() { g.finished = true })
+	g.client().All(streams...)
 }
 
 // violation is a broken rule.

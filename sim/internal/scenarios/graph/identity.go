@@ -16,35 +16,30 @@ type place struct {
 }
 
 // identify finds the identity of the stream, or "". It asks for a sourcing consumer of another identity, and the refusal names the right one.
-func (o *owner) identify(done func(identity string)) {
-	o.client.Once(request{
+func (o *owner) identify() string {
+	r := parse(o.client.Request(request{
 		Subject: "$JS.API.CONSUMER.CREATE." + o.name, Wait: scenario.AnswerMax,
-		Header: []byte("NATS/1.0\r\nNats-Stream-Identity: unknown\r\n\r\n"),
+		Header: scenario.Header("Nats-Stream-Identity: unknown"),
 		Body:   encode(object{"stream_name": o.name, "config": object{"direct": true, "deliver_subject": "nowhere"}}),
-	}, func(a *answer) {
-		r := parse(a)
-		if r == nil || r.Error == nil || r.Error.ErrCode != identityMismatch {
-			done("")
-			return
-		}
-		text := r.Error.Description
-		done(text[strings.LastIndexByte(text, ' ')+1:])
-	})
+	}))
+	if r == nil || r.Error == nil || r.Error.ErrCode != identityMismatch {
+		return ""
+	}
+	text := r.Error.Description
+	return text[strings.LastIndexByte(text, ' ')+1:]
 }
 
 // read reads all messages of the stream, and checks what can be checked in a single stream.
-func (o *owner) read(done func()) {
-	o.identify(func(before string) {
-		o.readMessages(func() {
-			o.identify(func(after string) {
-				o.stream.identity = after
-				if before != "" && before == after {
-					o.checkSequencesNotReused(before)
-				}
-				done()
-			})
-		})
-	})
+func (o *owner) read() {
+	before := o.identify()
+	o.readMessages()
+	o.finishRead()
+	after := o.identify()
+
+	o.stream.identity = after
+	if before != "" && before == after {
+		o.checkSequencesNotReused(before)
+	}
 }
 
 // checkSequencesNotReused compares the last read with the earlier ones of the same identity.

@@ -9,49 +9,47 @@ import (
 	"weir/sim/internal/excuse"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
-	"weir/sim/internal/scenario"
 	"weir/sim/internal/scenarios/features"
 )
 
 // create creates a stream with a random configuration, and up to two consumers.
-func (o *owner) create(r *keyed.Rand, done func()) {
+func (o *owner) create(r *keyed.Rand) {
 	config := o.drawStream(r)
 	s := &stream{period: requested(o.client.Now()), owner: o, removed: map[*message]bool{}, missed: map[*message]reading{}, clearedAt: -1}
 	o.incarnations = append(o.incarnations, s)
-	o.configure(s, "STREAM.CREATE.", config, func(refusal *response.Error) {
-		if refusal != nil {
-			s.unknown = true
-			done()
-			return
-		}
-		s.begun = o.client.Now()
-		o.stream = s
-		add := func(done func()) { o.addConsumer(r, done) }
-		inTurn(slices.Repeat([]func(func()){add}, r.Below(consumersMax+1)), done)
-	})
+	refusal := o.configure(s, "STREAM.CREATE.", config)
+	if refusal != nil {
+		s.unknown = true
+		return
+	}
+	s.begun = o.client.Now()
+	o.stream = s
+	for range r.Below(consumersMax + 1) {
+		o.addConsumer(r)
+	}
 }
 
 // updateAny changes a few of all the fields that a configuration has.
-func (o *owner) updateAny(r *keyed.Rand, done func()) {
-	o.update(r, drawFields(r, streamFieldNames), done)
+func (o *owner) updateAny(r *keyed.Rand) {
+	o.update(r, drawFields(r, streamFieldNames)...)
 }
 
-func (o *owner) update(r *keyed.Rand, fields []string, done func()) {
+func (o *owner) update(r *keyed.Rand, fields ...string) {
 	d := &draft{owner: o, r: r, config: clone(o.config)}
 	d.change(streamFields(), fields)
 	if reflect.DeepEqual(d.config, o.config) { // these fields do not apply to the stream
-		o.publish(r, done)
+		o.publish(r)
 		return
 	}
-	o.put(d.config, done)
+	o.put(d.config)
 }
 
 // reselect changes the filter or transforms of a source while messages that it selects before and after are on their way. Steps of two
 // owners seldom come that close.
-func (o *owner) reselect(r *keyed.Rand, done func()) {
+func (o *owner) reselect(r *keyed.Rand) {
 	sources, _ := o.config["sources"].([]object)
 	if len(sources) == 0 {
-		o.publish(r, done)
+		o.publish(r)
 		return
 	}
 	at := r.Below(len(sources))
@@ -71,55 +69,50 @@ func (o *owner) reselect(r *keyed.Rand, done func()) {
 
 	config := clone(o.config)
 	config["sources"] = slices.Replace(slices.Clone(sources), at, at+1, source)
-	o.client.At(o.client.Now()+int64(r.LogBetween(1000, 100_000))*int64(time.Microsecond), func() { o.put(config, done) })
+	o.client.Sleep(time.Duration(r.LogBetween(1000, 100_000)) * time.Microsecond)
+	o.put(config)
 }
 
 // put updates the stream.
-func (o *owner) put(config object, done func()) {
+func (o *owner) put(config object) {
 	if config["retention"] != o.config["retention"] {
 		o.forgetFeeds()
 	}
 	asked, gainsInterest := o.client.Now(), config["retention"] == interest && o.config["retention"] == limits
-	o.configure(o.stream, "STREAM.UPDATE.", config, func(refusal *response.Error) {
-		if refusal == nil && gainsInterest {
-			o.expectFeeds(asked, done)
-			return
-		}
-		done()
-	})
+	refusal := o.configure(o.stream, "STREAM.UPDATE.", config)
+	if refusal == nil && gainsInterest {
+		o.expectFeeds(asked)
+	}
 }
 
 // expectFeeds follows a change to interest retention that was asked for at a time. The local copies from before then must have their
 // sourcing consumers by now. Whether a copy was changing meanwhile is known only later.
-func (o *owner) expectFeeds(asked int64, done func()) {
-	o.once("CONSUMER.LIST."+o.name, nil, func(r *reply) {
-		listed := r != nil && r.Error == nil && !o.stream.emptiedSince(asked)
-		for _, l := range o.copies() {
-			feeds := func(c listedConsumer) bool { return c.feeds(l) }
-			if listed && l.config.External == nil && l.steadySince <= asked && l.unfedAt == 0 && !slices.ContainsFunc(r.Consumers, feeds) {
-				l.unfedAt = o.client.Now()
-			}
+func (o *owner) expectFeeds(asked int64) {
+	r := o.once("CONSUMER.LIST."+o.name, nil)
+	listed := r != nil && r.Error == nil && !o.stream.emptiedSince(asked)
+	for _, l := range o.copies() {
+		feeds := func(c listedConsumer) bool { return c.feeds(l) }
+		if listed && l.config.External == nil && l.steadySince <= asked && l.unfedAt == 0 && !slices.ContainsFunc(r.Consumers, feeds) {
+			l.unfedAt = o.client.Now()
 		}
-		done()
-	})
+	}
 }
 
 // configure sends a configuration, and records it with the links that it begins and ends.
-func (o *owner) configure(s *stream, api string, config object, done func(refusal *response.Error)) {
+func (o *owner) configure(s *stream, api string, config object) (refusal *response.Error) {
 	v := convert[streamVersion](config)
 	v.period = requested(o.client.Now())
 	s.unanswered = v
-	o.change(api+o.name, config, func(refusal *response.Error) {
-		s.unanswered = nil
-		if refusal == nil {
-			v.begun = o.client.Now()
-			o.config = config
-			s.adopt(v)
-		} else if o.doubtAt != 0 && !refusesEveryAttempt(v, refusal) {
-			s.doubt(v)
-		}
-		done(refusal)
-	})
+	refusal = o.change(api+o.name, config)
+	s.unanswered = nil
+	if refusal == nil {
+		v.begun = o.client.Now()
+		o.config = config
+		s.adopt(v)
+	} else if o.doubtAt != 0 && !refusesEveryAttempt(v, refusal) {
+		s.doubt(v)
+	}
+	return refusal
 }
 
 // refusesEveryAttempt reports whether the reason lies in the stream's own configurations. A cycle depends on those of other streams.
@@ -195,119 +188,104 @@ func (o *owner) forgetFeeds() {
 }
 
 // delete reads the stream a last time and deletes it. A later step may create another one.
-func (o *owner) delete(_ *keyed.Rand, done func()) {
+func (o *owner) delete(_ *keyed.Rand) {
 	s := o.stream
-	o.read(func() {
-		asked := o.client.Now()
-		o.remove(func() {
-			for _, l := range s.links {
-				if l.current() {
-					l.mayEnd = asked
-					l.ended = o.client.Now()
-				}
-			}
-			done()
-		})
-	})
+	o.read()
+
+	asked := o.client.Now()
+	o.remove()
+	for _, l := range s.links {
+		if l.current() {
+			l.mayEnd = asked
+			l.ended = o.client.Now()
+		}
+	}
 }
 
 // dismantle gives the stream all the consumers that it may have, changes its subjects and its retention to interest, and deletes the
 // consumers one by one. Replicas, and states that were loaded from checkpoints, have to agree on the sweeps that this starts.
-func (o *owner) dismantle(done func()) {
+func (o *owner) dismantle() {
 	r := keyed.Key(o.graph.spec.Config).Rand("graph dismantling", uint64(o.index))
-	each := func(run func(*keyed.Rand, func())) []func(func()) {
-		return slices.Repeat([]func(func()){func(done func()) { run(r, done) }}, consumersMax)
+	for range consumersMax {
+		o.addConsumer(r)
 	}
-	fields := []string{"subjects", "retention"}
+
 	if o.stream.config().Retention == interest {
-		fields = []string{"retention", "subjects", "retention"}
+		o.update(r, "retention")
 	}
-	update := func(field string) func(func()) {
-		return func(done func()) { o.update(r, []string{field}, done) }
+	o.update(r, "subjects")
+	o.update(r, "retention")
+
+	for range consumersMax {
+		o.deleteConsumer(r)
 	}
-	steps := each(o.addConsumer)
-	for _, field := range fields {
-		steps = append(steps, update(field))
-	}
-	steps = append(steps, each(o.deleteConsumer)...)
 	// Limits retention ends the sweeps, which would go on during the round trip.
-	inTurn(append(steps, update("retention")), done)
+	o.update(r, "retention")
 }
 
 // remove asks for the deletion of the stream.
-func (o *owner) remove(done func()) {
+func (o *owner) remove() {
 	o.forgetFeeds()
 	for _, l := range o.stream.links {
 		l.steadySince = never
 		l.fedSince = never
 	}
-	o.change("STREAM.DELETE."+o.name, nil, func(refusal *response.Error) {
-		if refusal != nil && refusal.ErrCode != streamNotFound {
-			o.graph.report(violated("delete-refused", "%s cannot be deleted: %s", o.name, refusal.Description))
-		}
-		o.stream = nil
-		done()
-	})
+	refusal := o.change("STREAM.DELETE."+o.name, nil)
+	if refusal != nil && refusal.ErrCode != streamNotFound {
+		o.graph.report(violated("delete-refused", "%s cannot be deleted: %s", o.name, refusal.Description))
+	}
+	o.stream = nil
 }
 
 // backUpAndDelete replaces the stream by its backup, which a later step restores.
-func (o *owner) backUpAndDelete(r *keyed.Rand, done func()) {
+func (o *owner) backUpAndDelete(r *keyed.Rand) {
 	var archive *features.Archive
-	backUp := func(done func()) {
-		features.TakeBackup(o.client, o.name, true, func(taken *features.Archive) {
-			archive = taken
-			done()
-		})
-	}
-	outrun := func(done func()) { o.outrunBackup(r, done) }
-	scenario.Together([]func(func()){outrun, backUp}, func() { o.replaceBy(archive, r, done) })
+	o.client.All(
+		func() { o.outrunBackup(r) },
+		func() { archive = features.TakeBackup(o.client, o.name, true) },
+	)
+	o.replaceBy(archive, r)
 }
 
 // replaceBy deletes the stream, and leaves a backup of it for a later step.
-func (o *owner) replaceBy(archive *features.Archive, r *keyed.Rand, done func()) {
+func (o *owner) replaceBy(archive *features.Archive, r *keyed.Rand) {
 	s := o.stream
-	o.outrunBackup(r, func() {
-		o.remove(func() {
-			o.archive = archive
-			if last := archive.LastSeq; s.restoredAt == 0 || last < s.archivedThrough {
-				s.archivedThrough = last
-			}
-			s.restoredAt = never
-			for _, l := range s.links {
-				l.inheritedAt = o.client.Now() // what it has acknowledged since the backup is gone with it
-			}
-			done()
-		})
-	})
+	o.outrunBackup(r)
+	o.remove()
+
+	o.archive = archive
+	if last := archive.LastSeq; s.restoredAt == 0 || last < s.archivedThrough {
+		s.archivedThrough = last
+	}
+	s.restoredAt = never
+	for _, l := range s.links {
+		l.inheritedAt = o.client.Now() // what it has acknowledged since the backup is gone with it
+	}
 }
 
 // restore restores the last incarnation, and lets its consumers go on.
-func (o *owner) restore(r *keyed.Rand, done func()) {
+func (o *owner) restore(r *keyed.Rand) {
 	s, archive := o.incarnations[len(o.incarnations)-1], o.archive
-	archive.Restore(o.client, func(refusal string) {
-		o.archive = nil
-		if refusal != "" {
-			o.graph.report(violated("restore-refused", "the backup of %s cannot be restored: %s", o.name, refusal))
-			s.unknown = true
-			done()
-			return
-		}
-		o.stream = s
-		s.restoredAt = o.client.Now()
-		for _, l := range s.links {
-			l.steadySince = s.restoredAt
-		}
+	refusal := archive.Restore(o.client)
+	o.archive = nil
+	if refusal != "" {
+		o.graph.report(violated("restore-refused", "the backup of %s cannot be restored: %s", o.name, refusal))
+		s.unknown = true
+		return
+	}
+	o.stream = s
+	s.restoredAt = o.client.Now()
+	for _, l := range s.links {
+		l.steadySince = s.restoredAt
+	}
 
-		// Two streams from one backup share its messages, and neither descends from the other.
-		if o.graph.spec.Focus != "" && len(o.steps) > 0 && r.Chance(200) {
-			o.replaceBy(archive, r, done)
-			return
-		}
+	// Two streams from one backup share its messages, and neither descends from the other.
+	if o.graph.spec.Focus != "" && len(o.steps) > 0 && r.Chance(200) {
+		o.replaceBy(archive, r)
+		return
+	}
 
-		var fetches []func(func())
-		for _, c := range s.living() {
-			fetches = append(fetches, func(done func()) { o.fetchFrom(c, r, done) })
-		}
-		inTurn(fetches, done)
-	})
+	for _, c := range s.living() {
+		o.fetchFrom(c, r)
+	}
 }

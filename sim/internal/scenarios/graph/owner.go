@@ -42,7 +42,7 @@ type action struct {
 	weight int
 	// changes is set unless a late repetition of its requests is harmless.
 	changes bool
-	run     func(o *owner, r *keyed.Rand, done func())
+	run     func(o *owner, r *keyed.Rand)
 }
 
 // Features that a plan can leave out, beside actions and fields of configurations.
@@ -54,8 +54,8 @@ const (
 
 func actions() []action {
 	// The fields that relate streams to each other have actions of their own, so that they change more often than the others.
-	update := func(field string) func(*owner, *keyed.Rand, func()) {
-		return func(o *owner, r *keyed.Rand, done func()) { o.update(r, []string{field}, done) }
+	update := func(field string) func(*owner, *keyed.Rand) {
+		return func(o *owner, r *keyed.Rand) { o.update(r, field) }
 	}
 	return []action{
 		{"publish", 24, false, (*owner).publish},
@@ -91,43 +91,51 @@ func (o *owner) isAway() bool {
 	return o.index == 0 && o.graph.spec.Away > 0 && o.graph.spec.Away <= len(o.graph.env.Tags)
 }
 
-func (o *owner) nextStep() {
+// run is all that the owner does before the verdict.
+func (o *owner) run() {
+	o.create(keyed.Key(o.graph.spec.Config).Rand("graph stream", uint64(o.index)))
+	for len(o.steps) > 0 && !o.leavesForGood() {
+		next := o.steps[0]
+		o.steps = o.steps[1:]
+		o.client.SleepUntil(next.at)
+		o.perform(keyed.Key(next.key).Rand("graph step"))
+	}
+
+	if o.leavesForGood() {
+		o.delete(nil)
+		o.awaitCertainty()
+		return
+	}
+	o.awaitCertainty()
+	o.revive()
+	o.finish()
+}
+
+// leavesForGood reports whether it is time to delete the second stream, because the server of the first one is away.
+func (o *owner) leavesForGood() bool {
 	spec := o.graph.spec
-	if o.index == 1 && spec.Away > 0 && o.client.Now() > spec.AwayMillis*int64(time.Millisecond) && o.stream != nil && o.doubtAt == 0 {
-		o.delete(nil, func() { o.whenCertain(o.finish) })
-		return
-	}
-	if len(o.steps) == 0 {
-		o.whenCertain(o.revive)
-		return
-	}
-	next := o.steps[0]
-	o.steps = o.steps[1:]
-	o.client.At(next.at, func() { o.perform(keyed.Key(next.key).Rand("graph step")) })
+	serverAway := spec.Away > 0 && o.client.Now() > spec.AwayMillis*int64(time.Millisecond)
+	return o.index == 1 && serverAway && o.stream != nil && o.doubtAt == 0
 }
 
 func (o *owner) perform(r *keyed.Rand) {
 	a := o.drawAction(r)
 	switch {
 	case o.stream == nil && (o.doubtAt != 0 || r.Chance(500)): // the others meet a stream that is missing
-		o.nextStep()
 	case o.archive != nil:
-		o.restore(r, o.nextStep)
+		o.restore(r)
 	case o.stream == nil:
-		o.create(r, o.nextStep)
+		o.create(r)
 	case !o.graph.uses(a.name) || a.changes && o.doubtAt != 0:
-		o.publish(r, o.nextStep)
+		o.publish(r)
 	case a.changes:
 		// A change that is sent to a stream without a leader would leave the owner in doubt for the rest of the faults.
-		o.inspect(func() {
-			if o.doubtAt != 0 {
-				o.nextStep()
-				return
-			}
-			o.amidTraffic(a, r, o.nextStep)
-		})
+		o.inspect()
+		if o.doubtAt == 0 {
+			o.amidTraffic(a, r)
+		}
 	default:
-		a.run(o, r, o.nextStep)
+		a.run(o, r)
 	}
 }
 
@@ -135,58 +143,48 @@ func (o *owner) perform(r *keyed.Rand) {
 // the copies have to follow whatever came before.
 func (o *owner) revive() {
 	r := keyed.Key(o.graph.spec.Config).Rand("graph revival", uint64(o.index))
-	publish := func() {
-		if o.stream == nil {
-			o.finish()
-			return
-		}
-		o.publish(r, o.finish)
-	}
 	acknowledges := func(l *link) bool {
 		return l.current() && !l.copy.wasMirror() && l.origin.stream != nil && l.origin.stream.config().Retention != limits
 	}
 	switch {
 	case o.archive != nil:
-		o.restore(r, publish)
+		o.restore(r)
 	case o.stream == nil:
-		o.create(r, publish)
+		o.create(r)
 	case o.graph.uses("sources") && r.Chance(300):
-		o.update(r, []string{"sources"}, publish)
+		o.update(r, "sources")
 	case o.graph.uses("reselect") && slices.ContainsFunc(o.stream.links, acknowledges):
-		o.reselect(r, publish)
-	default:
-		publish()
+		o.reselect(r)
+	}
+
+	if o.stream != nil {
+		o.publish(r)
 	}
 }
 
 // finish brings the stream into a state in which it can be judged.
 func (o *owner) finish() {
 	if s := o.stream; s == nil || s.config().Discard != "new" || s.config().Sealed || s.unknown {
-		o.graph.ownerFinished()
 		return
 	}
 	// A full copy waits for room.
 	config := clone(o.config)
 	config["discard"] = "old"
 	delete(config, "discard_new_per_subject")
-	o.put(config, o.graph.ownerFinished)
+	o.put(config)
 }
 
-func (o *owner) stepDown(_ *keyed.Rand, done func()) {
-	if o.graph.servers == 1 {
-		done()
-		return
+func (o *owner) stepDown(*keyed.Rand) {
+	if o.graph.servers > 1 {
+		o.once("STREAM.LEADER.STEPDOWN."+o.name, nil)
 	}
-	o.once("STREAM.LEADER.STEPDOWN."+o.name, nil, func(*reply) { done() })
 }
 
 // move asks for a replica on another server.
-func (o *owner) move(r *keyed.Rand, done func()) {
-	if len(o.graph.env.Tags) == 0 || o.isAway() {
-		done()
-		return
+func (o *owner) move(r *keyed.Rand) {
+	if len(o.graph.env.Tags) > 0 && !o.isAway() {
+		o.once("STREAM.PEER.REMOVE."+o.name, object{"peer": keyed.Pick(r, o.graph.env.Tags...)})
 	}
-	o.once("STREAM.PEER.REMOVE."+o.name, object{"peer": keyed.Pick(r, o.graph.env.Tags...)}, func(*reply) { done() })
 }
 
 // copies returns the links that copy the owner's stream now.

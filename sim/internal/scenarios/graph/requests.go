@@ -17,8 +17,6 @@ type (
 	object  = map[string]any
 )
 
-var inTurn = scenario.InTurn
-
 // reply holds the members of API responses that owners read.
 type reply struct {
 	Error  *response.Error      `json:"error"`
@@ -65,13 +63,13 @@ func convert[T any](config object) *T {
 	return typed
 }
 
-// once sends a request to the API. Without a response done gets nil.
-func (o *owner) once(subject string, body object, done func(*reply)) {
+// once sends a request to the API. It returns nil without a response.
+func (o *owner) once(subject string, body object) *reply {
 	r := request{Subject: "$JS.API." + subject, Wait: scenario.AnswerMax}
 	if body != nil {
 		r.Body = encode(body)
 	}
-	o.client.Once(r, func(a *answer) { done(parse(a)) })
+	return parse(o.client.Request(r))
 }
 
 func parse(a *answer) *reply {
@@ -82,41 +80,34 @@ func parse(a *answer) *reply {
 	return r
 }
 
-// retry runs f after a while. Nothing mends a damaged disk, so the owner gives up then.
-func (o *owner) retry(f func()) {
-	if !o.client.Rotten() {
-		o.client.Later(f)
+// query repeats a read until it succeeds or fails with the expected error code, which is 0 for none.
+func (o *owner) query(subject string, body object, expected int) *reply {
+	for {
+		r := o.once(subject, body)
+		if r != nil && (r.Error == nil || r.Error.ErrCode == expected) {
+			return r
+		}
+		o.client.Retry()
 	}
 }
 
-// query repeats a read until it succeeds or fails with the expected error code, which is 0 for none.
-func (o *owner) query(subject string, body object, expected int, done func(*reply)) {
-	o.once(subject, body, func(r *reply) {
-		if r == nil || r.Error != nil && r.Error.ErrCode != expected {
-			o.retry(func() { o.query(subject, body, expected, done) })
-			return
-		}
-		done(r)
-	})
-}
-
-// change repeats an idempotent request until it is carried out or refused; done gets the refusal, or nil.
+// change repeats an idempotent request until it is carried out or refused. It returns the refusal, or nil.
 //
 // An attempt without a clear outcome may still take effect at any time while there are faults, and would undo a later change. So it leaves
 // the owner in doubt, in which it makes no other change.
-func (o *owner) change(subject string, body object, done func(refusal *response.Error)) {
-	o.once(subject, body, func(r *reply) {
+func (o *owner) change(subject string, body object) (refusal *response.Error) {
+	for {
+		r := o.once(subject, body)
 		if r != nil && (r.Error == nil || isRefusal(r.Error)) {
-			done(r.Error)
-			return
+			return r.Error
 		}
+
 		o.doubtAt = o.client.Now()
 		if r != nil && o.client.Steady() && r.Error.IsUnconfirmedDeletion() {
-			done(nil)
-			return
+			return nil
 		}
-		o.retry(func() { o.change(subject, body, done) })
-	})
+		o.client.Retry()
+	}
 }
 
 // isRefusal reports whether an error proves that this attempt has changed nothing.
@@ -130,20 +121,16 @@ const (
 	lateAfterFaultsMax = 2 * time.Second
 )
 
-// whenCertain runs f once the faults have ended and no request can take effect any more.
-func (o *owner) whenCertain(f func()) {
-	switch {
-	case !o.client.Steady():
-		o.retry(func() { o.whenCertain(f) })
-	case o.doubtAt == 0:
-		f()
-	default:
-		o.client.At(max(o.doubtAt+int64(lateAfterDoubtMax), o.client.Now()+int64(lateAfterFaultsMax)), func() {
-			o.doubtAt = 0
-			for _, s := range o.incarnations {
-				s.clearedAt = min(s.clearedAt, o.client.Now())
-			}
-			f()
-		})
+// awaitCertainty waits until the faults have ended and no request can take effect any more.
+func (o *owner) awaitCertainty() {
+	o.client.AwaitSteady()
+	if o.doubtAt == 0 {
+		return
+	}
+
+	o.client.SleepUntil(max(o.doubtAt+int64(lateAfterDoubtMax), o.client.Now()+int64(lateAfterFaultsMax)))
+	o.doubtAt = 0
+	for _, s := range o.incarnations {
+		s.clearedAt = min(s.clearedAt, o.client.Now())
 	}
 }

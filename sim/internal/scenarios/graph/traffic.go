@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/internal/scenario"
 )
 
 // An owner takes one step after the other, so its changes would meet a stream at rest. In a graph with a focus, messages are on their way.
 
-// soon runs f after a time between that of a frame and that of several commits.
-func (o *owner) soon(r *keyed.Rand, f func()) {
-	o.client.At(o.client.Now()+int64(r.LogBetween(100, 50_000))*int64(time.Microsecond), f)
+// hesitate waits for a time between that of a frame and that of several commits.
+func (o *owner) hesitate(r *keyed.Rand) {
+	o.client.Sleep(time.Duration(r.LogBetween(100, 50_000)) * time.Microsecond)
 }
 
 // upstream returns the nearest owner whose stream takes publishes, following first links from o on.
@@ -31,50 +30,51 @@ func (o *owner) inject(key string) {
 }
 
 // trickle injects a few messages that are bound for the owner's stream, one soon after the other.
-func (o *owner) trickle(r *keyed.Rand, done func()) {
+func (o *owner) trickle(r *keyed.Rand) {
 	entries := []*owner{o.upstream()}
 	for _, l := range o.stream.links {
 		entries = append(entries, l.origin.upstream())
 	}
 
-	one := func(done func()) {
+	for range r.Between(1, 4) {
 		keyed.Pick(r, entries...).inject(keyed.Pick(r, keys...))
-		o.soon(r, done)
+		o.hesitate(r)
 	}
-	inTurn(slices.Repeat([]func(func()){one}, r.Between(1, 4)), done)
 }
 
 // amidTraffic takes a step that changes something. An update gets publishes, copying and deliveries around it.
-func (o *owner) amidTraffic(a action, r *keyed.Rand, done func()) {
+func (o *owner) amidTraffic(a action, r *keyed.Rand) {
 	ofStream := slices.Contains([]string{"update", "retention", "sources", "reselect", "subjects", "mirror"}, a.name)
 	ofConsumer := slices.Contains([]string{"add-consumer", "update-consumer", "delete-consumer"}, a.name)
 	if o.graph.spec.Focus == "" || !(ofStream || ofConsumer) || r.Chance(400) {
-		a.run(o, r, done)
+		a.run(o, r)
 		return
 	}
 
-	parts := append(o.drawPublishes(r), func(done func()) { a.run(o, r, done) })
+	parts := append(o.drawPublishes(r), func() { a.run(o, r) })
 	if len(o.stream.links) > 0 {
-		parts = append(parts, func(done func()) { o.trickle(r, done) })
+		parts = append(parts, func() { o.trickle(r) })
 	}
 	if ofStream && len(o.stream.living()) > 0 {
-		parts = append(parts, func(done func()) { o.fetch(r, done) })
+		parts = append(parts, func() { o.fetch(r) })
 	}
 
 	for i, part := range parts {
-		parts[i] = func(done func()) { o.soon(r, func() { part(done) }) }
+		parts[i] = func() {
+			o.hesitate(r)
+			part()
+		}
 	}
-	scenario.Together(parts, done)
+	o.client.All(parts...)
 }
 
 // outrunBackup mostly sends messages that the backup may lack and the copies may get, so that the restored stream is behind its copies.
-func (o *owner) outrunBackup(r *keyed.Rand, done func()) {
+func (o *owner) outrunBackup(r *keyed.Rand) {
 	// A copy does not go back for a message that a limit had removed when it passed, and that the backup brings back.
 	v := o.stream.config()
 	displaces := v.MaxMsgs > 0 || v.MaxPerSubject > 0 || v.MaxBytes > 0 || v.MaxAge > 0
 	if o.graph.spec.Focus == "" || displaces || r.Chance(400) {
-		done()
 		return
 	}
-	o.trickle(r, done)
+	o.trickle(r)
 }
