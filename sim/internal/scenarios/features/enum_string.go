@@ -33,14 +33,14 @@ func _() {
 	_ = x[TTLMarked-2]
 }
 
-const _LifeState_name = "LifeNoneLifeStoredLifeMarked"
+const _TTLState_name = "TTLNoneTTLStoredTTLMarked"
 
-var _LifeState_index = [...]uint8{0, 8, 18, 28}
+var _TTLState_index = [...]uint8{0, 7, 16, 25}
 
 func (i TTLState) String() string {
 	idx := int(i) - 0
-	if i < 0 || idx >= len(_LifeState_index)-1 {
-		return "LifeState(" + strconv.FormatInt(int64(i), 10) + ")"
+	if i < 0 || idx >= len(_TTLState_index)-1 {
+		return "TTLState(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
-	return _LifeState_name[_LifeState_index[idx]:_LifeState_index[idx+1]]
+	return _TTLState_name[_TTLState_index[idx]:_TTLState_index[idx+1]]
 }
