@@ -9,8 +9,8 @@ import (
 )
 
 var (
-	// link finds the file that a Markdown link leads to, unless it is on the web.
-	link = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
+	// link finds the file that a Markdown link leads to, unless it is on the web. A comma marks the call of a generic function.
+	link = regexp.MustCompile(`\]\(([^):#,]+)[#)]`)
 	// sectionLink finds the page, which is empty for the same one, and the anchor of a link to a section.
 	sectionLink = regexp.MustCompile(`\]\(([a-zA-Z./-]*)#([^)]+)\)`)
 	// heading finds the text of a heading.
