@@ -52,7 +52,8 @@ func TestPullsInAnOutage(t *testing.T) {
 		},
 		{
 			name: "followed by a request for info", before: pullWithHeartbeats, lasts: 9 * time.Second,
-			then: func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
+			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
+			wantAfter: []string{"409 Batch Completed" + unserved},
 		},
 		{name: "unsubscribed", before: pullWithHeartbeats, then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") }},
 	} {

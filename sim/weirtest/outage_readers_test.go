@@ -108,6 +108,16 @@ func (r *outageReader) messages(options ...jetstream.NextOpt) {
 	})
 }
 
+// pollAndCheckHealth is a worker that notices no missed heartbeats, and whose health check asks for the consumer's info.
+func (r *outageReader) pollAndCheckHealth() {
+	r.messages(jetstream.NextMaxWait(3 * time.Second))
+	r.repeat(func() error {
+		time.Sleep(5 * time.Second)
+		_, _ = r.js.Consumer(r.t.Context(), outageStream, r.durable) // only the errors of reading are judged
+		return nil
+	})
+}
+
 func (r *outageReader) fetch(options ...jetstream.FetchOpt) {
 	consumer := r.consumer()
 	r.repeat(func() error {

@@ -75,6 +75,7 @@ var outageTable = []struct {
 		name: "Messages with NextMaxWait", start: func(r *outageReader) { r.messages(jetstream.NextMaxWait(3 * time.Second)) },
 		cells: [...]outageCell{timesOut, timesOut, timesOut},
 	},
+	{name: "Messages with a health check", start: (*outageReader).pollAndCheckHealth, cells: [...]outageCell{timesOut, timesOut, timesOut}},
 	{name: "Fetch", start: func(r *outageReader) { r.fetch() }, cells: [...]outageCell{unnoticed, unnoticed, missesHeartbeat}},
 	{
 		name: "Fetch without heartbeats", start: func(r *outageReader) { r.fetch(jetstream.FetchMaxWait(9 * time.Second)) },

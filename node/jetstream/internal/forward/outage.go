@@ -21,8 +21,8 @@ import (
 //
 // A request that has missed two heartbeats has lapsed. It gets no more messages, because its client may have written it off. But the client
 // may also still count on it: nats.go looks for heartbeats only once it has handled the messages in its buffer. A library that writes a
-// request off unsubscribes, pulls again, or asks for the consumer's info, and the request is then dropped silently. Otherwise the request
-// ends after the outage, with a status that makes the library ask for the missing messages again.
+// request off unsubscribes or pulls again, and the request is then dropped silently. Otherwise the request ends after the outage, with a
+// status that makes the library ask for the missing messages again.
 
 const (
 	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
@@ -39,8 +39,8 @@ type suspension struct {
 	pulls  requests
 	newest uint64
 	bytes  int
-	// askedAt is when each worker with suspended requests has last pulled, or asked for its consumer's info.
-	askedAt map[worker]int64
+	// workers has the workers with suspended requests.
+	workers map[worker]lastAsked
 	// term is that of the last leader before the outage.
 	term    uint64
 	sweepAt int64
@@ -50,6 +50,11 @@ type suspension struct {
 type worker struct {
 	conn     ident.Conn
 	consumer string
+}
+
+// lastAsked is when a worker has last sent a pull request, and a request for its consumer's info.
+type lastAsked struct {
+	pullAt, infoAt int64
 }
 
 func workerOf(pull *Message) worker {
@@ -100,7 +105,7 @@ func (r *Relay) suspend(group ident.Group, m *Message, since int64) bool {
 func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o := r.outages[group]
 	if o == nil {
-		o = &suspension{askedAt: map[worker]int64{}, term: term}
+		o = &suspension{workers: map[worker]lastAsked{}, term: term}
 		r.outages[group] = o
 	}
 	o.newest++
@@ -110,11 +115,11 @@ func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 
 	// The request may have replaced an earlier one before this server knew of the outage.
 	w := workerOf(&k.Message)
-	askedAt := o.askedAt[w]
+	asked := o.workers[w]
 	if !k.repeated {
-		askedAt = max(askedAt, k.receivedAt())
+		asked.pullAt = max(asked.pullAt, k.receivedAt())
 	}
-	o.askedAt[w] = askedAt
+	o.workers[w] = asked
 }
 
 var consumerInfoPrefix = []byte("$JS.API.CONSUMER.INFO.")
@@ -130,9 +135,16 @@ func (r *Relay) noteAsked(group ident.Group, conn ident.Conn, subject []byte) {
 			continue
 		}
 		w := worker{conn: conn, consumer: string(consumerOf(subject, prefix))}
-		if _, suspended := o.askedAt[w]; suspended {
-			o.askedAt[w] = r.env.Now()
+		asked, suspended := o.workers[w]
+		switch {
+		case !suspended:
+			return
+		case bytes.Equal(prefix, pullPrefix):
+			asked.pullAt = r.env.Now()
+		default:
+			asked.infoAt = r.env.Now()
 		}
+		o.workers[w] = asked
 	}
 }
 
@@ -159,22 +171,23 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 	o.sweepAt = now + outageSweepNanos
 
 	var due []*keptRequest
-	remaining := map[worker]int64{}
+	workers := o.workers
+	remaining := map[worker]lastAsked{}
 	for _, number := range o.pulls.numbers() {
 		k := o.pulls.byNumber[number]
 		w := workerOf(&k.Message)
 		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < writeOffNanos
 		switch {
-		case r.writtenOff(group, k, o.askedAt[w]):
+		case r.writtenOff(group, k, workers[w]):
 			o.bytes -= r.releaseRequest(&o.pulls, number)
 		case served && !justLapsed:
 			o.bytes -= k.cost()
 			due = append(due, r.takeRequest(&o.pulls, number))
 		default:
-			remaining[w] = o.askedAt[w]
+			remaining[w] = workers[w]
 		}
 	}
-	o.askedAt = remaining
+	o.workers = remaining
 	if len(remaining) == 0 {
 		delete(r.outages, group)
 	}
@@ -182,12 +195,12 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 	// A leader that was only out of reach still has the first attempts.
 	r.withdrawEndedPulls(group, l)
 	for _, k := range due {
-		r.continueSuspended(group, k, o.term == r.env.LeaderTerm(group))
+		r.continueSuspended(group, k, workers[workerOf(&k.Message)], o.term == r.env.LeaderTerm(group))
 	}
 }
 
-// writtenOff reports whether a client no longer counts on a suspended request. askedAt is suspension.askedAt of its worker.
-func (r *Relay) writtenOff(group ident.Group, k *keptRequest, askedAt int64) bool {
+// writtenOff reports whether a client no longer counts on a suspended request.
+func (r *Relay) writtenOff(group ident.Group, k *keptRequest, asked lastAsked) bool {
 	// A library that reconnects keeps its inbox, but asks for a whole batch again.
 	disconnected := k.From != 0 && !r.env.Connected(k.From)
 	if disconnected || !r.env.HasInterest(&k.Message) {
@@ -196,16 +209,20 @@ func (r *Relay) writtenOff(group ident.Group, k *keptRequest, askedAt int64) boo
 	if kindOf(group, &k.Message) != kindPull {
 		return r.env.Now() >= k.lapsesAt // the client's next request may take another way, and not be seen here
 	}
-	return askedAt >= k.lapsesAt
+	return asked.pullAt >= k.lapsesAt
 }
 
 // continueSuspended sends the rest of a request to the leader, or ends the request if it has expired or lapsed.
-func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, sameTerm bool) {
+func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, asked lastAsked, sameTerm bool) {
 	now := r.env.Now()
 	rest, owed := k.remainder(now, sameTerm, r.env.ClusterVersion())
 	switch {
 	case owed && now < k.lapsesAt:
 		r.Send(now, group, &rest)
+	case asked.infoAt >= k.lapsesAt:
+		// Either nats.js has written the request off, and will ask for a whole batch once it has the info. Or an application checks its
+		// health, while nats.go still counts on the request. Only nats.go pulls again after this status.
+		r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
 	case k.repeated:
 		r.env.SendStatus(&k.Message, k.timeoutStatus())
 	default:
@@ -224,7 +241,7 @@ func (r *Relay) forgetSuspended(group ident.Group) {
 	delete(r.outages, group)
 	for _, number := range o.pulls.numbers() {
 		k := r.takeRequest(&o.pulls, number)
-		if !r.writtenOff(group, k, o.askedAt[workerOf(&k.Message)]) {
+		if !r.writtenOff(group, k, o.workers[workerOf(&k.Message)]) {
 			r.env.SendStatus(&k.Message, noResponders)
 		}
 	}
