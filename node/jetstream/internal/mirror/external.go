@@ -292,7 +292,7 @@ func (c *Copier) respondFromBuffer(a *external, q *request) {
 	assert.True(len(rest) > 0, "the buffer keeps the rest of a round", uint64(a.f.group))
 	countMax := min(len(rest), c.env.Stream(a.f.group).Scale().Of(CountMax))
 	count, bytes := 0, command.HeaderSize
-	for ; count < countMax && bytes <= BytesMax; count++ {
+	for ; count < countMax && bytes <= q.responseBytes(); count++ {
 		bytes += len(rest[count].command)
 	}
 

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"slices"
 
 	"weir/disk/msgstore"
@@ -178,7 +177,7 @@ func (r *reading) add(m stream.Meta) bool {
 	if feed := r.request.feedState; feed != nil && r.request.runFirst == 0 && !feed.Owes(m.Seq) {
 		return true // before the consumer's start, or already acknowledged
 	}
-	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > cmp.Or(r.request.bytes, BytesMax) {
+	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > r.request.responseBytes() {
 		return false
 	}
 	r.known = append(r.known, m)

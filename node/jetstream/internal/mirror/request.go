@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -72,6 +73,9 @@ type request struct {
 	// external is set if the responses come from the buffer of an external origin.
 	external *external
 }
+
+// responseBytes returns the size at which the next response is full.
+func (q *request) responseBytes() int { return cmp.Or(q.bytes, BytesMax) }
 
 // response answers a request.
 type response struct {

@@ -19,6 +19,8 @@ const (
 	messageWeight = 128
 	// leastWeight is what any response takes from a window, because even a nearly empty one may have needed a long scan.
 	leastWeight = 16 << 10
+	// windowResponses is the least number of responses into which a window is divided, unless they would fall below leastWeight.
+	windowResponses = 32
 	// stepWork is the work after which a step begins no further response of any round. A step applies as much for a publisher.
 	stepWork = 2 * cost.Slice
 
@@ -55,6 +57,10 @@ func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore b
 	}
 
 	assert.True(r.through > q.follows, "each response of a round moves it on", r.through, q.follows)
+	if q.follows == 0 {
+		// A small window means a slow route or little memory. Full responses would overshoot it, and keep other clients waiting.
+		q.bytes = min(q.responseBytes(), max(window/windowResponses, leastWeight))
+	}
 	q.window = window
 	q.after = r.through
 	q.follows = r.through

@@ -95,6 +95,40 @@ func TestSyncsOfABacklog(t *testing.T) {
 	}
 }
 
+func TestRoundsLeaveRoomOnAThinRoute(t *testing.T) {
+	const size, bytesPerSecond = 8 << 10, 1 << 20
+	for _, c := range []struct {
+		name string
+		// arriving messages are stored during each round, and a round may bring roundBytes.
+		arriving, roundBytes int
+	}{
+		{name: "backlog", roundBytes: BytesMax + leastWeight},
+		{name: "publisher", arriving: 100, roundBytes: 2 * bytesPerSecond},
+	} {
+		w := newWorld()
+		w.createAt(rules.Latest, 1, plainOrigin)
+		m := w.createAt(rules.Latest, 2, plainMirror)
+		w.store(300, size)
+
+		for range 6 {
+			for w.server(1).work() {
+			}
+			for i, in := range w.server(2).in {
+				if got := len(in.frame.Payload); i > 0 && got > bytesPerSecond/16 {
+					t.Fatalf("%s: response %d of a round has %d bytes", c.name, i+1, got)
+				}
+			}
+			w.exchange()
+			bytes := len(m.done) * size
+			if bytes == 0 || bytes > c.roundBytes {
+				t.Fatalf("%s: a round has %d bytes, want some and at most %d", c.name, bytes, c.roundBytes)
+			}
+			w.store(c.arriving, size)
+			w.sync(time.Duration(bytes) * time.Second / bytesPerSecond)
+		}
+	}
+}
+
 func TestRoundAcknowledgesOnlyWhatIsStored(t *testing.T) {
 	w, m := beforeRound(`{"name":"O","subjects":["o"],"retention":"workqueue"}`, plainMirror)
 	w.exchange()

@@ -14,7 +14,8 @@ import (
 const (
 	// catchUpBytes is the window of a copy whose origin gets no new messages.
 	catchUpBytes = 4 << 20
-	// roundTime is how long a round may take for a backlog. New messages may add twice as much.
+	// roundTime is the time for which a copy's capacity is measured. A round may take a quarter of it for a backlog, which is ample to
+	// share a sync, and twice the whole for new messages, which wait behind the queue of their publisher.
 	roundTime = time.Second
 	// windowsBytesMax bounds the windows of all followers of a server together.
 	windowsBytesMax = 64 << 20
@@ -48,10 +49,10 @@ func (c *Copier) openWindow(f *follower) int {
 	assert.True(f.round.window == 0, "a round has one window", uint64(f.group))
 
 	// On a low-bandwidth link, the first response alone takes all the time.
-	inTime := f.throughput.capacity - c.env.Stream(f.group).Scale().Of(BytesMax)
-	forBacklog := min(catchUpBytes, inTime)
+	first := c.env.Stream(f.group).Scale().Of(BytesMax)
+	forBacklog := min(catchUpBytes, max(f.throughput.capacity/4-first, 0))
 	// Twice, because a publisher keeps its queue full, while that of a round fills and drains.
-	forNew := 2 * min(f.throughput.arrived, inTime)
+	forNew := 2 * min(f.throughput.arrived, f.throughput.capacity-first)
 	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
 	share := (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - c.windowsBytes) * 3 / 4
 
