@@ -27,6 +27,9 @@ const (
 	bySubject   = `"metadata":{"weir.order_per_subject":"true"}`
 	anHour      = "3600000000000"
 
+	// copiedSize makes the backlog fill a dozen responses of an origin.
+	copiedSize = 3000
+
 	noCredit = "the fetch gets no credit, so its delivery is synced before the worker can ask again"
 )
 
@@ -65,10 +68,13 @@ var publishRows = []optionRow{
 	{stream: `"republish":{"src":"s.>","dest":"out.>"}`, most: 3},
 }
 
+// copyRows are run with messages of copiedSize.
 var copyRows = []optionRow{
 	{copy: `"mirror":{"name":"S"}`, most: 4},
+	{copy: `"mirror":{"name":"S","filter_subject":"s.*","opt_start_seq":1}`, most: 4},
 	{copy: `"sources":[{"name":"S"}]`, most: 4},
-	{copy: `"sources":[{"name":"S"}]`, stream: `"retention":"workqueue"`, most: 5},
+	{copy: `"sources":[{"name":"S","subject_transforms":[{"src":"s.>","dest":"s.>"}],"opt_start_time":"2020-01-01T00:00:00Z"}]`, most: 4},
+	{copy: `"sources":[{"name":"S"}]`, stream: `"retention":"workqueue"`, most: 6},
 }
 
 // consumerRows are each read twice: as they are, and with a max_bytes that is never reached.
@@ -152,6 +158,10 @@ var irrelevantOptions = map[string][]string{
 		"max_consumers", "consumer_limits", "sealed", "deny_delete", "deny_purge", // these only refuse requests
 		"allow_direct", "mirror_direct", // TestSyncsAndRoundTripsOfRequests has the gets
 	},
+	"source": {
+		"external", // the scenario fast-mirrors checks that such a copy keeps up
+		"consumer", // it only replaces the consumer that the copy of a work queue has anyway
+	},
 	"header": {
 		"Nats-Required-Api-Level", "Nats-Trace-Only", // these only keep a message from being stored
 		// The others are set by servers.
@@ -171,6 +181,7 @@ func TestSyncsOfABacklogUnderEachOption(t *testing.T) {
 		row.check(t, "publish", optionRow.publish)
 	}
 	for _, row := range copyRows {
+		row.size = copiedSize
 		row.check(t, "copy", optionRow.replicate)
 	}
 	for _, row := range consumerRows {
@@ -205,11 +216,12 @@ func (row optionRow) check(t *testing.T, kind string, run func(optionRow, *calle
 }
 
 func TestEachOptionHasARowOfSyncs(t *testing.T) {
-	var pulls, consumers, streams, headers string
+	var pulls, consumers, streams, copies, headers string
 	for _, row := range slices.Concat(publishRows, copyRows, consumerRows, readRows) {
 		pulls += row.pull
 		consumers += row.consumer
 		streams += row.stream + row.copy
+		copies += row.copy
 		headers += "|" + row.headers
 	}
 
@@ -220,6 +232,7 @@ func TestEachOptionHasARowOfSyncs(t *testing.T) {
 		{name: "pull", rows: pulls, form: `"%s":`, options: jsonFields[jsapi.PullRequest]()},
 		{name: "consumer", rows: consumers, form: `"%s":`, options: jsonFields[jsapi.ConsumerConfig]()},
 		{name: "stream", rows: streams, form: `"%s":`, options: jsonFields[jsapi.StreamConfig]()},
+		{name: "source", rows: copies, form: `"%s":`, options: jsonFields[jsapi.StreamSource]()},
 		{name: "metadata", rows: consumers + streams, form: `"weir.%s":`, options: declaredIn(t, "jsapi/*.go", `= ExtensionPrefix \+ "(\w+)"`)},
 		{name: "header", rows: headers, form: "|%s:", options: declaredIn(t, "header/names.go", `= "((?:Nats|Weir|KV)-[\w-]*\w)"`)},
 	} {
