@@ -277,6 +277,45 @@ var orderDifferences = []difference{
 			return s.bounded && s.lastStepHas("pause_until") && len(want) == 0 && !slices.ContainsFunc(got, other)
 		},
 	},
+	{
+		what: "beside a request with max_bytes, requests get a backlog in runs",
+		why:  "The reference server lets them take turns message by message, which would cost Weir a sync for each.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","pause_until":"2000-01-01T00:00:05Z"}}
+			next S.c {"batch":2,"max_bytes":1000}
+			next S.c {"batch":2}
+			pub S x
+			pub S x
+			pub S xxxxxxxxxxx
+			pub S x
+			wait 10s`,
+		reference: "Nats-Pending-Bytes: 910", weir: "Nats-Pending-Bytes: 920",
+		explains: func(s *sequence, want, got []delivery) bool {
+			w := ackReplies(want)
+			same := func(a, b jsapi.AckReply) bool { return a.Consumer == b.Consumer && a.StreamSeq == b.StreamSeq }
+			return slices.EqualFunc(w, ackReplies(got), same) && s.mayComeInRuns(w)
+		},
+	},
+}
+
+// mayComeInRuns reports whether several of the deliveries are from one consumer that has had several requests, one of them with max_bytes.
+func (s *sequence) mayComeInRuns(replies []jsapi.AckReply) bool {
+	for i, r := range replies {
+		if i == 0 || r.Consumer != replies[i-1].Consumer {
+			continue
+		}
+		requests, bounded := 0, false
+		for _, earlier := range s.steps {
+			if strings.Contains(earlier.text, "MSG.NEXT."+r.Stream+"."+r.Consumer) {
+				requests++
+				bounded = bounded || strings.Contains(earlier.text, "max_bytes")
+			}
+		}
+		if requests > 1 && bounded {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *sequence) lastStepHas(text string) bool {
