@@ -88,11 +88,15 @@ func (t *Table) PassOwn(p *Peer, f *peerwire.Frame) bool {
 	return true
 }
 
+// grownBytes is the size up to which messages let a buffer grow. A burst of small messages thus stays in one buffer, which is still small
+// enough to be reused.
+const grownBytes = 256 << 10
+
 // appendMessage adds a frame with a message to the output for a server. It fills a large buffer, but does not grow it.
 func (t *Table) appendMessage(to ident.Server, f *peerwire.Frame) {
 	out := t.Frames(to)
 	bytes := int(peerwire.MsgCost(f)) + len(f.Account) + len(f.Queue)
-	if len(*out) >= bufferBytes && len(*out)+bytes > cap(*out) {
+	if len(*out) >= bufferBytes && len(*out)+bytes > max(cap(*out), grownBytes) {
 		t.byID[to].open()
 	}
 	*out = peerwire.Append(*out, f)

@@ -381,10 +381,10 @@ func TestParsedMessagesGoWithWholeRaftFrames(t *testing.T) {
 	}
 }
 
-func TestManyMessagesGrowNoBuffer(t *testing.T) {
+func TestManyMessagesGrowNoLargeBuffer(t *testing.T) {
 	for name, pass := range map[string]func(*Table, *Peer, *peerwire.Frame) bool{"Pass": (*Table).Pass, "PassOwn": (*Table).PassOwn} {
 		r := newRoute(rules.Latest)
-		const capacity = 4 * bufferBytes
+		const capacity = grownBytes + bufferBytes
 		r.peer.buffer = func() []byte { return make([]byte, 0, capacity) }
 
 		var want []ident.Group
