@@ -59,7 +59,7 @@ func TestFollowerConfirmsTheReadsThatItForwards(t *testing.T) {
 func TestForwardedChangeTakesARound(t *testing.T) {
 	f := newFailover(t, 3, "")
 	f.takesRound("$JS.API.STREAM.INFO.S", "", `"messages":0`) // its confirmation must not stay behind
-	f.lose(peerwire.Beat)
+	f.drops = func(_, _ int, frame *peerwire.Frame) bool { return frame.Kind == peerwire.Beat }
 	f.pub("$JS.API.CONSUMER.CREATE.S.X", "in.answer", `{"stream_name":"S","config":{"durable_name":"X"}}`)
 	f.expectReceived()
 
