@@ -35,6 +35,9 @@ func (e *Engine) ExpectAtMost(servers int) {
 	e.config.Cluster.Expected = min(e.config.Cluster.Expected, servers)
 }
 
+// Confirmations counts the reads that have passed this server on their way from a follower, which has confirmed them, to the leader.
+func (e *Engine) Confirmations() uint64 { return e.groups.Confirmations() }
+
 // clustered reports whether the server is, or may become, a part of a cluster.
 func (e *Engine) clustered() bool { return e.config.Cluster.Name != "" }
 

@@ -116,6 +116,8 @@ type Host struct {
 	wakeAt  int64
 	touched []*tcp.Conn // to be flushed after mu is released
 	inputs  []event.Input
+	// confirmations is Engine.Confirmations after the latest step.
+	confirmations uint64
 	// calloutTags are the current tags of the server in callout requests.
 	calloutTags []string
 	// claimsDone is closed when the latest request about account JWTs has been answered; nil before the first.
@@ -443,6 +445,7 @@ func (h *Host) advance(in ...event.Input) touched {
 	h.inputs = h.takeWritten(h.inputs[:0])
 	h.inputs = append(h.inputs, in...)
 	h.node.StepAll(h.inputs)
+	h.noteConfirmedReads()
 	clear(h.inputs)
 	conns := touched(h.touched)
 	h.touched = nil

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,10 @@ const inlineQuiet = 5 * time.Millisecond
 // readerID identifies a reader: by its connection or, for a route, by the other server. It is never 0.
 type readerID uint64
 
+// acrossRoute stands for a client whose reads go from a follower to the leader. They share the route with the appends of other clients, so
+// even the reader of that route would hold them up.
+const acrossRoute readerID = math.MaxUint64
+
 // readerOf returns the reader that has brought an input.
 func readerOf(in *event.Input) readerID {
 	if in.Kind == event.FromPeer {
@@ -75,6 +80,14 @@ type inlining struct {
 func (in *inlining) noteAnswered(reader readerID, now time.Duration) {
 	in.answered.Store(uint64(reader))
 	in.answeredAt.Store(int64(now))
+}
+
+// noteConfirmedReads is noteAnswered for the reads that the latest step has sent or received on a route; mu is held.
+func (h *Host) noteConfirmedReads() {
+	if n := h.node.Engine().Confirmations(); n != h.confirmations {
+		h.confirmations = n
+		h.log.inline.noteAnswered(acrossRoute, uptime())
+	}
 }
 
 // delaysOthers reports whether an inline append of this reader would probably hold up the next request of another client.

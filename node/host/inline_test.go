@@ -101,3 +101,17 @@ func TestNoInlineAppendWhileAnotherClientAsks(t *testing.T) {
 		t.Error("the writer delays a client that has stopped asking")
 	}
 }
+
+func TestNoInlineAppendWhileAClientOfAFollowerAsks(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	t.Parallel()
+	leader, follower := newStallablePair(t, func(*Options) {})
+	sparesRoute := func(s *stallable) bool { return readerID(s.host.log.inline.answered.Load()) == acrossRoute }
+
+	_, err := follower.js.Publish("S", nil)
+	follower.must(err)
+	follower.await("both servers to notice the reads", func() bool {
+		_, err := follower.js.GetMsg("S", 1)
+		return err == nil && sparesRoute(leader) && sparesRoute(follower)
+	})
+}

@@ -55,6 +55,7 @@ func (s *stallable) hangOn(nc *nats.Conn) *nats.Subscription {
 		log.mu.Lock()
 		defer log.mu.Unlock()
 		log.inline.syncPeak = 0
+		log.inline.answered.Store(0)
 		return !log.busy && !log.idleArmed
 	})
 	return s.hang(nc)

@@ -68,3 +68,23 @@ func TestForwardedChangeTakesARound(t *testing.T) {
 		t.Fatalf("after the round, the client gets %q", got)
 	}
 }
+
+// The host gives up inline appends while this count grows, so publishes and fetches must leave it alone.
+func TestBothServersCountOnlyConfirmedReads(t *testing.T) {
+	f := newFailover(t, 3, "")
+	count := func() (sum uint64) {
+		for _, r := range f.rigs {
+			sum += r.node.Engine().Confirmations()
+		}
+		return sum
+	}
+	before := count()
+
+	f.pub("S", "in.ack", "value")
+	f.pull(`{"batch":1}`)
+	f.pub("$JS.API.STREAM.INFO.S", "in.answer", "")
+
+	if got := count() - before; got != 2 {
+		t.Errorf("the servers count %d confirmations, want one sent and one received", got)
+	}
+}

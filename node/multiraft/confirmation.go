@@ -40,6 +40,7 @@ func (gs *Groups) AppendConfirmation(dst []byte, id ident.Group, leader ident.Se
 		return dst
 	}
 
+	gs.confirmations++
 	if observer := gs.config.ForwardedReads; observer != nil {
 		observer.ReadForwarded(r, string(reply))
 	}
@@ -63,8 +64,12 @@ func (gs *Groups) ParseConfirmation(data []byte, id ident.Group, from ident.Serv
 	if member, known := r.Member(c.Replica); !known || member.Server != from {
 		return replica.Confirmation{}
 	}
+	gs.confirmations++
 	return c
 }
+
+// Confirmations counts the confirmations that this server has sent or received.
+func (gs *Groups) Confirmations() uint64 { return gs.confirmations }
 
 // replicaInTouch returns the local replica of a group if it exchanges heartbeats with a server, and nil otherwise. A confirmation stands in
 // for a heartbeat and its response, so it must not count where receiveHeartbeats would drop those.

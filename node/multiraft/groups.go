@@ -96,6 +96,8 @@ type Groups struct {
 	applyBudget  fairshare.ApplyBudget
 	applyCharges cost.Work // for all entries so far
 
+	confirmations uint64 // see Confirmations
+
 	journal   *journal.Journal
 	placement *placement.Controller
 	upgrade   *upgrade.Controller
