@@ -132,3 +132,26 @@ func TestDisksSlowerThanTheTimeoutStillElect(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedLeaderLetsTheLastVoterWin(t *testing.T) {
+	w := ledBy1(t, 2)
+	removed, last := w.host(1), w.host(2)
+	if err := removed.replica.ChangeMembers(Change{Kind: Remove, Member: Member{ID: 1, Server: 1}}, removed); err != nil {
+		t.Fatal(err)
+	}
+	w.work(2)
+
+	// The last voter misses both the commit and a further entry, so the removed replica will refuse its vote.
+	w.only()
+	removed.propose()
+	removed.flush()
+	w.work(1)
+
+	w.only(1, 2)
+	last.replica.ForgetLeader(last)
+	last.replica.Campaign(last)
+	w.work(1, 2)
+	if !last.replica.IsLeader() {
+		t.Fatal("the only voter does not lead")
+	}
+}
