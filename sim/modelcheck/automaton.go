@@ -13,6 +13,7 @@ type local struct {
 
 	// What the rest of the search needs to know about the state.
 	view
+	commit                   uint64
 	durableCommit, changedAt uint64
 	serving, unsynced        bool
 	settled, promoted        bool
@@ -115,7 +116,7 @@ func (a *automaton) number(s *server, parent uint32, via input) uint32 {
 	l := &local{
 		parent: parent, via: via, view: view{durable: s.durable(), applied: s.machine.entries, term: r.Term(), undone: s.undone, leader: r.IsLeader()},
 		durableCommit: max(s.log.HardState.Commit, s.saved.mark.Index), changedAt: s.changedAt, promoted: s.promoted,
-		serving: r.Serving(), unsynced: len(s.pending) > 0, settled: r.MembersSettled(), violation: s.violation,
+		commit: r.Commit(), serving: r.Serving(), unsynced: len(s.pending) > 0, settled: r.MembersSettled(), violation: s.violation,
 	}
 	for _, m := range r.Members() {
 		if !m.Learner {

@@ -8,13 +8,14 @@ type cluster struct {
 	servers [servers]uint32 // positions in automaton.locals
 	links   [links]uint32   // positions in model.queues; 0 is empty
 	held    uint16          // the lanes that a Delay holds back
-	applied uint16          // the highest index that a server has ever applied
+	applied uint8           // the highest index that a server has ever applied
+	counted uint8           // the voters of the leader that has committed last; 0 in a scope without Change
 	left    budget
 }
 
 // hash covers all of the state but the budget.
 func (c *cluster) hash() uint64 {
-	h := mix(0, uint64(c.held)<<16|uint64(c.applied))
+	h := mix(0, uint64(c.held)<<16|uint64(c.counted)<<8|uint64(c.applied))
 	for i, s := range c.servers {
 		h = mix(mix(h, uint64(s)), uint64(c.links[2*i])<<32|uint64(c.links[2*i+1]))
 	}

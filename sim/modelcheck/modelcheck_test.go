@@ -37,6 +37,15 @@ func TestForwardedReadsAreNeverStale(t *testing.T) {
 	}
 }
 
+func TestCommitIsJudgedByTheVotersOfItsLeader(t *testing.T) {
+	gate.Only(t, "searches many states")
+
+	r := must(Search(must(ParseScope("change,timeout,delay=2,in-order")), statesMax, nil))
+	if r.Violation != "" {
+		t.Errorf("%s, after these steps:\n%s", r.Violation, strings.Join(r.Plan, "\n"))
+	}
+}
+
 // The symbolic search must count exactly the states that a plain enumeration finds.
 func TestSymbolicSearchReachesEveryState(t *testing.T) {
 	gate.Only(t, "tries many cases")

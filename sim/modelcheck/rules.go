@@ -33,15 +33,19 @@ func (m *model) checkStep(c *cluster, server uint8, before *local) {
 	if l.violation != "" {
 		m.fail("%s", l.violation)
 	}
+	if m.scope.Counts[Change] > 0 && before.leader && l.term == before.term && l.commit > before.commit {
+		c.counted = before.voters
+	}
 	commits := len(l.applied) > int(c.applied)
 	if m.scope.Counts[Rollback] > 0 {
 		commits = l.leader && len(l.applied) > len(before.applied)
 	}
 	if commits {
-		c.applied = uint16(len(l.applied))
-		// A step that applies a membership change may commit under the old voters and under the new ones.
+		c.applied = uint8(len(l.applied))
+		// A step that applies a membership change may commit under the old voters and under the new ones. And a leader with a slow
+		// disk may commit an entry under the old voters, which a follower that already has the new ones is the first to apply.
 		holds := func(other *local) bool { return hasPrefix(other.durable, l.applied) }
-		if !m.majority(c, before.voters, holds) && !m.majority(c, l.voters, holds) {
+		if !m.majority(c, before.voters, holds) && !m.majority(c, l.voters, holds) && !m.majority(c, c.counted, holds) {
 			m.fail("server %d applies entry %d, which no majority of the voters has on disk", server+1, c.applied)
 		}
 	}
