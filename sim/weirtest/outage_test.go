@@ -207,7 +207,8 @@ func (o *outageRun) judge(name string, r *outageReader, cell outageCell, first i
 	}
 }
 
-// A worker replaces its pull request whenever it has missed two heartbeats. Only the last request may be served.
+// A worker replaces its pull request whenever it has missed two heartbeats. Only the last request may be served. The shortest outage is left
+// out, because a route outlasts it, and then brings all requests to the leader.
 func TestWorkerHoldsOneBatchAfterAnOutage(t *testing.T) {
 	gate.Only(t, "runs many clusters through outages")
 	for _, kind := range outageKinds {

@@ -20,6 +20,11 @@ import (
 func (w *World) AsInProduction() {
 	w.production = true
 	w.Configure(func(_ int, c *node.Config) { c.VolumeBytes = node.VolumeBytesAmple })
+	w.UseProductionRouteTimers()
+}
+
+// UseProductionRouteTimers makes the servers notice a broken route when real ones do, from now on.
+func (w *World) UseProductionRouteTimers() {
 	if w.mesh != nil {
 		w.mesh.UseProductionTimers()
 	}

@@ -10,6 +10,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/network"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/sites"
@@ -110,8 +111,13 @@ func (r *run) setUp(which int) {
 		r.home = (r.home + 1) % servers
 	}
 	r.publisher = r.Hub.Connect(r.home)
+	shortest := 3 * time.Second
+	if which == ownServerCutOff {
+		// Until a silent route times out, a request and its replacement are both on their way to the leader, which may serve both.
+		shortest = network.RouteTimeout + time.Second
+	}
 	for _, library := range []string{natsGo, natsJS, natsGoPolling} {
-		for _, heartbeat := range []time.Duration{time.Duration(r.rand.Between(3, 10)) * time.Second, expiry / 2} {
+		for _, heartbeat := range []time.Duration{shortest + time.Duration(r.rand.Below(8))*time.Second, expiry / 2} {
 			name := fmt.Sprint("W", len(r.workers))
 			r.publisher.API("$JS.API.CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q}}`, name), nil)
 			r.workers = append(r.workers, &worker{run: r, library: library, consumer: name, heartbeat: heartbeat})
@@ -123,12 +129,15 @@ func (r *run) setUp(which int) {
 }
 
 func (r *run) strike(which int, lasts time.Duration) {
+	// A server suspends requests only once it knows of the outage, so it must not learn of that later than a real one.
+	r.Hub.UseProductionRouteTimers()
+
 	var fault plan.Fault
 	switch which {
 	case majorityKilled:
 		fault = plan.Fault{Kind: plan.FaultCrash, Nodes: (1<<servers - 1) &^ (1 << r.home), Disk: memfs.LoseAll.String()}
 	case ownServerCutOff:
-		fault = plan.Fault{Kind: plan.FaultPartition, Nodes: 1 << r.home, On: plan.ShapeBoth, Hold: r.rand.Chance(500)}
+		fault = plan.Fault{Kind: plan.FaultPartition, Nodes: 1 << r.home, On: plan.ShapeBoth}
 	case onlyReplicaKilled:
 		fault = plan.Fault{Kind: plan.FaultCrash, Nodes: 1 << r.leader, Disk: memfs.LoseAll.String()}
 	case onlyReplicaStopped:
