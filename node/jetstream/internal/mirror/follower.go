@@ -216,6 +216,9 @@ func (c *Copier) ask(f *follower) {
 	q.token, f.token, f.to = token, token, leader
 	c.requests[f.token] = f
 	c.setAlarm(f, requestNanos<<f.repeats)
+	if f.lag > 0 || f.throughput.busy {
+		f.round.besideBefore = c.lastBeside(f)
+	}
 
 	if config.External != nil {
 		c.requestExternal(f, &q)

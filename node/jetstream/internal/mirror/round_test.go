@@ -129,6 +129,29 @@ func TestRoundsLeaveRoomOnAThinRoute(t *testing.T) {
 	}
 }
 
+func TestCopyKeepsUpWithAPublisherThatMakesCommitsSlow(t *testing.T) {
+	const rounds, burst = 12, 16
+	for _, c := range []struct {
+		mirror  string
+		keepsUp bool
+	}{
+		{mirror: plainMirror, keepsUp: true},
+		{mirror: `{"name":"M","num_replicas":3,"mirror":{"name":"O"}}`}, // its own routes may be what is slow
+	} {
+		w := newWorld()
+		w.createAt(rules.Latest, 1, plainOrigin)
+		m := w.createAt(rules.Latest, 1, c.mirror)
+		for range rounds {
+			w.exchange()
+			w.store(burst, 64<<10)
+			w.sync(3 * roundTime)
+		}
+		if lag := rounds*burst - len(m.stored); (lag <= 3*burst) != c.keepsUp {
+			t.Errorf("%s is %d messages behind", c.mirror, lag)
+		}
+	}
+}
+
 func TestRoundAcknowledgesOnlyWhatIsStored(t *testing.T) {
 	w, m := beforeRound(`{"name":"O","subjects":["o"],"retention":"workqueue"}`, plainMirror)
 	w.exchange()

@@ -17,6 +17,8 @@ const (
 	// roundTime is the time for which a copy's capacity is measured. A round may take a quarter of it for a backlog, which is ample to
 	// share a sync, and twice the whole for new messages, which wait behind the queue of their publisher.
 	roundTime = time.Second
+	// besideBytesMax bounds throughput.beside. It is two queues of a publisher to a replicated stream.
+	besideBytesMax = 16 << 20
 	// windowsBytesMax bounds the windows of all followers of a server together.
 	windowsBytesMax = 64 << 20
 )
@@ -30,6 +32,8 @@ type round struct {
 	began int64
 	// lagBefore is the follower's lag before the first response.
 	lagBefore uint64
+	// besideBefore is the result of lastBeside at the request, or 0 if the copy was idle then.
+	besideBefore uint64
 
 	responses, messages, weight int
 }
@@ -40,6 +44,8 @@ type throughput struct {
 	capacity int
 	// arrived is how much the origin has got during the last round.
 	arrived int
+	// beside is how much the origin's replica on this server has stored during the last round.
+	beside int
 	// busy says that the last round had several responses.
 	busy bool
 }
@@ -52,13 +58,28 @@ func (c *Copier) openWindow(f *follower) int {
 	first := c.env.Stream(f.group).Scale().Of(BytesMax)
 	forBacklog := min(catchUpBytes, max(f.throughput.capacity/4-first, 0))
 	// Twice, because a publisher keeps its queue full, while that of a round fills and drains.
-	forNew := 2 * min(f.throughput.arrived, f.throughput.capacity-first)
+	needed := 2 * f.throughput.arrived
+	// A publisher that saturates the disk makes even the smallest round slow. What it has stored here meanwhile, the copy can store too.
+	forNew := min(needed, max(2*(f.throughput.capacity-first), f.throughput.beside))
 	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
 	share := (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - c.windowsBytes) * 3 / 4
 
 	f.round.window = max(min(forBacklog+forNew, share), 0)
 	c.windowsBytes += f.round.window
 	return f.round.window
+}
+
+// lastBeside returns the last sequence of the origin's replica on this server, or 0 if there is none. It also returns 0 if the copy has
+// more replicas than its origin, whose pace then says nothing about the routes that the copy needs.
+func (c *Copier) lastBeside(f *follower) uint64 {
+	if f.ended || f.config.External != nil {
+		return 0
+	}
+	origin, into := c.env.Stream(f.origin), c.env.Stream(f.group)
+	if origin == nil || into == nil || origin.Config().Replicas < into.Config().Replicas {
+		return 0
+	}
+	return origin.State().LastSeq
 }
 
 // noteResponse adds a response to the follower's round. Call it before the follower takes over its lag.
@@ -98,6 +119,11 @@ func (c *Copier) finishRound(f *follower) {
 
 	arrived := max(int64(f.lag-r.lagBefore)+int64(r.messages), 0)
 	t.arrived = int(min(min(arrived, windowsBytesMax)*int64(r.weight/r.messages), windowsBytesMax))
+	t.beside = 0
+	if r.besideBefore != 0 {
+		stored := max(c.lastBeside(f), r.besideBefore) - r.besideBefore
+		t.beside = int(min(min(stored, besideBytesMax)*uint64(r.weight/r.messages), besideBytesMax))
+	}
 	if r.began == 0 {
 		return
 	}
