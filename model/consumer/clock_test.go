@@ -24,7 +24,7 @@ func TestDueMessagesKeepTheirTurnWhenTheClockSteps(t *testing.T) {
 		s.StepClock(b, deadline.Step{By: by, Latest: b.Time})
 		b.Time++
 		s.Nak(b, Delivery{StreamSeq: 1, ConsumerSeq: 1}, 0)
-		if got := s.Upcoming(); got != 2 {
+		if got := s.AppendPreviews(nil, 1)[0].Seq; got != 2 {
 			t.Errorf("after a step of %d, message %d comes first, want 2", by, got)
 		}
 	}

@@ -249,19 +249,3 @@ func digits(v uint64) int {
 	}
 	return n
 }
-
-// Upcoming returns the message that Deliver would deliver first. It returns 0 if there is none, or if Deliver has to pass or hold other
-// messages to find it.
-func (s *State) Upcoming() uint64 {
-	if e := s.pending.nextQueued(); e != nil {
-		return e.seq
-	}
-	seq, _, ok := s.NextNew()
-	if !ok {
-		return 0
-	}
-	if s.pending.chains != nil && s.pending.chains.busy(seq) {
-		return 0
-	}
-	return seq
-}
