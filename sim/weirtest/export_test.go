@@ -6,4 +6,7 @@ func (c *Cluster) Digest() (digest uint64) {
 	return digest
 }
 
+// UseProductionRouteTimers makes the servers notice a broken route when real ones do, instead of after a random time.
+func (c *Cluster) UseProductionRouteTimers() { c.do(c.mesh.UseProductionTimers) }
+
 var InSeries, DropTimers = inSeries, dropTimers

@@ -21,7 +21,9 @@ type outageKind struct {
 	replicas int
 	// onLeader says that home leads the stream before the outage.
 	onLeader bool
-	begin    func(c *weirtest.Cluster, home int)
+	// silent says that home learns of the outage only when its routes time out, after five seconds.
+	silent bool
+	begin  func(c *weirtest.Cluster, home int)
 }
 
 func killOthers(c *weirtest.Cluster, home int) { c.PowerOff((home+1)%3, (home+2)%3) }
@@ -31,8 +33,8 @@ var outageKinds = []outageKind{
 	{name: "majority lost, on a follower", replicas: 3, begin: killOthers},
 	{name: "majority lost, on the leader", replicas: 3, onLeader: true, begin: killOthers},
 	{name: "only replica lost", replicas: 1, begin: func(c *weirtest.Cluster, _ int) { c.KillLeader(outageStream) }},
-	{name: "follower cut off", replicas: 3, begin: cutOffHome},
-	{name: "leader cut off", replicas: 3, onLeader: true, begin: cutOffHome},
+	{name: "follower cut off", replicas: 3, silent: true, begin: cutOffHome},
+	{name: "leader cut off", replicas: 3, onLeader: true, silent: true, begin: cutOffHome},
 }
 
 var outageLengths = [...]time.Duration{2 * time.Second, 8 * time.Second, 45 * time.Second}
@@ -44,6 +46,8 @@ type outageCell struct {
 	// errs are the errors that it may see. With mustFail, it has to see one of them.
 	errs     []error
 	mustFail bool
+	// ifSilent may be its first error in a silent outage, because its request expires before the routes time out.
+	ifSilent error
 }
 
 const (
@@ -89,8 +93,8 @@ var outageTable = []struct {
 		name: "old pull", start: (*outageReader).oldPull,
 		cells: [...]outageCell{
 			{wait: wakeBound, errs: oldPullErrors},
-			{wait: wakeBound, errs: oldPullErrors, mustFail: true},
-			{wait: wakeBound, errs: oldPullErrors, mustFail: true},
+			{wait: wakeBound, errs: oldPullErrors, mustFail: true, ifSilent: nats.ErrTimeout},
+			{wait: wakeBound, errs: oldPullErrors, mustFail: true, ifSilent: nats.ErrTimeout},
 		},
 	},
 	{name: "old push", start: (*outageReader).oldPush, cells: [...]outageCell{unnoticed, unnoticed, unnoticed}},
@@ -105,6 +109,7 @@ var outageTable = []struct {
 type outageRun struct {
 	t       *testing.T
 	cluster *weirtest.Cluster
+	kind    outageKind
 	home    int
 	js      jetstream.JetStream
 	readers []*outageReader
@@ -113,6 +118,7 @@ type outageRun struct {
 }
 
 func newOutageRun(t *testing.T, c *weirtest.Cluster, kind outageKind) *outageRun {
+	c.UseProductionRouteTimers()
 	if _, err := connectTo(t, c, 0).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: outageBucket, Replicas: kind.replicas}); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +126,7 @@ func newOutageRun(t *testing.T, c *weirtest.Cluster, kind outageKind) *outageRun
 	if !kind.onLeader {
 		home = (home + 1) % 3
 	}
-	return &outageRun{t: t, cluster: c, home: home, js: connectTo(t, c, home)}
+	return &outageRun{t: t, cluster: c, kind: kind, home: home, js: connectTo(t, c, home)}
 }
 
 func (o *outageRun) addReader() *outageReader {
@@ -197,10 +203,14 @@ func (o *outageRun) judge(name string, r *outageReader, cell outageCell, first i
 		o.t.Errorf("%s goes on %v after the outage, want at most %v", name, wait, cell.wait)
 	}
 
-	if cell.mustFail && len(r.errs) == 0 {
+	errs := r.errs
+	if o.kind.silent && len(errs) > 0 && errors.Is(errs[0], cell.ifSilent) {
+		errs = errs[1:]
+	}
+	if cell.mustFail && len(errs) == 0 {
 		o.t.Errorf("%s does not learn of the outage", name)
 	}
-	for _, err := range r.errs {
+	for _, err := range errs {
 		if !slices.ContainsFunc(cell.errs, func(allowed error) bool { return errors.Is(err, allowed) }) {
 			o.t.Errorf("%s sees the error %q", name, err)
 		}
@@ -214,7 +224,7 @@ func TestWorkerHoldsOneBatchAfterAnOutage(t *testing.T) {
 	for _, kind := range outageKinds {
 		for _, length := range outageLengths[1:] {
 			t.Run(fmt.Sprint(kind.name, " for ", length), func(t *testing.T) {
-				weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) { holdThroughOutage(t, c, kind, length) }, weirtest.Servers(3))
+				weirtest.Simulate(t, 2, func(t *testing.T, c *weirtest.Cluster) { holdThroughOutage(t, c, kind, length) }, weirtest.Servers(3))
 			})
 		}
 	}

@@ -50,6 +50,7 @@ func (r *Relay) Tick(now int64) {
 			r.refuseRepeatedPulls(group, l)
 		}
 		r.expire(now, group, l)
+		r.suspendQueued(group, l)
 		for _, f := range l.formers {
 			r.unpark(l, f, now)
 		}

@@ -101,6 +101,14 @@ func (r *Relay) suspend(group ident.Group, m *Message, since int64) bool {
 	return true
 }
 
+// suspendQueued suspends the pull requests that were queued before an outage was known. One of them may have replaced a suspended request,
+// and if it stayed in the queue, both would be answered.
+func (r *Relay) suspendQueued(group ident.Group, l *queue) {
+	if r.inOutage(group) {
+		r.remove(l, func(m *Message) bool { return r.suspend(group, m, m.queuedAt) })
+	}
+}
+
 // addSuspended takes over a request that is not counted in the usage. term is that of the last leader.
 func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o := r.outages[group]
