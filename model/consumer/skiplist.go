@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"slices"
+	"sort"
 
 	"weir/model/seqset"
 	"weir/spec/assert"
@@ -153,4 +154,25 @@ func (l *skipList) all(dst []uint64) []uint64 {
 		}
 	}
 	return dst
+}
+
+// Selection is the messages that last_per_subject has selected, whether or not they have been delivered or removed since.
+type Selection struct {
+	// seqs shares the first array of the skip list, in which only removedBit ever changes.
+	seqs []uint64
+}
+
+// Selection returns the selection of a consumer that has just been created. It is empty if the consumer needs none.
+func (s *State) Selection() Selection { return Selection{s.skip.seqs} }
+
+// Len returns the number of messages.
+func (s Selection) Len() int { return len(s.seqs) }
+
+// Next returns the first message at or after from, or 0 and false.
+func (s Selection) Next(from uint64) (seq uint64, found bool) {
+	i := sort.Search(len(s.seqs), func(i int) bool { return s.seqs[i]&^removedBit >= from })
+	if i == len(s.seqs) {
+		return 0, false
+	}
+	return s.seqs[i] &^ removedBit, true
 }

@@ -92,6 +92,8 @@ type Config struct {
 	Panicked func(fault *replica.Fault)
 	// ReadPanicked is like Panicked, for a panic while answering a read-only request.
 	ReadPanicked func(cause any)
+	// ListFellBack, if not nil, is called for each fallback that is counted for the reader of a bucket. The simulator checks all others.
+	ListFellBack func(consumer, cause string)
 	// WorkFor, if not nil, is called when the engine starts working for another account ("" for none), so that the host can measure time
 	// per account. admitted says that the work has waited for the account's turn.
 	WorkFor func(account string, admitted bool)
@@ -247,6 +249,7 @@ func (c *Config) jetstream() jetstream.Config {
 		Domain: c.JetStream.Domain, Cluster: c.Cluster.Name, UniqueTag: c.JetStream.UniqueTag, SystemAccount: c.SystemAccount,
 		Strict: c.JetStream.Strict, ScopedReplies: c.JetStream.ScopedReplies, Linked: c.Linked,
 		PendingBytes: c.Limits.PendingBytes, Batches: c.JetStream.Batches, ReadPanicked: c.ReadPanicked, Uncaptured: c.Uncaptured,
+		ListFellBack: c.ListFellBack,
 	}
 }
 

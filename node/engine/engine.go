@@ -137,6 +137,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.groups.MetTwin(in.Text)
 	case event.HeapMeasured:
 		e.collector.HeapMeasured(int64(in.N))
+		e.jetstream.SetMemoryShort(e.collector.MemoryPressure() == collector.MemoryShort)
 	case event.PeerUp:
 		e.peerUp(in)
 	case event.PeerDown:

@@ -39,6 +39,12 @@ func (l *locals) audit() {
 	}
 	assert.True(len(l.resting) == 0 || l.restUntil != 0, "a rest has an end")
 
+	copyBytes := 0
+	for _, s := range l.streams { // order-free: a sum
+		copyBytes += s.machine.Locals().CopyBytes()
+	}
+	assert.True(copyBytes == l.listings.memory.Used, "only streams with local consumers have copies", uint64(copyBytes))
+
 	for _, c := range l.all() {
 		id := c.state.ID()
 		assert.True(c.queued == queued[c], "a local consumer knows whether it has a turn", id)

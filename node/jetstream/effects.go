@@ -177,6 +177,8 @@ func (o *observer) Closing(g *multiraft.Group, batch []byte, messages int) {
 	o.dispatcher.Closing(o.step.Mono, g.ID, batch, messages)
 }
 
+func (o *observer) Displacing(g *multiraft.Group) { o.locals.listings.fillCopies(g) }
+
 func (o *observer) Committed(nanos int64) { o.monitor.Committed(nanos) }
 
 func (o *observer) NextSchedule(g *multiraft.Group) int64 { return o.copies.scheduler.Deadline(g.ID) }

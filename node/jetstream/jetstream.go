@@ -12,6 +12,7 @@
 //	apiBackend  api_*.go                           runs internal/api, which answers $JS.API
 //	deliveries  deliveries.go                      runs internal/delivery, which serves pull and push consumers
 //	locals      locals.go, locals_record.go        applies the commands of ordered consumers without the log
+//	listings    listings.go                        lets those consumers read a bucket as of one moment
 //	copies      copies.go                          runs internal/mirror (mirrors, sources) and internal/scheduler (schedules, dead letters)
 //	backups     backups.go                         runs internal/backup (backups, restores)
 //
@@ -63,6 +64,8 @@ type Config struct {
 	Batches BatchLimits
 	// ReadPanicked, if not nil, is called when a read-only request panics, before the stack unwinds.
 	ReadPanicked func(cause any)
+	// ListFellBack, if not nil, is called for each fallback that is counted for the reader of a bucket. The simulator checks all others.
+	ListFellBack func(consumer, cause string)
 }
 
 // BatchLimits bound the atomic and fast batches of a server. Zero fields mean the defaults.

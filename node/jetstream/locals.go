@@ -26,6 +26,7 @@ type locals struct {
 	*shared
 	deliveries *deliveries
 	advisories *api.Advisories
+	listings   *listings
 
 	streams map[ident.Group]*localStream
 	// ready are the consumers whose Delivers are to be applied, in turn. Those in resting wait until restUntil, because their account has
@@ -62,6 +63,9 @@ type localConsumer struct {
 	// fresh is set until a new push consumer has sent its first burst. It then rests until notBefore.
 	fresh     bool
 	notBefore int64
+	// listing is nil unless the consumer has begun with one here. Once fellBack is set, no further fallback is counted for it.
+	listing  *stream.Listing
+	fellBack bool
 	recording
 }
 
@@ -165,6 +169,15 @@ func (l *locals) tryDelete(g *multiraft.Group, c *command.Command) bool {
 
 // tryCreate creates a consumer if it does not need the log, and reports whether it has. config is the decoded form of put.Config.
 func (l *locals) tryCreate(g *multiraft.Group, put command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
+	created := l.createIfSuitable(g, put, config)
+	lacksListing := !created && g.Stream != nil && g.Stream.Locals().Lists(config) && g.Stream.ConsumerByName(put.Name) == nil
+	if lacksListing {
+		l.listings.count(put.Name, stream.FallbackReplicated)
+	}
+	return created
+}
+
+func (l *locals) createIfSuitable(g *multiraft.Group, put command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
 	if !l.mayBypassLog(g) {
 		return false
 	}
@@ -185,6 +198,7 @@ func (l *locals) tryCreate(g *multiraft.Group, put command.PutConsumerArgs, conf
 	c.fresh = config.Push() && c.state.NumPending() > 0
 	l.noteCreated(c)
 	l.deliveries.dispatcher.Apply(l.step.Mono, g.ID, &effect.Effect{Kind: effect.ConsumerCreated, Consumer: c.state.ID()})
+	l.listings.begin(c)
 	l.advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, put.Name)
 	return true
 }
@@ -287,13 +301,13 @@ func (l *locals) wake(g *multiraft.Group) {
 	}
 }
 
-// deadline returns the monotonic time at which deliver, recordWatchers or recordChanged has work, or 0 for never.
+// deadline returns the monotonic time at which deliver, recordWatchers, recordChanged or listings.sweep has work, or 0 for never.
 func (l *locals) deadline() int64 {
 	if len(l.ready) > 0 {
 		return l.step.Mono
 	}
 
-	at := l.restUntil
+	at := step.Earliest(l.restUntil, l.listings.sweepAt)
 	if len(l.changed) > 0 {
 		at = step.Earliest(at, l.changed[0].recordAt)
 	}

@@ -183,6 +183,7 @@ func (l *locals) handOverAll(g *multiraft.Group) {
 func (l *locals) completeHandover(c *localConsumer, id uint64) {
 	assert.True(c.leaving && c.frozen, "a consumer delivers nothing during its handover", id)
 	group, dispatcher := c.stream.group.ID, l.deliveries.dispatcher
+	c.fallBack(stream.FallbackReplicated)
 	c.stream.remove(c)
 	dispatcher.ChangeID(l.step.Mono, group, c.state.ID(), id)
 
@@ -220,6 +221,9 @@ func (l *locals) propose(g *multiraft.Group, c *command.Command, done func(*effe
 func (l *locals) proposeByName(s *localStream, c *command.Command, done func(*effect.Effect)) {
 	name := c.Target()
 	if local := s.named(name); local != nil {
+		if c.Kind == command.DeleteConsumer {
+			local.fellBack = true // a list that its client abandons is not counted
+		}
 		l.handOver(local)
 	}
 
@@ -273,6 +277,9 @@ func (l *locals) adopt(g *multiraft.Group) {
 
 		c := s.add(g.Stream.Locals().Adopt(state.Name()))
 		c.inLog, c.recordedSeq = true, state.Delivered().Consumer
+		if isRecord {
+			l.listings.noteAdopted(c)
+		}
 		switch {
 		case g.Stream.Config().Retention != jsapi.LimitsRetention:
 			l.handOver(c)
@@ -294,6 +301,7 @@ func (l *locals) resign(g *multiraft.Group) {
 	returns := g.Replica != nil && len(g.Replica.Members()) == 1 && !g.Health.Stopped() && g.Replica.Members()[0].ID == g.Replica.ID()
 	for _, c := range s.all() {
 		c.delivers = nil
+		c.fallBack(stream.FallbackFailover)
 		if !returns && !c.leaving && s.machine.ReplicatedConsumer(c.state.Name()) == nil {
 			l.deliveries.dispatcher.AnnounceGap(g.ID, c.state.ID())
 		}

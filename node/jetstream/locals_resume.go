@@ -64,6 +64,7 @@ func (l *locals) resume(s *localStream, request *forward.ResumeRequest) forward.
 	}
 	exact := s.machine.Locals().Continue(c.state.ID(), request.At)
 	c.delivers = nil
+	l.listings.noteResumed(c, request.At)
 	dispatcher.Reopen(l.step.Mono, group, state.ID(), c.state)
 	if adopts {
 		c.frozen = true // until the log says that its position may be outdated
@@ -103,7 +104,9 @@ func (l *locals) recreate(s *localStream, request *forward.ResumeRequest) forwar
 		return forward.ResumeRefused
 	}
 
-	l.noteCreated(s.add(state))
+	c := s.add(state)
+	l.noteCreated(c)
+	l.listings.noteResumed(c, request.At)
 	l.deliveries.dispatcher.Apply(l.step.Mono, s.group.ID, &effect.Effect{Kind: effect.ConsumerCreated, Consumer: state.ID()})
 	if !exact {
 		return forward.ResumeRefused

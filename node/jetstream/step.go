@@ -32,6 +32,7 @@ func (s *Service) Tick() {
 	s.copies.mirrors.Tick()
 	s.deliveries.locals.recordWatchers()
 	s.deliveries.locals.recordChanged()
+	s.deliveries.locals.listings.sweep()
 	if at := s.deliveries.dispatcher.Deadline(); at != 0 && at <= s.step.Mono {
 		s.deliveries.dispatcher.Tick(s.step.Mono)
 	}

@@ -237,6 +237,8 @@ type Snapshot struct {
 	Queues []Queue
 	// Limits says how often each limit of the server was reached.
 	Limits []LimitCount
+	// ListFallbacks counts by cause the readers of buckets that may not have got the messages of one moment.
+	ListFallbacks []LimitCount
 	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
 	// the log.
 	Commits, Syncs Histogram

@@ -72,6 +72,9 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	if g.Stream.Locals().HasNewCopies() {
+		gs.observer.Displacing(g)
+	}
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
 

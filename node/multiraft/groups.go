@@ -106,6 +106,7 @@ type Groups struct {
 	volumes   *volumes.Keeper
 	fetches   *fetch.Queue
 	ahead     readAhead
+	displaced displacedReads
 
 	submitted []event.Op // snapshot, scrub and archive operations, emitted after the step's checkpoints
 	drops     []event.Op // removals of the files of deleted groups, emitted last

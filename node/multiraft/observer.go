@@ -13,6 +13,8 @@ import (
 type Observer interface {
 	// Committed reports the commit latency of an entry proposed here.
 	Committed(nanos int64)
+	// Displacing precedes the effects of an entry that removes messages of which local consumers need copies; see Groups.FetchDisplaced.
+	Displacing(g *Group)
 	// Effect carries out an effect of an applied entry, in the order of the log. batch has the callers that wait for results; it is nil
 	// when the entry was not proposed here in this run of the process.
 	Effect(g *Group, batch *replica.Batch, f *effect.Effect)

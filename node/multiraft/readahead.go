@@ -44,6 +44,9 @@ func (gs *Groups) flushReadAhead(out *event.Outputs) {
 
 // fetched handles the end of a read, of a page or of a message.
 func (gs *Groups) fetched(c *event.Completion) {
+	if gs.displaced.complete(c) {
+		return
+	}
 	page := gs.ahead.reading[c.Ticket]
 	if page == nil {
 		gs.fetches.Done(c)

@@ -286,6 +286,7 @@ func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
 	gs.flushReadAhead(out)
+	moveOps(out, &gs.displaced.ops)
 	gs.checkpointer.flushCheckpoints(out)
 	gs.checkpointer.flushRewrites(out)
 	moveOps(out, &gs.space.hollows)

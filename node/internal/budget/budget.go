@@ -26,6 +26,7 @@ const (
 	QuietTails Share = 64 // entries of quiet groups, kept to be appended again
 	Batches    Share = 64 // buffers that are kept for the next batches of commands
 	Snapshots  Share = 48 // pieces of snapshots that have been asked for and are not yet written
+	Listings   Share = 48 // overwritten messages that readers of buckets have yet to get
 	LogBuffer  Share = 32 // a piece of the log that is being recovered or relocated
 )
 

@@ -60,6 +60,8 @@ type Streams interface {
 	APIStats(account string) jsapi.APIStats
 	// RefusedCreations returns the latest requests for streams and consumers that a limit has refused.
 	RefusedCreations() limits.Episode
+	// ListFallbacks counts by cause the readers of buckets that may not have got the messages of one moment.
+	ListFallbacks() []monitor.LimitCount
 	// Cluster returns the state of the cluster; nil on a server without one.
 	Cluster() *Cluster
 	// Leader returns the server that leads a group, 0 when none is known, and since when, in unix nanoseconds, 0 when that is not known.

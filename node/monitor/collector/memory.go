@@ -28,6 +28,7 @@ func (s *subsystems) Buffers() []monitor.MemoryPart {
 		{Name: "publishes", Bytes: int64(use.Publishes + s.Service.WaitingBytes())},
 		{Name: "appends", Bytes: int64(use.Appends)},
 		{Name: "log_tails", Bytes: int64(use.LogTails)},
+		{Name: "lists", Bytes: int64(s.Service.ListingBytes())},
 		{Name: "routes", Bytes: int64(routes)},
 	}
 }

@@ -3,6 +3,7 @@ package collector
 import (
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/broker"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
@@ -65,6 +66,13 @@ func (s *subsystems) FillConsumerInfo(group ident.Group, consumer uint64, info *
 func (s *subsystems) APIStats(account string) jsapi.APIStats { return s.Service.APIStats(account) }
 
 func (s *subsystems) RefusedCreations() limits.Episode { return s.Service.RefusedCreations() }
+
+func (s *subsystems) ListFallbacks() (counts []monitor.LimitCount) {
+	for _, cause := range stream.Fallbacks() {
+		counts = append(counts, monitor.LimitCount{Name: string(cause), Count: s.Service.ListFallbacks(cause)})
+	}
+	return counts
+}
 
 func (s *subsystems) Publish(account uint64, to, payload []byte) {
 	s.Broker.Accounts()[account].Send(to, nil, payload)

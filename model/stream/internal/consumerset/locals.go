@@ -40,6 +40,9 @@ type Locals struct {
 	lastID       uint64
 	// unrecorded is the number of members without a record.
 	unrecorded int
+	// listing are the members with an active Listing, sorted by ID, and copies has the removed messages that they have yet to send.
+	listing []*member
+	copies  copyTable
 
 	// touched are the views with that flag.
 	touched []*View
@@ -112,6 +115,9 @@ func (l *Locals) insert(m *member) {
 // Remove removes a consumer. Its record, if it has one, takes its place.
 func (l *Locals) Remove(id uint64) {
 	m := findID(l.byID, id)
+	if m.listing != nil {
+		m.listing.close()
+	}
 	at, _ := searchName(l.byName, m.name)
 	l.byName = slices.Delete(l.byName, at, at+1)
 	l.byID = without(l.byID, m)
@@ -234,7 +240,9 @@ func (l *Locals) removed(v *View, seq uint64, why consumer.Removal) {
 	l.touch(v)
 	l.set.Views.load += cost.Of(len(v.selecting), cost.Notify)
 	for _, m := range v.selecting {
-		m.state.Removed(&l.entry, seq, false, why)
+		if m.listing == nil {
+			m.state.Removed(&l.entry, seq, false, why)
+		}
 	}
 }
 
@@ -242,7 +250,9 @@ func (l *Locals) removed(v *View, seq uint64, why consumer.Removal) {
 func (l *Locals) notifyAll(notify func(*consumer.State, *consumer.Batch)) {
 	l.set.Views.load += cost.Of(len(l.byID), cost.Wake)
 	for _, m := range l.byID {
-		notify(m.state, &l.entry)
+		if m.listing == nil { // see listing_removals.go
+			notify(m.state, &l.entry)
+		}
 		l.touch(m.view)
 	}
 }

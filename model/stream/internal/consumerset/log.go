@@ -38,6 +38,11 @@ func (m *member) Last() uint64 { return m.set.index.Last() }
 // Next implements consumer.Log. A view finds the next match directly, so no budget is needed.
 func (m *member) Next(filters []string, from uint64, _ int) (seq uint64, found bool) {
 	seq, found = m.viewFor(filters).From(from).Next(from)
+	if m.hasCopies() {
+		if copied, ok := m.listing.displaced.Next(from); ok && (!found || copied < seq) {
+			return copied, true
+		}
+	}
 	if !found {
 		return max(from, m.Last()+1), false
 	}
@@ -46,7 +51,24 @@ func (m *member) Next(filters []string, from uint64, _ int) (seq uint64, found b
 
 // Count implements consumer.Log.
 func (m *member) Count(filters []string, from uint64) uint64 {
-	return m.viewFor(filters).From(from).CountRange(from, ^uint64(0))
+	count := m.viewFor(filters).From(from).CountRange(from, math.MaxUint64)
+	if m.hasCopies() {
+		count += m.listing.displaced.CountRange(from, math.MaxUint64)
+	}
+	return count
+}
+
+// hasCopies reports whether the consumer sees messages that have left the stream; see Listing.
+func (m *member) hasCopies() bool { return m.listing != nil && m.listing.HasCopies() }
+
+// copiedMeta is Meta for a message that has left the stream.
+func (m *member) copiedMeta(seq uint64) (consumer.Meta, bool) {
+	if m.hasCopies() {
+		if c := m.listing.Copy(seq); c != nil {
+			return c.Meta, true
+		}
+	}
+	return consumer.Meta{}, false
 }
 
 // LastSeqs implements consumer.Log. Its cost is proportional to the number of subjects at most.
@@ -84,13 +106,17 @@ func (m *member) Matches(filters []string, seq uint64) bool {
 // Meta implements consumer.Log.
 func (m *member) Meta(seq uint64) (consumer.Meta, bool) {
 	meta, ok := m.set.index.Get(seq)
+	if !ok {
+		return m.copiedMeta(seq)
+	}
 	return consumer.Meta{Time: meta.Time, Subject: meta.Subject, Size: meta.Size}, ok
 }
 
 // Time implements consumer.Log.
 func (m *member) Time(seq uint64) (unixNanos int64, exists bool) {
 	if !m.set.index.Live().Contains(seq) {
-		return 0, false
+		meta, copied := m.copiedMeta(seq)
+		return meta.Time, copied
 	}
 	return m.set.index.Time(seq), true
 }

@@ -171,6 +171,7 @@ func (s *Set) Purged() {
 
 // Restarted moves all consumers to the start of an index that was restarted.
 func (s *Set) Restarted() {
+	eachListing(s.Locals.listing, func(g *Listing) { g.FallBack(FallbackRemoval) })
 	s.Locals.notifyAll(func(c *consumer.State, b *consumer.Batch) { c.Restart(b, s.index.First()) })
 	for _, m := range s.byID {
 		s.modify(m).Restart(s.entry, s.index.First())

@@ -38,6 +38,9 @@ func (l *Locals) CanContinue(name string, at consumer.ClientPosition, skipped, l
 // client is still to get. The consumer sequence then has a gap.
 func (l *Locals) Continue(id uint64, at consumer.ClientPosition) (exact bool) {
 	m := findID(l.byID, id)
+	if m.listing != nil {
+		m.listing.FallBack(FallbackFailover)
+	}
 	copies := []*consumer.State{m.state}
 	if record := l.set.findName(m.name); record != nil {
 		copies = append(copies, record.state)

@@ -46,6 +46,8 @@ type member struct {
 	dirtyIn uint64
 	// held is consumer.State.FirstHeld while batch.uncounted is set, and otherwise 0.
 	held uint64
+	// listing is nil unless this is a local consumer with an active one.
+	listing *Listing
 }
 
 func (m *member) compare(other *member) int { return cmp.Compare(m.id, other.id) }
@@ -111,6 +113,7 @@ func (s *Set) SetRetention(r Retention) { s.retention = r }
 
 // Configure sets the stream's configuration. The index must have it already.
 func (s *Set) Configure(config *jsapi.StreamConfig) {
+	s.Locals.configuring(config)
 	s.config = config
 	s.Views.recheck(0)
 }

@@ -44,6 +44,8 @@ type View struct {
 	// selected. Both are sorted by ID. touched is set while their counts are out of date.
 	locals, selecting []*member
 	touched           bool
+	// listing are those of locals that have an active Listing, sorted by ID.
+	listing []*member
 	// asked is the position in members at which the last call of owes stopped.
 	asked int
 	// slowest remembers the lowest cursor of the members.

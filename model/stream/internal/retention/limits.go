@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/model/rules"
+	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/index"
 )
 
@@ -16,7 +17,9 @@ func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
 	if limit := config.MaxMsgsPerSubject; limit > 0 {
 		for seqs := r.index.Subjects.Seqs(subjectID); seqs.Len() > uint64(limit); {
 			seq, _ := seqs.First()
+			r.departure = consumerset.Overwritten
 			r.remove(seq, consumer.Limited)
+			r.departure = consumerset.Dropped
 		}
 	}
 	r.enforceTotals(config)

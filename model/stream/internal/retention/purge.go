@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/seqset"
+	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
@@ -58,6 +59,7 @@ func (r *Remover) boundOfKept(keep uint64) uint64 {
 // PurgeBelow removes all messages below bound and returns their number. If bound is beyond the end of the stream, it becomes the
 // sequence of the next message.
 func (r *Remover) PurgeBelow(bound uint64) uint64 {
+	r.consumers.Locals.PurgingBelow(bound)
 	x := r.index
 	if bound <= x.First() {
 		return 0
@@ -80,7 +82,14 @@ func (r *Remover) PurgeBelow(bound uint64) uint64 {
 // both are 0.
 func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
 	matching := r.selectFiltered(filter, bound, keep)
+	if wholeSubject := bound == 0 && keep == 0 && !subject.HasWildcard(filter); wholeSubject {
+		// Only downloads outlast this. Any other listing with a copy on the subject awaits its successor too, and so falls back.
+		r.departure = consumerset.SubjectPurged
+	} else {
+		r.consumers.Locals.PurgeCopies(filter, bound)
+	}
 	r.removeAll(matching, consumer.Purged)
+	r.departure = consumerset.Dropped
 	return matching.Len()
 }
 
@@ -122,7 +131,9 @@ func (r *Remover) RollupSubject(text []byte, seq uint64) {
 			before = r.index.Subjects.Seqs(id).Clone()
 		}
 		before.RemoveRange(seq, index.SeqMax)
+		r.departure = consumerset.Overwritten
 		r.removeAll(&before, consumer.Deleted)
+		r.departure = consumerset.Dropped
 	}
 }
 
@@ -133,12 +144,16 @@ func (r *Remover) RollupAll(seq uint64) {
 		r.PurgeBelow(seq)
 		return
 	}
+	r.consumers.Locals.PurgingBelow(seq)
 	r.consumers.Purged()
 }
 
 // Delete applies a DeleteMsg command.
 func (r *Remover) Delete(c command.DeleteMsgArgs, config *jsapi.StreamConfig) {
 	seq := c.Seq
+	if !config.Sealed && !config.DenyDelete {
+		r.consumers.Locals.DeleteCopy(seq) // a client that is told "not found" takes the message for gone
+	}
 	file := config.Storage == jsapi.FileStorage // nats-server's file store has more specific errors
 	switch {
 	case config.Sealed:

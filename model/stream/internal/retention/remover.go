@@ -28,6 +28,9 @@ type Remover struct {
 	gathering bool
 	sizes     map[uint64]uint64 // of removed messages of which storage has yet to be told; see sizes.go
 
+	// departure is what listings are told about the removals under way.
+	departure consumerset.Departure
+
 	unconsumed consumer.Tally // see losses.go
 }
 
@@ -38,6 +41,9 @@ func NewRemover(x *index.Index, set *consumerset.Set, entry *consumer.Batch) *Re
 
 // remove removes one message.
 func (r *Remover) remove(seq uint64, why consumer.Removal) {
+	if r.consumers.Locals.HasListings() {
+		r.consumers.Locals.Removing(seq, r.departure)
+	}
 	r.noteSize(seq)
 	text := r.index.Remove(seq)
 	if r.gathering {
@@ -84,6 +90,7 @@ func (r *Remover) removeUnowed(gone *seqset.Set) {
 
 // removeInBulk takes messages out of the index and out of storage, and then calls notify for the consumers.
 func (r *Remover) removeInBulk(gone *seqset.Set, notify func()) {
+	r.consumers.Locals.RemovingAll(gone, r.departure)
 	r.noteSizes(gone)
 	r.index.RemoveAll(gone)
 	if r.gathering && gone.Len() <= r.index.Few() {

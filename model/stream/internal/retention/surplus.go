@@ -78,6 +78,7 @@ func (r *Remover) removeSurplus(s *surplus) {
 		return
 	}
 	all := s.all()
+	r.consumers.Locals.RemovingAll(all, r.departure)
 	r.index.RemoveAll(all)
 	r.forgetAll(all)
 	r.consumers.RemovedAll(&s.seqs, consumer.Limited)

@@ -32,6 +32,8 @@ var (
 		"A counter of the time that a part of the server was busy: the engine, the log or the store.", "server_id", "part")
 	limitReached = newOwnFamily("weir_limit_reached_total",
 		"A counter of the times that each limit was reached.", "server_id", "limit")
+	listFallbacks = newOwnFamily("weir_list_fallbacks_total",
+		"A counter of the lists and downloads that may not show one moment.", "server_id", "cause")
 	linesDropped = newOwnFamily("weir_log_lines_dropped_total",
 		"A counter of the lines that the server's log output has lost, because writing them blocked or failed.", "server_id")
 	memoryPart = newOwnFamily("weir_memory_bytes",
@@ -99,6 +101,9 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	}
 	if s.JetStream == nil {
 		return
+	}
+	for _, f := range s.ListFallbacks {
+		out <- prometheus.MustNewConstMetric(listFallbacks.desc, prometheus.CounterValue, number(f.Count), id, f.Name)
 	}
 	recovering.emit(out, number(s.JetStream.Recovering), id)
 	takes := 1.0

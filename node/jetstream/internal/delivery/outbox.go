@@ -77,6 +77,8 @@ type outbox struct {
 	unchecked int
 	// heldSince is when the client was first found congested, 0 if the last check has passed.
 	heldSince int64
+	// listing is nil unless the consumer has one; see listing.go.
+	listing Listing
 }
 
 func (o *outbox) len() int { return len(o.items) - o.head }
@@ -165,6 +167,9 @@ func (o *outbox) sendReady() {
 		// A message that is being read keeps its phase, so that Fetched finds it. It is checked when the read has ended.
 		if it.phase != itemReading && o.overtaken(it) {
 			it.phase = itemDeleted
+		}
+		if o.listing != nil && it.phase != itemReading {
+			o.useCopy(it)
 		}
 
 		switch it.phase {
@@ -302,6 +307,9 @@ func (o *outbox) awaiting(ticket uint64) *item {
 // deliver sends one message. If the inbox of its request has no subscriber any more, the message goes to another request, or else is
 // released.
 func (o *outbox) deliver(it *item, stored msgstore.Msg) {
+	if o.listing != nil {
+		o.advanceListing(it)
+	}
 	o.reply = append(o.reply[:0], o.consumer.ackNames...)
 	o.reply = jsapi.AppendAckNumbers(o.reply, &jsapi.AckReply{
 		Delivered: it.deliveries, StreamSeq: it.streamSeq, ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
@@ -421,6 +429,9 @@ func (o *outbox) number(consumerSeq uint64) uint64 { return consumerSeq - min(o.
 
 // miss passes over a message that was removed before it could be sent, and gives its request the turn back.
 func (o *outbox) miss(it *item) {
+	if o.listing != nil {
+		o.advanceListing(it)
+	}
 	if o.consumer.config.AckPolicy == jsapi.AckNone {
 		o.skipped++
 	}
