@@ -273,6 +273,7 @@ func (m *machine) config() node.Config {
 			// A panic fails the run, even where production would contain it.
 			Panicked:     func(fault *replica.Fault) { panic(fault.Cause) },
 			ReadPanicked: func(cause any) { panic(cause) },
+			ListFellBack: w.noteListFallback,
 		},
 		Storage: storage.Options{
 			Log: wal.Options{

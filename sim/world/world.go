@@ -123,8 +123,10 @@ type World struct {
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
-	configure  []func(server int, c *node.Config)     // see Configure
-	takeClaims func(server int, request event.Claims) // see OnClaims
+	configure []func(server int, c *node.Config) // see Configure
+	// listFallbacks has the results of ListFallback.
+	listFallbacks map[string]string
+	takeClaims    func(server int, request event.Claims) // see OnClaims
 
 	// Invariants checks the servers from the inside.
 	Invariants *invariant.Checker

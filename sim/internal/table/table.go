@@ -17,6 +17,7 @@ import (
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
 	"weir/sim/internal/scenarios/lastvalue"
+	"weir/sim/internal/scenarios/lists"
 	"weir/sim/internal/scenarios/outages"
 	"weir/sim/internal/scenarios/outsiders"
 	"weir/sim/internal/scenarios/overload"
@@ -85,6 +86,7 @@ var Rows = []*scenario.Row{
 	&features.LeasesRow,
 	&features.CheckedReadsRow,
 	&fastcopy.Row,
+	&lists.Row,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
