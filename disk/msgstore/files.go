@@ -175,7 +175,9 @@ func (f *Files) write(run []BlockWrite) error {
 	if err != nil {
 		return fmt.Errorf("write %d bytes at offset %d of block %d: %w", size, first.Offset, first.Block, err)
 	}
-	startWriteback(file, first.Offset, first.Offset+size, last.seals)
+	if last.eager {
+		startWriteback(file, first.Offset, first.Offset+size, last.seals)
+	}
 
 	if end, ok := f.begun[first.Block]; ok || first.Offset == 0 {
 		f.begun[first.Block] = max(end, first.Offset+size)

@@ -58,6 +58,7 @@ type BlockWrite struct {
 
 	cached bool // the index has the bytes in memory, so the file is unlikely to be read soon
 	seals  bool // it is the footer, with which the file ends
+	eager  bool // it goes to the device before the next checkpoint; see writeback.go
 }
 
 // Len is the size of the range.
@@ -330,6 +331,7 @@ func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 		at--
 	}
 	for _, b := range x.blocks[at:] {
+		first := len(dst)
 		dst = b.writes(dst, b.ID, b.written)
 		b.written = b.end()
 		if b.footer != nil {
@@ -337,6 +339,7 @@ func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 			b.footer = nil
 			b.coolDown()
 		}
+		b.markEager(dst[first:])
 	}
 	return dst
 }

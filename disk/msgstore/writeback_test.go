@@ -51,7 +51,7 @@ func (f *hintedFile) Sync() error {
 }
 
 func TestBlocksAreWrittenBackAsTheyFillAndStillSynced(t *testing.T) {
-	for _, payloadBytes := range []int{30_000, bulkBytesMin + 1} {
+	for _, payloadBytes := range []int{eagerBytesMin, 30_000, bulkBytesMin + 1} {
 		disk := &hintedFS{FS: memfs.New(memfs.Options{}), t: t}
 		index := NewIndex(IndexOptions{BlockBytes: 5 * writebackBytes / 2})
 		files := NewFiles(disk, "msgs", 0)
@@ -81,5 +81,23 @@ func TestBlocksAreWrittenBackAsTheyFillAndStillSynced(t *testing.T) {
 				t.Errorf("a block of %d bytes has taken %d syncs and %d hints", f.written, f.syncs, f.hints)
 			}
 		}
+	}
+}
+
+func TestBlocksOfSmallMessagesWaitForTheCheckpoint(t *testing.T) {
+	disk := &hintedFS{FS: memfs.New(memfs.Options{}), t: t}
+	index := NewIndex(IndexOptions{BlockBytes: 3 * writebackBytes / 2})
+	files := NewFiles(disk, "msgs", 0)
+
+	m := Msg{Subject: []byte("s"), Payload: make([]byte, 256)}
+	for len(disk.files) < 2 {
+		m.Seq++
+		index.Append(m)
+		if err := files.Write(index.TakeWrites(nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if full := disk.files[0]; full.hints != 0 {
+		t.Errorf("a block of %d bytes has taken %d hints, want none", full.written, full.hints)
 	}
 }
