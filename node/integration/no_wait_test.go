@@ -104,3 +104,24 @@ func TestNoWaitGivesUpOnAStalledDisk(t *testing.T) {
 		c.ask(nextC, noWaitPull, "$JS.ACK.S.C.1.1.1.") // no delivery was recorded in vain
 	})
 }
+
+func TestLimitOfParkedFetchesIsReported(t *testing.T) {
+	const limit = 512
+	c := newLockstep(t, 1, "").caller(0)
+	c.createWorker("")
+	other := c.neighbour()
+	lines := c.rig.limitLines()
+
+	c.publish("s.0", "", "job")
+	for range limit + 2 {
+		c.publish(nextC, c.inbox, noWaitPull)
+	}
+	other.publish(nextC, other.inbox, noWaitPull) // has no write to wait for, so it does not count
+
+	if got := c.rig.reached()["no_wait_fetches"]; got != 2 {
+		t.Errorf("%d fetches are counted, want 2", got)
+	}
+	if len(*lines) != 1 || !strings.Contains((*lines)[0], "S > C") {
+		t.Errorf("the log has %q, want one line that names the consumer", *lines)
+	}
+}

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"weir/node/internal/limits"
 	"weir/node/multiraft"
 	"weir/spec/ident"
 )
@@ -76,4 +77,10 @@ func (d *deliveries) LastWrite(id ident.Group, consumer, client uint64) uint64 {
 	publish := d.ownWrites.batches[writer{group: id, client: client}]
 	nak := d.ownWrites.batches[writer{group: id, client: client, consumer: consumer}]
 	return max(publish, nak)
+}
+
+func (d *deliveries) TooManyParked(id ident.Group, consumer string) {
+	if g := d.groups.Get(id); g != nil {
+		d.step.Reached(limits.NoWaitFetches, g.Entry.Account, g.Entry.Name, consumer)
+	}
 }

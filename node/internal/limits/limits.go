@@ -41,6 +41,7 @@ const (
 	KeptRequests
 	OrderedPositions
 	AckPending
+	NoWaitFetches
 	DuplicateIDs
 	TerminatedAdvisories
 	DeletedDetails
@@ -90,6 +91,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	KeptRequests:         {"kept_requests", "some pull requests, acks and reads would be lost with their leader, because too many are unanswered"},
 	OrderedPositions:     {"ordered_positions", "further ordered consumers work, but their clients may have to replace them after a failover"},
 	AckPending:           {"ack_pending", "a consumer delivers no new messages until some of its pending ones are acknowledged"},
+	NoWaitFetches:        {"no_wait_fetches", "a fetch with no_wait may miss its own connection's publish or NAK; send fewer fetches at once"},
 	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
 	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},

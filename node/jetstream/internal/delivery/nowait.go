@@ -18,6 +18,9 @@ import (
 // delivery takes a further sync.
 const ownWriteWait = 300 * time.Millisecond
 
+// parkedMax bounds the parked requests of a consumer.
+const parkedMax = 512
+
 // WritesEnv is the part of Env that knows which writes are not applied yet.
 type WritesEnv interface {
 	// LastWrite returns the latest batch with a publish of a client, or with its undelayed NAK for the consumer. It may return 0 for a
@@ -25,6 +28,8 @@ type WritesEnv interface {
 	LastWrite(group ident.Group, id, client uint64) (batch uint64)
 	// Undecided reports whether a batch has yet to be applied or dropped.
 	Undecided(group ident.Group, batch uint64) bool
+	// TooManyParked reports that a request cannot wait for its write, because the consumer has reached its limit of parked requests.
+	TooManyParked(group ident.Group, consumer string)
 }
 
 // ownWrite is the write that a request with no_wait has to see.
@@ -44,13 +49,20 @@ func (p *puller) awaits(w ownWrite) bool {
 	return w.batch != 0 && p.now < w.until && p.env.Undecided(p.consumer.key.group, w.batch)
 }
 
-// mayPark reports whether a request that has found no message is to wait for a write.
+// mayPark reports whether a request that has found no message is to wait for a write. If only parkedMax prevents that, it tells Env.
 func (p *puller) mayPark(w ownWrite) bool {
-	if !p.awaits(w) || len(p.parked) >= WaitingDefaultMax || p.stopping {
+	if !p.awaits(w) || p.stopping {
 		return false
 	}
 	state := p.consumer.state()
-	return state != nil && !state.Paused()
+	if state == nil || state.Paused() {
+		return false
+	}
+	if len(p.parked) >= parkedMax {
+		p.env.TooManyParked(p.consumer.key.group, state.Name())
+		return false
+	}
+	return true
 }
 
 // park sets a request aside, which is neither queued nor referred to by an outgoing message.

@@ -48,7 +48,7 @@ func TestParkedRequestGetsOneAnswer(t *testing.T) {
 }
 
 func TestParkedRequestsAreBounded(t *testing.T) {
-	if w := parkedWorld(WaitingDefaultMax + 1); len(w.sent) != 1 || !strings.Contains(w.history(), jsapi.StatusNoMessages) {
+	if w := parkedWorld(parkedMax + 1); len(w.sent) != 1 || !strings.Contains(w.history(), jsapi.StatusNoMessages) {
 		t.Errorf("sent:%s", w.history())
 	}
 }

@@ -183,6 +183,8 @@ func (w *fakeWorld) LastWrite(_ ident.Group, _, client uint64) uint64 { return w
 
 func (w *fakeWorld) Undecided(_ ident.Group, batch uint64) bool { return batch > w.decided }
 
+func (w *fakeWorld) TooManyParked(ident.Group, string) {}
+
 func (w *fakeWorld) SyncingBatch(ident.Group) uint64 { return 0 }
 
 func (w *fakeWorld) AllowsCredit(ident.Group) bool { return w.credit }
