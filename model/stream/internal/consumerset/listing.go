@@ -27,7 +27,7 @@ const (
 	FallbackExpiry     Fallback = "expiry"     // a message or its copy has expired
 	FallbackRemoval    Fallback = "removal"    // a message was deleted, purged, or removed by a limit
 	FallbackMarker     Fallback = "marker"     // a delete marker was overwritten
-	FallbackMessages   Fallback = "messages"   // ListingCopiesMax was reached
+	FallbackMessages   Fallback = "messages"   // ListingCopiesMax or bulkLossesMax was reached
 	FallbackMemory     Fallback = "memory"     // the stream or the server has no room for copies
 	FallbackTime       Fallback = "time"       // the reader was too slow
 	FallbackDisk       Fallback = "disk"       // a message could not be read for its copy
@@ -137,6 +137,7 @@ func (g *Listing) close() {
 	for seq, ok := g.displaced.First(); ok; seq, ok = g.displaced.Next(seq + 1) {
 		l.copies.release(seq)
 	}
+	l.copies.trimAdded()
 	if g.HasCopies() {
 		m.state.RemovedAll(&l.entry, &g.displaced, consumer.Deleted)
 	}

@@ -112,6 +112,19 @@ func (t *copyTable) release(seq uint64) {
 	}
 }
 
+// trimAdded drops the released copies at the end of added. They are no longer charged, and each listing that reaches a bound during one
+// purge would leave its own behind.
+func (t *copyTable) trimAdded() {
+	n := len(t.added)
+	for n > 0 && t.added[n-1].references == 0 {
+		n--
+	}
+	t.added = slices.Delete(t.added, n, len(t.added))
+	if n == 0 {
+		t.added = nil // the owner will not come to take the array
+	}
+}
+
 // keep gives the listing a copy of a message that is about to leave the index, or falls back at a bound.
 func (g *Listing) keep(seq uint64) {
 	s := g.member.set

@@ -26,6 +26,10 @@ const (
 // listingSearchSteps bounds the work of finding out that one bulk removal does not concern listings. Those that are left then fall back.
 const listingSearchSteps = 1 << 16
 
+// bulkLossesMax bounds the messages that all listings together lose in one bulk removal, because all streams of the server wait meanwhile.
+// It suffices for 1,000 downloads that each lack StreamCopyBytesMax in chunks of the usual 128 KiB.
+const bulkLossesMax = 1 << 18
+
 // HasListings reports whether any listing is active.
 func (l *Locals) HasListings() bool { return len(l.listing) > 0 }
 
@@ -47,6 +51,7 @@ func (l *Locals) Removing(seq uint64, how Departure) {
 // RemovingAll is Removing for many messages.
 func (l *Locals) RemovingAll(gone *seqset.Set, how Departure) {
 	steps := 0
+	lossesLeft := l.set.entry.Scale.Of(bulkLossesMax)
 	eachListing(l.listing, func(g *Listing) {
 		// Each of the two sets skips to the next element of the other.
 		for seq, more := gone.First(); more && g.Active(); seq, more = gone.Next(seq) {
@@ -55,7 +60,10 @@ func (l *Locals) RemovingAll(gone *seqset.Set, how Departure) {
 			switch {
 			case !found:
 				return
+			case awaited == seq && lossesLeft == 0:
+				g.FallBack(FallbackMessages)
 			case awaited == seq:
+				lossesLeft--
 				g.losing(seq, how)
 				seq++
 			case steps < listingSearchSteps:
