@@ -21,6 +21,9 @@ func Error(description string) *jsapi.Error {
 	return &jsapi.Error{Code: 403, ErrCode: jsapi.CodeBadRequest, Description: description}
 }
 
+// IsRefusal reports whether an error is a result of Error.
+func IsRefusal(err *jsapi.Error) bool { return err.Code == 403 && err.ErrCode == jsapi.CodeBadRequest }
+
 // Refusal returns the answer to a refused JetStream request or publish, in the form that client libraries report as an error for its
 // subject. description must be one line. ok is false for an ack, because libraries take any answer to an ack for its confirmation.
 func Refusal(to, body []byte, description string) (hdr, payload []byte, ok bool) {

@@ -239,6 +239,8 @@ type Snapshot struct {
 	Limits []LimitCount
 	// ListFallbacks counts by cause the readers of buckets that may not have got the messages of one moment.
 	ListFallbacks []LimitCount
+	// PermissionViolations counts the operations that permissions have refused on this server.
+	PermissionViolations uint64
 	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
 	// the log.
 	Commits, Syncs Histogram

@@ -9,7 +9,6 @@ import (
 	"weir/model/mqtt"
 	"weir/model/subject"
 	"weir/node/broker/subs"
-	"weir/node/event"
 	"weir/node/internal/limits"
 	"weir/node/internal/mapping"
 	"weir/node/mqtt/internal/sparkplug"
@@ -181,13 +180,17 @@ func (c *client) admit(p *mqttwire.Packet, topic []byte) (m mqtt.Message, permit
 
 func isReserved(to []byte) bool { return bytes.HasPrefix(to, []byte(reservedPrefix)) }
 
-// logDenied logs the first violation of permissions on a connection, since a client of 3.1.1 is not told of most.
+// logDenied counts a violation of permissions. It logs the first on a connection, since a client of 3.1.1 is not told of most.
 func (c *client) logDenied(what string, to []byte) {
-	if !c.denied {
-		c.denied = true
-		c.service.Step.Log(event.Error, fmt.Sprintf("MQTT client %.256q of user %q - %s Violation - Subject %.256q",
-			c.session.ClientID(), c.session.Session().Identity().User, what, to))
+	if c.denied {
+		c.service.Step.Violations.Total++
+		return
 	}
+	c.service.Step.Violated(uint64(c.id), func() string {
+		c.denied = true
+		return fmt.Sprintf("MQTT client %.256q of user %q - %s Violation - Subject %.256q",
+			c.session.ClientID(), c.session.Session().Identity().User, what, to)
+	})
 }
 
 // inOrder finishes a PUBLISH that needs no operation, as soon as it overtakes none.

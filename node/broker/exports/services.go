@@ -2,6 +2,7 @@ package exports
 
 import (
 	"bytes"
+	"cmp"
 	"container/list"
 	"encoding/json"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
 	"weir/node/internal/step"
+	"weir/node/internal/violations"
 	"weir/spec/ident"
 )
 
@@ -173,6 +175,10 @@ func (v *service) Deliver(_ *subs.Sub, m *subs.Message) bool {
 // refuseChecked refuses a checked user's message that the import would turn into a JetStream request on the subject to. The user's rules
 // say nothing about the subjects of the exporting account. It reports whether it has answered.
 func (v *service) refuseChecked(m *subs.Message, to []byte) bool {
+	v.owner.step.Violated(m.Sender(), func() string {
+		return violations.Request(cmp.Or(v.owner.client(m.From, true), &advisory.ClientInfo{}), string(m.Subject), readrules.Elsewhere)
+	})
+
 	hdr, payload, ok := readrules.Refusal(to, m.Payload, readrules.Elsewhere)
 	if !ok || len(m.Reply) == 0 {
 		return false

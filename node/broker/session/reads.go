@@ -43,7 +43,7 @@ func (p *publisher) admitChecked(op *wire.Op, hdr []byte, t *msgtrace.Trace) (ma
 	}
 
 	p.answerChecked(op, refusal)
-	p.reject(t, violation(op.Subject))
+	p.rejectWithDetail(t, violation(op.Subject), refusal)
 	return nil, false
 }
 

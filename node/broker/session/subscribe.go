@@ -22,17 +22,17 @@ func (s *Session) subscribe(op *wire.Op) {
 		if op.Queue != nil {
 			text += " using queue " + strconv.Quote(string(op.Queue))
 		}
-		s.sendErr(text)
+		s.reportViolation(text, "")
 		return
 	}
 	if limit := s.config.SubTokensMax; limit > 0 && subject.TokenCount(op.Subject) > limit {
-		s.sendErr("Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject)) + ", too many tokens")
+		s.reportViolation("Permissions Violation for Subscription to "+strconv.Quote(string(op.Subject))+", too many tokens", "")
 		return
 	}
 	if subject.TokenCount(op.Subject) > subject.TokensMax {
 		// Clients close the connection on errors that they do not know, so this begins like that of max_sub_tokens.
-		s.sendErr("Permissions Violation for Subscription to " + strconv.Quote(string(op.Subject)) + ", too many tokens: the limit is " +
-			strconv.Itoa(subject.TokensMax))
+		s.reportViolation("Permissions Violation for Subscription to "+strconv.Quote(string(op.Subject))+", too many tokens: the limit is "+
+			strconv.Itoa(subject.TokensMax), "")
 		return
 	}
 	s.subscribePermitted(op)

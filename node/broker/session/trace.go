@@ -30,7 +30,7 @@ func (p *publisher) publishTraced(op wire.Op, r msgtrace.Request, accept func(*w
 		accept(&op, t)
 		s.table.Tracing.Finish(t)
 	case r.Dest != "" && !r.External:
-		s.sendErr(violation([]byte(r.Dest)))
+		s.reportViolation(violation([]byte(r.Dest)), "")
 	case r.Only:
 		s.acknowledge()
 	default:
@@ -40,9 +40,11 @@ func (p *publisher) publishTraced(op wire.Op, r msgtrace.Request, accept func(*w
 }
 
 // reject refuses a publish. The trace is nil unless the message is traced.
-func (p *publisher) reject(t *msgtrace.Trace, reason string) {
-	s := p.session
-	s.sendErr(reason)
+func (p *publisher) reject(t *msgtrace.Trace, reason string) { p.rejectWithDetail(t, reason, "") }
+
+// rejectWithDetail is reject with an explanation for the log.
+func (p *publisher) rejectWithDetail(t *msgtrace.Trace, reason, detail string) {
+	p.session.reportViolation(reason, detail)
 	if t != nil {
 		t.Reject(reason)
 	}

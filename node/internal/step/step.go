@@ -7,6 +7,7 @@ import (
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
 	"weir/node/internal/limits"
+	"weir/node/internal/violations"
 )
 
 // Context is the context of the current step. It is not safe for concurrent use.
@@ -21,6 +22,8 @@ type Context struct {
 	Budget budget.Budget
 	// Limits counts the limits that were reached.
 	Limits limits.Recorder
+	// Violations counts the operations that permissions have refused.
+	Violations violations.Recorder
 	// Backpressure holds back the senders whose messages wait in congested queues.
 	Backpressure backpressure.Table
 
@@ -51,6 +54,13 @@ func (c *Context) Log(level event.Level, text string) {
 func (c *Context) Reached(l limits.Limit, where ...string) {
 	if line := c.Limits.Reached(l, c.Mono, where...); line != "" {
 		c.Log(event.Warn, line)
+	}
+}
+
+// Violated reports that permissions have refused an operation of a connection. describe is called only if the log gets a line.
+func (c *Context) Violated(sender uint64, describe func() string) {
+	if line := c.Violations.Note(c.Mono, sender, describe); line != "" {
+		c.Log(event.Error, line)
 	}
 }
 

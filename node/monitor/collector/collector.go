@@ -100,6 +100,7 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	}
 	s.Commits, s.Queues = v.commits, v.env.Queues()
 	s.ListFallbacks = v.env.ListFallbacks()
+	s.PermissionViolations = v.step.Violations.Total
 	for l := range limits.Limit(limits.Count) {
 		s.Limits = append(s.Limits, monitor.LimitCount{Name: l.String(), Count: v.step.Limits.Total(l)})
 	}

@@ -34,6 +34,8 @@ var (
 		"A counter of the times that each limit was reached.", "server_id", "limit")
 	listFallbacks = newOwnFamily("weir_list_fallbacks_total",
 		"A counter of the lists and downloads that may not show one moment.", "server_id", "cause")
+	permissionViolations = newOwnFamily("weir_permission_violations_total",
+		"A counter of the operations that permissions have refused.", "server_id")
 	linesDropped = newOwnFamily("weir_log_lines_dropped_total",
 		"A counter of the lines that the server's log output has lost, because writing them blocked or failed.", "server_id")
 	memoryPart = newOwnFamily("weir_memory_bytes",
@@ -81,6 +83,7 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(limitReached.desc, prometheus.CounterValue, number(l.Count), id, l.Name)
 	}
 	out <- prometheus.MustNewConstMetric(linesDropped.desc, prometheus.CounterValue, number(s.LogLinesDropped), id)
+	out <- prometheus.MustNewConstMetric(permissionViolations.desc, prometheus.CounterValue, number(s.PermissionViolations), id)
 	busy.seconds(out, s.Busy.EngineNanos, id, "engine")
 	busy.seconds(out, s.Busy.LogNanos, id, "log")
 	busy.seconds(out, s.Busy.StoreNanos, id, "store")

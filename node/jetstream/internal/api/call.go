@@ -32,6 +32,8 @@ type call struct {
 	showsConsumers bool
 	// confirmation is Request.Confirmation, until a barrier has used it.
 	confirmation replica.Confirmation
+	// checked is set if the request has the rules of a checked user, even invalid ones.
+	checked bool
 	// reader says what the requester may read. It is nil unless the requester is a checked user.
 	reader *readrules.Rules
 	// limits are the limits of the account, once admitted.
@@ -104,6 +106,9 @@ func (c *call) response() jsapi.Response { return jsapi.Response{Type: c.endpoin
 func (c *call) refuse(err *jsapi.Error) {
 	c.api.stats(c.account).Total++
 	c.api.stats(c.account).Errors++
+	if c.checked && readrules.IsRefusal(err) {
+		c.reportViolation(err.Description)
+	}
 	if lacksRoom(err) {
 		c.api.RefusedCreations.Note(c.api.step.Mono, c.account, c.stream, err.Description)
 	}

@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/readrules"
 )
 
 // reset answers CONSUMER.RESET: the consumer delivers again from a sequence, or after its ack floor. As by the reference
@@ -25,6 +26,7 @@ func (c *call) reset(r *Request) Outcome {
 		return Ignored
 	}
 	if c.hides(state) {
+		c.reportViolation(readrules.NotCovered)
 		c.refuseReset(notCovered())
 		return Handled
 	}

@@ -165,6 +165,8 @@ func (c *call) get(entry *meta.Stream) *msgget.Get {
 // source implements msgget.Source.
 type source struct{ c *call }
 
+func (s source) Denied() { s.c.reportViolation(readrules.NotCovered) }
+
 func (s source) Panicked(cause any) { s.c.api.config.Panicked(s.c.subject, cause) }
 
 func (s source) Stream(entry *meta.Stream) (msgget.Stream, *jsapi.Error) {
@@ -205,6 +207,7 @@ func (c *call) rebuildDirectGet(get jsapi.MsgGetRequest) *Request {
 	r := &Request{Account: c.account, Subject: c.subject, Reply: c.reply, Body: jsapi.AppendJSON(nil, get)}
 	if c.reader != nil {
 		r.Header = header.Append(nil, readrules.Field, c.reader.String())
+		r.Client = c.client
 	}
 	return r
 }

@@ -8,8 +8,10 @@ import (
 	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
 	"weir/model/mqtt"
 	"weir/model/readrules"
+	"weir/node/internal/violations"
 )
 
 // The request of a checked user carries the rules for what that user may read; see package readrules. This file holds the request to them.
@@ -36,6 +38,9 @@ func (r *Request) isChecked() bool { return len(r.Header) > 0 && header.Has(r.He
 
 // admitReader sets c.reader for the request of a checked user. It refuses the request, and reports false, if such a user may not make it.
 func (c *call) admitReader(r *Request) bool {
+	c.checked = true
+	c.client = r.Client
+
 	reader, err := c.api.parseReader(header.Get(r.Header, readrules.Field))
 	if err != nil {
 		c.denyRead(r, fmt.Sprintf("%s: invalid header field %s: %v", readrules.Violation, readrules.Field, err))
@@ -67,10 +72,23 @@ func (c *call) denyRead(r *Request, description string) {
 		c.refuse(readrules.Error(description))
 		return
 	}
+	c.reportViolation(description)
 	hdr, payload, ok := readrules.Refusal([]byte(c.subject), nil, description)
 	if ok && c.reply != "" {
 		c.backend.Reply(c.account, c.reply, hdr, payload)
 	}
+}
+
+// reportViolation tells the operator that the request of a checked user is refused.
+func (c *call) reportViolation(reason string) {
+	c.api.step.Violated(c.sender, func() string {
+		var client advisory.ClientInfo // a server of an earlier release forwards requests without a description
+		if c.client != nil {
+			client = *c.client()
+		}
+		client.Account = c.account
+		return violations.Request(&client, c.subject, reason)
+	})
 }
 
 func notCovered() *jsapi.Error { return readrules.Error(readrules.NotCovered) }

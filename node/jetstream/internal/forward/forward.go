@@ -25,8 +25,10 @@ import (
 	"math/bits"
 
 	"weir/model/command"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/model/readrules"
 	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/buffers"
@@ -218,10 +220,15 @@ func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge
 		return false
 	}
 
-	// Only this server can describe the client for the audit event. The description is left out if nobody subscribes to these events.
+	// Only this server can describe the client. The leader needs that for the audit event, and to log the refusal of a checked user.
 	out := Message{Request: true}
-	if path.Client != nil && a.HasInterest(auditSubject) {
+	switch {
+	case path.Client == nil:
+	case a.HasInterest(auditSubject):
 		out.Client = jsapi.AppendJSON(nil, path.Client())
+	case header.Has(m.Header, readrules.Field):
+		client := path.Client()
+		out.Client = jsapi.AppendJSON(nil, &advisory.ClientInfo{Host: client.Host, ID: client.ID, User: client.User, Server: client.Server})
 	}
 	fw.send(g.ID, a, m, out)
 	return true

@@ -164,14 +164,18 @@ func (fw *Forwarder) handleBarrier(from *peers.Peer, id ident.Group) []byte {
 	return []byte{}
 }
 
-// clientOf decodes the client information of a forwarded request. It returns nil if there is none.
+// clientOf returns a function that decodes the client information of a forwarded request, or nil if there is none. Most requests of checked
+// users never need theirs.
 func clientOf(data []byte) func() *advisory.ClientInfo {
 	if len(data) == 0 {
 		return nil
 	}
-	info := &advisory.ClientInfo{}
-	if json.Unmarshal(data, info) != nil {
-		return nil
+	kept := bytes.Clone(data)
+	return func() *advisory.ClientInfo {
+		info := &advisory.ClientInfo{}
+		if json.Unmarshal(kept, info) != nil {
+			return &advisory.ClientInfo{}
+		}
+		return info
 	}
-	return func() *advisory.ClientInfo { return info }
 }

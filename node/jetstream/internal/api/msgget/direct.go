@@ -87,6 +87,7 @@ func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
 		case jsapi.CodeNoMessageFound.Is(err):
 			g.status(jsapi.StatusMessageNotFound)
 		case err == errNotCovered:
+			g.Source.Denied()
 			g.status(statusNotCovered)
 		case err == errUnreadable:
 			g.status(statusUnreadable)
@@ -133,6 +134,7 @@ func (g *Get) admitPatterns(patterns ...string) bool {
 	}
 	g.Node.Charge(g.Entry.Account, cost.Of(len(patterns)*g.Reader.Len(), cost.Match))
 	if !g.Reader.CoversAll(patterns) {
+		g.Source.Denied()
 		g.status(statusNotCovered)
 		return false
 	}
