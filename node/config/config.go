@@ -157,6 +157,8 @@ type Log struct {
 	MaxTracedBytes int
 	// Time adds a timestamp to each line, in UTC if TimeUTC is set.
 	Time, TimeUTC bool
+	// JSON makes each line a JSON object, except for syslog.
+	JSON bool
 	// File is the path of the log; "" means standard error.
 	File string
 	// Syslog logs to the local syslog daemon, RemoteSyslog to the one at a URL. File takes precedence.

@@ -99,6 +99,7 @@ func (c *Config) logOptions() []field {
 		}},
 		{"logtime", func(v value) { v.boolean(&c.Log.Time) }},
 		{"logtime_utc", func(v value) { v.boolean(&c.Log.TimeUTC) }},
+		{"log_format", c.Log.takeFormat},
 		{"log_file logfile", func(v value) { v.text(&c.Log.File) }},
 		{"syslog", func(v value) { v.boolean(&c.Log.Syslog) }},
 		{"remote_syslog", func(v value) { v.text(&c.Log.RemoteSyslog) }},

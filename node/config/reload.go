@@ -60,6 +60,7 @@ func logReload(was, next *Config) []option {
 		{name: "Debug", was: was.Log.Debug, next: next.Log.Debug, line: reloaded("debug = %v", next.Log.Debug)},
 		{name: "Logtime", was: was.Log.Time, next: next.Log.Time, line: reloaded("logtime = %v", next.Log.Time)},
 		{name: "LogtimeUTC", was: was.Log.TimeUTC, next: next.Log.TimeUTC, line: reloaded("logtime_utc = %v", next.Log.TimeUTC)},
+		{name: "LogFormat", was: was.Log.JSON, next: next.Log.JSON, line: reloaded("log_format = %v", next.Log.format())},
 		{name: "LogFile", was: was.Log.File, next: next.Log.File, line: reloaded("log_file = %v", next.Log.File)},
 		{name: "Syslog", was: was.Log.Syslog, next: next.Log.Syslog, line: reloaded("syslog = %v", next.Log.Syslog)},
 		{name: "RemoteSyslog", was: was.Log.RemoteSyslog, next: next.Log.RemoteSyslog, line: reloaded("remote_syslog = %v", next.Log.RemoteSyslog)},

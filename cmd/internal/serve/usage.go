@@ -24,6 +24,7 @@ Server options:
 
 Logging options:
     -l, --log <file>                 File to redirect log output (default: standard error)
+        --log_format <format>        Format of the log: text or json (default: text)
     -s, --syslog                     Log to the local syslog daemon
     -r, --remote_syslog <url>        Log to a syslog daemon at udp://host:port, tcp://host:port or unix:///path
     -T, --logtime                    Timestamp log entries (default: true)

@@ -160,6 +160,12 @@ func (f *Flags) registerTexts(set *flag.FlagSet) {
 	f.texts(set, "ports_file_dir", func(c *config.Config) *string { return &c.PortsFileDir })
 	f.texts(set, "l log", func(c *config.Config) *string { return &c.Log.File })
 	f.texts(set, "r remote_syslog", func(c *config.Config) *string { return &c.Log.RemoteSyslog })
+	set.Func("log_format", "", func(text string) error {
+		var log config.Log
+		err := log.SetFormat(text)
+		f.settings = append(f.settings, func(c *config.Config) { c.Log.JSON = log.JSON })
+		return err
+	})
 	f.texts(set, "user", func(c *config.Config) *string { return &c.Authorization.User })
 	f.secrets(set, "pass", func(c *config.Config) *string { return &c.Authorization.Password })
 	f.secrets(set, "auth", func(c *config.Config) *string { return &c.Authorization.Token })

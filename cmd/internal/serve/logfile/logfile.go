@@ -1,4 +1,4 @@
-// Package logfile writes the log of a server, to standard error, rotating files or syslog, in the format of nats-server.
+// Package logfile writes the log of a server, to standard error, rotating files or syslog, in the format of nats-server or as JSON.
 package logfile
 
 import (
@@ -47,6 +47,7 @@ type sink struct {
 	mu        sync.Mutex // guards the rest
 	withTime  bool
 	utc       bool
+	asJSON    bool
 	file      string // "" for standard error
 	limit     int64
 	filesMax  int
@@ -102,6 +103,7 @@ func (s *sink) Reload(c *config.Config) (err error) {
 		s.complaint = s.syslog.Close()
 	}
 	s.syslog = daemon
+	s.asJSON = c.Log.JSON
 	s.withTime, s.utc, s.limit, s.filesMax = c.Log.Time, c.Log.TimeUTC, c.Log.SizeLimitBytes, c.Log.FilesMax
 	s.debug.Store(c.Log.Debug)
 	s.trace.Store(c.Log.Trace)
@@ -221,11 +223,11 @@ func (s *sink) write(at time.Time, level slog.Level, text string) error {
 	if s.utc {
 		at = at.UTC()
 	}
-	s.line = append(s.line[:0], s.prefix...)
-	if s.withTime {
-		s.line = at.AppendFormat(s.line, "2006/01/02 15:04:05.000000 ")
+	if !s.asJSON {
+		s.formatText(at, level, text)
+	} else if err := s.formatJSON(at, level, text); err != nil {
+		return err
 	}
-	s.line = appendLine(append(s.line, label(level)...), text)
 	n, err := s.out.Write(s.line)
 	s.written += int64(n)
 	if err == nil && s.opened != nil && s.limit > 0 && s.written > s.limit {
@@ -235,6 +237,15 @@ func (s *sink) write(at time.Time, level slog.Level, text string) error {
 		s.complaint = err
 	}
 	return err
+}
+
+// formatText puts a line in the format of nats-server into s.line.
+func (s *sink) formatText(at time.Time, level slog.Level, text string) {
+	s.line = append(s.line[:0], s.prefix...)
+	if s.withTime {
+		s.line = at.AppendFormat(s.line, "2006/01/02 15:04:05.000000 ")
+	}
+	s.line = appendLine(append(s.line, label(level)...), text)
 }
 
 // appendLine appends text as one line. Much of what is logged comes from strangers: names in certificates, of clients and servers,
