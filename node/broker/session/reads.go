@@ -29,6 +29,9 @@ func (p *publisher) admitChecked(op *wire.Op, hdr []byte, t *msgtrace.Trace) (ma
 	case bytes.HasPrefix(to, apiPrefix):
 		refusal = s.host.CannotCheckReads(s.identity.Account)
 		hdr = s.policy.withRules(hdr)
+		if bytes.HasPrefix(to, purgePrefix) {
+			hdr = s.policy.withPurgeGrant(hdr, op.Payload)
+		}
 	case readrules.PullsByAck(to, op.Payload):
 		refusal = readrules.Violation + ": check_reads does not allow +NXT; send an ack and a pull request"
 	case bytes.HasPrefix(to, ackPrefix), bytes.HasPrefix(to, flowPrefix):
@@ -84,6 +87,21 @@ func (p *policy) withRules(hdr []byte) []byte {
 		return p.rulesHeader
 	}
 	return header.Append(header.Without(hdr, readrules.Field), readrules.Field, p.reads.String())
+}
+
+var purgePrefix = []byte("$JS.API.STREAM.PURGE.")
+
+// withPurgeGrant adds a grant to the header of a purge if the user may publish to all of its filter. If the leader decodes another filter
+// from the body, the grant does not fit, and the leader refuses.
+func (p *policy) withPurgeGrant(hdr, body []byte) []byte {
+	var request jsapi.PurgeRequest
+	if len(body) > readrules.BytesMax || jsapi.Decode(body, &request, false) != nil {
+		return hdr
+	}
+	if !subject.Valid(request.Filter) || !p.permissions.MayPublishAll([]byte(request.Filter)) {
+		return hdr
+	}
+	return readrules.GrantPurge(hdr, request.Filter)
 }
 
 // checkReadingFields returns the refusal of a publish whose header would make a stream reveal or purge other messages, or "".

@@ -36,6 +36,8 @@ type call struct {
 	checked bool
 	// reader says what the requester may read. It is nil unless the requester is a checked user.
 	reader *readrules.Rules
+	// purgeHeader is a copy of the header of a checked user's purge, which may have a grant.
+	purgeHeader []byte
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits
 	// create is the decoded body of a consumer create, nil for other requests.

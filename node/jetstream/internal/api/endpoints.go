@@ -110,7 +110,7 @@ func endpoints() []endpoint {
 			run: (*call).streamNames},
 		{words: "STREAM.LIST", checked: public, catalog: true, kind: jsapi.TypeStreamList, failed: failedStreamList,
 			run: (*call).streamList},
-		{words: "STREAM.PURGE.", checked: forbidden, form: streamArg, kind: jsapi.TypeStreamPurge, failed: failedPurge,
+		{words: "STREAM.PURGE.", checked: bySubject, form: streamArg, kind: jsapi.TypeStreamPurge, failed: failedPurge,
 			run: (*call).streamPurge},
 		{words: "STREAM.MSG.GET.", checked: bySubject, form: streamArg, kind: jsapi.TypeMsgGet, failed: bare, run: (*call).msgGet},
 		{words: "STREAM.MSG.DELETE.", checked: forbidden, form: streamArg, kind: jsapi.TypeMsgDelete, failed: success,

@@ -20,6 +20,10 @@ func (c *call) streamPurge(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
+	if !c.mayPurge(request.Filter) {
+		c.refuse(readrules.Error(purgeNotCovered))
+		return
+	}
 	if request.Sequence > 0 && request.Keep > 0 {
 		c.refuse(jsapi.CodeBadRequest.Err())
 		return
@@ -30,6 +34,10 @@ func (c *call) streamPurge(body []byte) {
 		return
 	}
 	c.lookup(func(entry *meta.Stream) {
+		if c.reader != nil && !storesAsPublished(entry.Config, request.Filter) {
+			c.refuse(readrules.Error(purgeElsewhere))
+			return
+		}
 		purge := func(ended func()) { c.purge(entry, &request, ended) }
 		searches := subject.HasWildcard(request.Filter) && jsapi.ValidPattern(request.Filter)
 		if s, ok := c.backend.Stream(entry.Group); ok && searches && s.State().NumSubjects > fillBudget {

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"weir/model/consumer"
 	"weir/model/cost"
@@ -11,6 +12,7 @@ import (
 	"weir/model/jsapi/advisory"
 	"weir/model/mqtt"
 	"weir/model/readrules"
+	"weir/model/subject"
 	"weir/node/internal/violations"
 )
 
@@ -54,6 +56,9 @@ func (c *call) admitReader(r *Request) bool {
 		return false
 	}
 	c.reader = reader
+	if c.endpoint.kind == jsapi.TypeStreamPurge {
+		c.purgeHeader = slices.Clone(r.Header)
+	}
 	return true
 }
 
@@ -170,4 +175,26 @@ func (c *call) restrictUpdate(old *consumer.State) *jsapi.Error {
 	// Another user's creation may be ahead of this one in the log.
 	c.create.Action = jsapi.ActionCreate
 	return nil
+}
+
+const (
+	purgeNotCovered = readrules.Violation + ": check_reads allows a purge only with a $KV or $O filter that the user may both subscribe and publish to"
+	purgeElsewhere  = readrules.Violation + ": check_reads allows a purge only in a stream that listens on the filter and has no subject transform"
+)
+
+// mayPurge reports whether the requester may purge a filter. Libraries purge to remove the old chunks of objects, and deleted keys.
+func (c *call) mayPurge(filter string) bool {
+	if c.reader == nil {
+		return true
+	}
+	// Whoever may write a key or an object can replace it anyway. On other subjects, the right to publish is only a right to append.
+	inBucket := strings.HasPrefix(filter, "$KV.") || strings.HasPrefix(filter, "$O.")
+	return inBucket && readrules.GrantsPurge(c.purgeHeader, filter) && c.covers([]string{filter})
+}
+
+// storesAsPublished reports whether a stream stores what is published to a valid filter, under the same subjects. If not, a right to publish
+// says nothing about the messages that the filter selects there: they are copies, or were published to other subjects.
+func storesAsPublished(config *jsapi.StreamConfig, filter string) bool {
+	contains := func(listened string) bool { return subject.Subset(filter, listened) }
+	return config.SubjectTransform == nil && slices.ContainsFunc(config.Subjects, contains)
 }
