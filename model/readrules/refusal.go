@@ -33,12 +33,12 @@ func Refusal(to, body []byte, description string) (hdr, payload []byte, ok bool)
 	}
 
 	switch {
-	case bytes.HasPrefix(local, []byte("$JS.API.CONSUMER.MSG.NEXT.")), PullsByAck(to, body):
+	case bytes.HasPrefix(local, pullPrefix), PullsByAck(to, body):
 		// For a pull request, nats.js ignores the status 403, and nats-py turns 409 into a timeout.
 		return status(400, description), nil, true
 	case bytes.HasPrefix(to, ackPrefix):
 		return nil, nil, false
-	case bytes.HasPrefix(local, []byte("$JS.API.DIRECT.GET.")):
+	case bytes.HasPrefix(local, directGetPrefix):
 		return status(403, description), nil, true
 	case bytes.HasPrefix(local, []byte("$JS.")):
 		return nil, jsapi.AppendJSON(nil, &jsapi.Response{Type: jsapi.TypeSystem, Error: Error(description)}), true
@@ -46,7 +46,20 @@ func Refusal(to, body []byte, description string) (hdr, payload []byte, ok bool)
 	return nil, jsapi.AppendPubAckError(nil, "", Error(description)), true
 }
 
-var ackPrefix = []byte("$JS.ACK.")
+// Unavailable returns the answer to an API request that cannot be checked yet. It is the answer for a stream without a leader. The subject
+// must not name a domain.
+func Unavailable(to []byte) (hdr, payload []byte) {
+	if bytes.HasPrefix(to, pullPrefix) || bytes.HasPrefix(to, directGetPrefix) {
+		return status(503, ""), nil
+	}
+	return nil, jsapi.AppendJSON(nil, &jsapi.Response{Type: jsapi.TypeSystem, Error: jsapi.CodeClusterNotAvail.Err()})
+}
+
+var (
+	ackPrefix       = []byte("$JS.ACK.")
+	pullPrefix      = []byte("$JS.API.CONSUMER.MSG.NEXT.")
+	directGetPrefix = []byte("$JS.API.DIRECT.GET.")
+)
 
 // PullsByAck reports whether a message is the ack "+NXT", which also pulls messages, and does not pass through the API.
 func PullsByAck(to, body []byte) bool {

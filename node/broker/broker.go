@@ -58,6 +58,8 @@ type Handlers struct {
 	MQTT Sessions
 	// Version returns the cluster version as this server knows it. Only the requests of checked users need it.
 	Version func() rules.Version
+	// VersionSettled reports false while that version may still rise by itself.
+	VersionSettled func() bool
 }
 
 // Scheduler measures the time spent on each account.

@@ -77,16 +77,17 @@ func (h *sessionHost) Untaken(m *subs.Message) {
 	}
 }
 
-func (h *sessionHost) CannotCheckReads(account string) string {
+func (h *sessionHost) CannotCheckReads(account string) (refusal string, joining bool) {
 	switch {
 	case !h.config.Sessions.Info.JetStream || !h.named[account].jetStream:
 		// The request would go to a server whose version is not known here.
-		return readrules.Violation + ": check_reads needs JetStream to be enabled for the user's account on the user's own server"
-	case !h.handlers.Version().Has(rules.ReadsChecked):
-		return fmt.Sprintf("%s: check_reads needs cluster version %d; wait until a new server has joined, or finalize the upgrade",
-			readrules.Violation, rules.Version(rules.ReadsChecked))
+		return readrules.Violation + ": check_reads needs JetStream to be enabled for the user's account on the user's own server", false
+	case h.handlers.Version().Has(rules.ReadsChecked):
+		return "", false
+	case !h.handlers.VersionSettled():
+		return "", true
 	}
-	return ""
+	return fmt.Sprintf("%s: check_reads needs cluster version %d; finalize the upgrade", readrules.Violation, rules.Version(rules.ReadsChecked)), false
 }
 
 func (h *sessionHost) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }

@@ -169,6 +169,7 @@ func (s *settings) loadFiles(previous *settings) error {
 	}
 	s.vetCertificates()
 	s.vetLogins()
+	s.vetPermissions()
 	return nil
 }
 

@@ -16,6 +16,9 @@ import (
 // is led here, because the raise of the group's own version is ahead of them in its log.
 func (gs *Groups) Version() rules.Version { return gs.upgrade.Active() }
 
+// VersionSettled reports false while Version may rise without the operator's help, as when this server has yet to catch up with the catalog.
+func (gs *Groups) VersionSettled() bool { return gs.status.catalogCurrent && !gs.upgrade.UnderWay() }
+
 // Require returns the error for a request that needs a change which is not in force yet, or nil. what names the feature to the client.
 func (gs *Groups) Require(change rules.Change, what string) *jsapi.Error {
 	if gs.Version().Has(change) {

@@ -130,6 +130,7 @@ func (s *Session) admit() bool {
 		return false
 	}
 	s.bind(identity)
+	s.vetPermissions()
 	s.setLimits()
 	s.connected = true
 	return true

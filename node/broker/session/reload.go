@@ -74,6 +74,7 @@ func (s *Session) updateIdentity(identity auth.Identity) {
 	s.begin()
 	s.setLimits()
 	s.policy.setPermissions(identity.Permissions, s.subs)
+	s.vetPermissions()
 }
 
 // Depart stops counting the client towards the connection limit of its account. It reports false instead if the others that have departed

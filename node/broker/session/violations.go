@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"weir/node/auth"
+	"weir/node/event"
 	"weir/node/internal/violations"
 )
 
@@ -34,4 +36,18 @@ func logWording(text string) string {
 		}
 	}
 	return text
+}
+
+// vetPermissions warns of a misspelled entry in permissions that come from a JWT. Those of the configuration are vetted when it is loaded.
+func (s *Session) vetPermissions() {
+	identity := &s.identity
+	signed := identity.Issuer != "" || identity.Delegated
+	if !signed || identity.Permissions == nil {
+		return
+	}
+	config := identity.Permissions.Config()
+	warning := auth.UnknownEntry(config.Publish, config.Subscribe)
+	if warning != "" && s.step.PermissionWarnings.Due(s.step.Mono, identity.Account, identity.User) {
+		s.step.Log(event.Warn, violations.Client(s.Describe())+" - "+warning)
+	}
 }

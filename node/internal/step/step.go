@@ -24,6 +24,8 @@ type Context struct {
 	Limits limits.Recorder
 	// Violations counts the operations that permissions have refused.
 	Violations violations.Recorder
+	// PermissionWarnings bounds the warnings about mistakes in the permissions of JWTs.
+	PermissionWarnings violations.Warnings
 	// Backpressure holds back the senders whose messages wait in congested queues.
 	Backpressure backpressure.Table
 

@@ -1,6 +1,7 @@
 package violations
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -28,6 +29,19 @@ func TestLinesAreBoundedAndAllViolationsAreCounted(t *testing.T) {
 		}
 		if lines != c.lines || !strings.Contains(last, c.last) || r.Total != uint64(i+1)*attempts || len(r.linesOf) > serverLinesMax {
 			t.Errorf("%+v: %d lines, ending with %q; %d counted, %d connections remembered", c, lines, last, r.Total, len(r.linesOf))
+		}
+	}
+}
+
+func TestAUserIsWarnedOfOnceInAnInterval(t *testing.T) {
+	var w Warnings
+	for _, now := range []int64{0, int64(warningInterval)} {
+		for i := range warnedUsersMax + 1 {
+			first := w.Due(now, "A", strconv.Itoa(i))
+			again := w.Due(now+1, "A", strconv.Itoa(i))
+			if first != (i < warnedUsersMax) || again {
+				t.Fatalf("user %d at %d: due %v, and then %v", i, now, first, again)
+			}
 		}
 	}
 }

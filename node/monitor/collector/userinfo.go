@@ -41,9 +41,10 @@ type userInfo struct {
 }
 
 type userPermissions struct {
-	Publish   userRules      `json:"publish"`
-	Subscribe userRules      `json:"subscribe"`
-	Responses *userResponses `json:"responses,omitempty"`
+	Publish    userRules      `json:"publish"`
+	Subscribe  userRules      `json:"subscribe"`
+	Responses  *userResponses `json:"responses,omitempty"`
+	CheckReads bool           `json:"check_reads,omitempty"`
 }
 
 type userRules struct {
@@ -107,7 +108,7 @@ func showPermissions(p *auth.Permissions) *userPermissions {
 		return nil
 	}
 	config := p.Config()
-	shown := &userPermissions{Publish: userRules(config.Publish), Subscribe: userRules(config.Subscribe)}
+	shown := &userPermissions{Publish: userRules(config.Publish), Subscribe: userRules(config.Subscribe), CheckReads: p.Reads() != nil}
 	if r := config.Responses; r != nil {
 		shown.Responses = &userResponses{Max: r.Max, TTLNanos: r.ExpiresNanos}
 	}
