@@ -1,11 +1,12 @@
 // Package election elects one leader among the instances of a program, with a lease in a Key-Value bucket.
 //
 // The leader is the instance that has created a key with a TTL. It renews the key with updates. If it dies, the key expires, and another
-// instance creates the key anew.
+// instance creates the key anew. A leader that stops in good order deletes the key, so that its successor need not wait.
 package election
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -46,6 +47,7 @@ func Campaign(ctx context.Context, bucket jetstream.KeyValue, name string, lead 
 			slog.Debug("not elected", "name", name, "reason", err)
 		} else {
 			l.hold(ctx, lead)
+			l.release(ctx)
 		}
 		pause(ctx)
 	}
@@ -84,27 +86,36 @@ func (l *lease) hold(ctx context.Context, lead func(context.Context, uint64)) {
 	})
 
 	for pause(ctx) {
-		if err := l.renew(ctx); err != nil {
+		switch err := l.renew(ctx); {
+		case errors.Is(err, errLost):
+			resign()
+		case err != nil:
 			slog.Debug("lease not renewed", "name", l.holder, "reason", err)
-			continue
+		default:
+			expiry.Reset(time.Until(l.safeUntil))
 		}
-		expiry.Reset(time.Until(l.safeUntil))
 	}
 	work.Wait()
 }
+
+// errLost says that somebody has deleted or taken the key. The leader notices that only at its next renewal.
+var errLost = errors.New("the key is gone or has another holder")
 
 func (l *lease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, interval)
 	defer cancel()
 
-	// An earlier renewal may have been stored although its answer was lost.
 	current, err := l.bucket.Get(ctx, key)
-	if err != nil {
+	switch {
+	case errors.Is(err, jetstream.ErrKeyNotFound):
+		return errLost
+	case err != nil:
 		return err
+	case string(current.Value()) != l.holder:
+		return errLost
 	}
-	if string(current.Value()) == l.holder {
-		l.revision = current.Revision()
-	}
+	// An earlier renewal may have been stored although its answer was lost.
+	l.revision = current.Revision()
 
 	sentAt := time.Now()
 	revision, err := l.bucket.Update(ctx, key, []byte(l.holder), l.revision)
@@ -114,6 +125,17 @@ func (l *lease) renew(ctx context.Context) error {
 	l.revision = revision
 	l.safeUntil = sentAt.Add(TTL - margin)
 	return nil
+}
+
+// release deletes the key, even if ctx has ended. The leader's work must have stopped. If the delete fails, the key expires.
+func (l *lease) release(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interval)
+	defer cancel()
+
+	// Without the revision, this could delete the key of a successor.
+	if err := l.bucket.Delete(ctx, key, jetstream.LastRevision(l.revision)); err != nil {
+		slog.Debug("lease not released", "name", l.holder, "reason", err)
+	}
 }
 
 // pause waits for one interval. It returns false if ctx ends first.

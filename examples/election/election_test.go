@@ -53,6 +53,48 @@ func TestOneInstanceLeadsAtATimeAndADeadLeaderIsReplaced(t *testing.T) {
 	})
 }
 
+func TestALeaderStopsAndReleasesOnlyItsOwnKey(t *testing.T) {
+	for cause, wantHolder := range map[string]string{"shutdown": "", "deleted": "", "taken": "other"} {
+		weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+			js, err := jetstream.New(c.Connect())
+			if err != nil {
+				t.Fatal(err)
+			}
+			bucket, err := CreateBucket(t.Context(), js, "ELECTION")
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			ctx, shutDown := context.WithCancel(t.Context())
+			defer shutDown()
+			Campaign(ctx, bucket, "first", func(leading context.Context, _ uint64) {
+				defer shutDown()
+				switch cause {
+				case "shutdown":
+					shutDown()
+				case "deleted":
+					err = bucket.Delete(ctx, key)
+				case "taken":
+					_, err = bucket.PutString(ctx, key, "other")
+				}
+				began := time.Now()
+				<-leading.Done()
+				if took := time.Since(began); err != nil || took >= 2*interval {
+					t.Errorf("%s: the leader has stopped after %v (error: %v)", cause, took, err)
+				}
+			})
+
+			holder := ""
+			if entry, err := bucket.Get(t.Context(), key); err == nil {
+				holder = string(entry.Value())
+			}
+			if holder != wantHolder {
+				t.Errorf("%s: the key is held by %q, want %q", cause, holder, wantHolder)
+			}
+		}, weirtest.Servers(3))
+	}
+}
+
 // startInstance runs a candidate on a connection of its own. kill stops the candidate, and leaves its key behind as a crash would.
 func startInstance(t faultgen.T, c *weirtest.Cluster, id int, seen *leaders) (kill func()) {
 	js, err := jetstream.New(c.Connect())
@@ -74,6 +116,7 @@ func startInstance(t faultgen.T, c *weirtest.Cluster, id int, seen *leaders) (ki
 		})
 	})
 	kill = func() {
+		js.Conn().Close()
 		cancel()
 		running.Wait()
 	}

@@ -244,12 +244,14 @@ func (c *call) updateInCatalog(entry *meta.Stream, config *jsapi.StreamConfig) {
 			c.refuse(err)
 			return
 		}
+		previous := entry.Config
 		proposal := c.view(entry).Update(c.account, config, c.limits)
 		c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 			if r.Err != nil {
 				c.refuse(r.Err)
 				return
 			}
+			c.warnIfLeasesEnd(previous, config)
 			c.updated(r.Group)
 		})
 	})

@@ -1,8 +1,11 @@
 package api
 
 import (
+	"fmt"
+
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/node/event"
 )
 
 // checkKeepTTL refuses a created or updated stream in which the option jsapi.MetadataKeepTTL would not work.
@@ -29,4 +32,12 @@ func (c *call) keepTTLRefusal(config *jsapi.StreamConfig) *jsapi.Error {
 		return c.backend.Require(rules.UpdatesKeepTTL, "the metadata "+jsapi.MetadataKeepTTL)
 	}
 	return config.CheckKeepTTL()
+}
+
+// warnIfLeasesEnd logs an update that has turned the option off. A program that declares its bucket without the metadata does so unawares.
+func (c *call) warnIfLeasesEnd(previous, updated *jsapi.StreamConfig) {
+	if previous.KeepsTTL() && !updated.KeepsTTL() {
+		c.api.step.Log(event.Warn, fmt.Sprintf("An update has turned leases off in stream %q of account %q, so renewed keys lose their TTL; "+
+			"to keep leases, give the metadata %s=true in every update", c.stream, c.account, jsapi.MetadataKeepTTL))
+	}
 }
