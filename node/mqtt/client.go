@@ -53,6 +53,8 @@ type client struct {
 	backlogBytes int
 	malformed    *mqttwire.Failure
 	hangUp       wire.Reason
+	// departedBytes is the size of the backlog that the client has left behind; see chargeDeparted.
+	departedBytes int
 	// blocked and resumable are set while it is in link.blocked and Service.resumable.
 	blocked, resumable bool
 
@@ -133,6 +135,7 @@ func (c *client) wake() {
 func (c *client) resume() (handled int) {
 	c.resumable = false
 	c.service.Accounts.Admit(c.session.Session().Identity().Account)
+	c.chargeDeparted()
 	if c.phase == waiting && c.abandoned() {
 		c.giveUpSession()
 	}
@@ -149,6 +152,7 @@ func (c *client) resume() (handled int) {
 	}
 	c.backlog = nil
 	c.backlogBytes = 0
+	c.refundDeparted()
 	c.session.Heard()
 	c.session.Session().Read(event.Resumed)
 	if c.malformed != nil {

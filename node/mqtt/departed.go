@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/model/mqtt"
+	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/sparkplug"
 	"weir/transport/mqttwire"
 )
@@ -51,4 +52,40 @@ func (c *client) giveUpSession() {
 	c.login = &mqtt.Login{ClientID: s.newClientID(), Clean: true, Window: 1, QueueMax: 1}
 	c.sessionExpiry = 0
 	c.willSubject = nil
+}
+
+// chargeDeparted counts the backlog of a client that has hung up before CONNACK, or drops it if the link holds too many such bytes. Nothing
+// else slows such devices down while there is no leader. It may be called repeatedly.
+func (c *client) chargeDeparted() {
+	departed := c.phase < open && c.abandoned()
+	if !departed || c.backlogBytes == 0 || c.departedBytes > 0 {
+		return
+	}
+
+	l := c.link
+	// A working leader confirms the Connect with its next sync, so a burst of devices loses nothing.
+	drainsSoon := c.phase == connecting && l.works()
+	if drainsSoon || l.departedBytes < l.bytesMax() {
+		c.departedBytes = c.backlogBytes
+		l.departedBytes += c.departedBytes
+		return
+	}
+
+	c.service.Step.Reached(limits.MQTTDeparted, l.account.Name())
+	// DISCONNECT stays, because it cancels the will.
+	end := slices.IndexFunc(c.backlog, func(p mqttwire.Packet) bool { return p.Type == mqttwire.DISCONNECT })
+	if end >= 0 {
+		c.backlog = []mqttwire.Packet{c.backlog[end]}
+	} else {
+		c.backlog = nil
+	}
+	c.backlogBytes = 0
+}
+
+// refundDeparted undoes chargeDeparted once the backlog is gone.
+func (c *client) refundDeparted() {
+	if c.departedBytes > 0 {
+		c.link.departedBytes -= c.departedBytes
+		c.departedBytes = 0
+	}
 }

@@ -61,6 +61,9 @@ type link struct {
 	// problem says why the link does not work.
 	problem error
 
+	// departedBytes is the sum of client.departedBytes. It does not count for hasRoom, because those backlogs need room to drain.
+	departedBytes int
+
 	// blocked are the clients that wait for the link.
 	blocked   []*client
 	dirty     bool // in Service.dirty

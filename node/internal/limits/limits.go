@@ -58,6 +58,7 @@ const (
 	MQTTImports
 	MQTTUndeliverable
 	MQTTWindow
+	MQTTDeparted
 
 	// Count is the number of limits.
 	Count = iota
@@ -108,6 +109,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	MQTTImports:       {"mqtt_imports", "MQTT messages from another account or a leaf connection are not queued or retained, because the sessions lack room or a leader"},
 	MQTTUndeliverable: {"mqtt_undeliverable", "a message is withheld from an MQTT client because it exceeds its maximum packet size, or its subject is no topic"},
 	MQTTWindow:        {"mqtt_window", "an MQTT client gets no more messages until it acknowledges some; if it waits for a batch, raise max_ack_pending_bytes"},
+	MQTTDeparted:      {"mqtt_departed", "messages of MQTT clients that have hung up before CONNACK are dropped because too many wait for a leader"},
 }
 
 // String returns the name that the log, /metrics and the manual use.

@@ -8,7 +8,6 @@ import (
 	"weir/model/cost"
 	"weir/model/mqtt"
 	"weir/model/stream"
-	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/linkwire"
 	"weir/spec/ident"
 )
@@ -35,6 +34,8 @@ type attachment struct {
 	cursors                    map[ident.Conn]cursor
 	ready, reading, unreadable []ident.Conn
 	reads                      int
+	// fullWindows has the connections whose windows have been full lately; see window.go.
+	fullWindows map[ident.Conn]fullWindow
 	// events are encoded and not yet sent.
 	events    []byte
 	positions positions
@@ -168,7 +169,7 @@ func (a *attachment) serve(conn ident.Conn, budget cost.Work) (work cost.Work) {
 		return cost.Examine
 	}
 	if s.LimitedByBytes() {
-		a.hub.leader.Step.Reached(limits.MQTTWindow, a.hub.group.Entry.Account, s.ClientID())
+		a.noteFullWindow(conn, s)
 	}
 
 	c := a.cursors[conn]

@@ -243,6 +243,7 @@ func (h *hub) check() {
 	}
 	for _, a := range h.attachments {
 		a.retryReads()
+		a.reportStalledWindows()
 	}
 	h.adviseLosses()
 	for _, gateway := range table.Gateways() {

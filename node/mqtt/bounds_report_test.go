@@ -1,0 +1,52 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"weir/node/engine"
+	"weir/node/internal/budget"
+)
+
+func TestAFullWindowThatMovesIsNotReported(t *testing.T) {
+	const messages = 12
+	s := storyOn(t, 1, func(c *engine.Config) { c.MQTT.MaxAckPendingBytes = 100_000 })
+	s.play("s connect", "s sub t qos=1", "p connect")
+	for range messages {
+		s.play("p pub t x60000 qos=1")
+	}
+	for id := 1; id <= messages/2; id++ {
+		if got := s.play(fmt.Sprint("s puback ", id), "wait 400ms", "log mqtt_window"); !strings.Contains(got, "PUBLISH") || strings.Contains(got, "Limit") {
+			t.Fatalf("after ack %d: %s", id, got)
+		}
+	}
+	if got := s.play("wait 2s", "log mqtt_window"); !strings.Contains(got, "Limit") {
+		t.Errorf("the stalled window is not reported: %s", got)
+	}
+}
+
+func TestDepartedDevicesKeepOnlyTheirBudget(t *testing.T) {
+	const memory, size = 64 << 20, 200_000
+	fitting := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 1
+	s := storyOn(t, 3, func(c *engine.Config) { c.MemoryBytes = memory })
+	s.play("first connect", "wait 2s")
+	s.named["L"] = s.leader()
+	s.named["G"] = s.servers[slices.IndexFunc(s.servers, func(other *server) bool { return other != s.leader() })]
+	s.play("w connect", "w sub meter")
+
+	// The second outage finds the budget free again.
+	for outage := range 2 {
+		s.play("isolate G")
+		for range fitting + 3 {
+			s.play("&d connect at=G", fmt.Sprintf("&d pub meter x%d", size), "d drop")
+		}
+		if got := strings.Count(s.play("rejoin G", "wait 2s"), "w < PUBLISH"); got != fitting {
+			t.Errorf("outage %d: %d messages are delivered, want %d", outage, got, fitting)
+		}
+	}
+	if !strings.Contains(s.play("log mqtt_departed"), "Limit") {
+		t.Error("the limit is not reported")
+	}
+}
