@@ -235,6 +235,16 @@ func TestListSkipsAnOutdatedDeleteMarker(t *testing.T) {
 	}
 }
 
+func TestListEndsBeforeItsSkippedMarkers(t *testing.T) {
+	b := threeKeys(t, 1, 1)
+	b.write(kvDelete, 0, "d", "e")
+	list, history := b.list(), b.open("all", ">")
+	b.put("c", "d", "e")
+	b.expectValues(list, "a1/4 b2/3 c3/0 c6/2 d7/1 e8/0")
+	b.expectValues(history, "a1/4 b2/3 c3/2 c6/2 d7/1 e8/0")
+	b.expectFallbacks("marker marker", false)
+}
+
 func TestListWaitsForCopiesFromTheDisk(t *testing.T) {
 	for _, c := range []struct {
 		err         error

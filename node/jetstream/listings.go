@@ -185,7 +185,7 @@ func (l *listing) skipMarker() {
 	l.owner.countOnce(l.consumer, stream.FallbackMarker)
 
 	// A list of the latest values is right without the key, so the other keys keep their copies. A history could end with a deleted value.
-	if l.consumer.state.Config().DeliverPolicy != jsapi.DeliverLastPerSubject {
+	if !l.readsLatest() {
 		l.state.FallBack(stream.FallbackMarker)
 	}
 }
@@ -195,7 +195,21 @@ func (l *listing) Advance(seq uint64) (remaining uint64, active bool) {
 	if !l.state.Active() {
 		return 0, false
 	}
-	return l.state.Advance(seq), true
+	skipped := isCopyOfMarker(l.state.Copy(seq))
+	remaining = l.state.Advance(seq)
+
+	// If the rest will be skipped, this message must end the list. The client would otherwise read on, and get keys a second time.
+	if !skipped && l.readsLatest() && l.state.OnlyCopiesLeft(isCopyOfMarker) {
+		l.owner.countOnce(l.consumer, stream.FallbackMarker)
+		return 0, true
+	}
+	return remaining, true
+}
+
+func isCopyOfMarker(c *stream.Copy) bool { return c != nil && isDeleteMarker(c.Header) }
+
+func (l *listing) readsLatest() bool {
+	return l.consumer.state.Config().DeliverPolicy == jsapi.DeliverLastPerSubject
 }
 
 func (l *listing) overdue() bool { return time.Duration(l.owner.step.Mono-l.since) >= ListingTimeMax }

@@ -104,6 +104,19 @@ func (g *Listing) Copy(seq uint64) *Copy {
 	return g.member.set.Locals.copies.bySeq[seq]
 }
 
+// OnlyCopiesLeft reports whether there are unsent messages, and all of them are copies that satisfy a condition.
+func (g *Listing) OnlyCopiesLeft(condition func(*Copy) bool) bool {
+	if !g.HasCopies() || g.displaced.Len() < g.remaining {
+		return false
+	}
+	for seq, more := g.displaced.First(); more; seq, more = g.displaced.Next(seq + 1) {
+		if !condition(g.Copy(seq)) {
+			return false
+		}
+	}
+	return true
+}
+
 // Advance moves an active listing past its first unsent message, and returns how many remain. The listing ends with the last.
 func (g *Listing) Advance(seq uint64) (remaining uint64) {
 	assert.True(g.next <= seq && seq <= g.end, "a listing is sent in order", g.next, seq, g.end)
