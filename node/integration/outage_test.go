@@ -27,6 +27,7 @@ func (f *failover) loseMajority() (end func()) {
 
 func TestPullsInAnOutage(t *testing.T) {
 	const unserved = " Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0"
+	ended := []string{"409 Batch Completed" + unserved, "408 Request Timeout Nats-Pending-Messages: 0 Nats-Pending-Bytes: 0"}
 	for _, c := range []struct {
 		name string
 		// before and during are the bodies of pull requests. then is done when the outage has lasted.
@@ -44,8 +45,8 @@ func TestPullsInAnOutage(t *testing.T) {
 			name: "no_wait", during: `{"no_wait":true,"expires":60000000000,"idle_heartbeat":5000000000}`, lasts: 5 * time.Second,
 			wantDuring: []string{"503"},
 		},
-		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: []string{"408 Request Timeout" + unserved}},
-		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: []string{"409 Batch Completed" + unserved}},
+		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: ended},
+		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: ended},
 		{
 			name: "replaced", before: pullWithHeartbeats, lasts: 9 * time.Second, then: func(f *failover) { f.pull(pullWithHeartbeats) },
 			wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2,

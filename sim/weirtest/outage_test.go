@@ -252,3 +252,22 @@ func holdThroughOutage(t *testing.T, c *weirtest.Cluster, kind outageKind, lengt
 		}
 	}
 }
+
+// The outage ends after the request has expired, but before the library has missed two heartbeats.
+func TestFetchThatExpiresInAnOutageFails(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		o := newOutageRun(t, c, outageKinds[0])
+		r := o.addReader()
+		batch, err := r.consumer().Fetch(1)
+		r.must(err)
+		time.Sleep(jetstream.DefaultExpires - 4*time.Second)
+		o.kind.begin(c, o.home)
+		time.Sleep(5 * time.Second)
+		c.Heal()
+
+		<-batch.Messages()
+		if err := batch.Error(); !errors.Is(err, jetstream.ErrBatchCompleted) {
+			t.Errorf("the fetch ends with the error %v, want %v", err, jetstream.ErrBatchCompleted)
+		}
+	}, weirtest.Servers(3))
+}

@@ -224,19 +224,20 @@ func (r *Relay) writtenOff(group ident.Group, k *keptRequest, asked lastAsked) b
 func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, asked lastAsked, sameTerm bool) {
 	now := r.env.Now()
 	rest, owed := k.remainder(now, sameTerm, r.env.ClusterVersion())
-	switch {
-	case owed && now < k.lapsesAt:
+	if owed && now < k.lapsesAt {
 		r.Send(now, group, &rest)
-	case asked.infoAt >= k.lapsesAt:
-		// Either nats.js has written the request off, and will ask for a whole batch once it has the info. Or an application checks its
-		// health, while nats.go still counts on the request. Only nats.go pulls again after this status.
-		r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
-	case k.repeated:
+		return
+	}
+
+	// A timeout would claim an empty queue that no leader has seen. This status is an error to a fetch, and Consume of nats.go counts it like
+	// a timeout.
+	r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
+
+	// consume of nats.js counts that status too, but pulls again only after a timeout. If it has asked for the consumer's info, it has written
+	// the request off, and will ask for a whole batch by itself.
+	if asked.infoAt < k.lapsesAt {
+		k.owed = jsapi.PullRequest{} // nothing may be counted twice
 		r.env.SendStatus(&k.Message, k.timeoutStatus())
-	default:
-		// No leader has had the request, so a timeout would claim an empty queue that nobody has seen. This status is an error to a fetch,
-		// and Consume of nats.go counts it like a timeout.
-		r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
 	}
 }
 

@@ -81,6 +81,8 @@ func (p *pull) receive(m *sites.Message) {
 	case p.ended() && c.conn.Interrupted() && hasStatus(m, "409 Leadership Change"):
 		// The client's server may have restarted, and then cannot know that the next leader has finished the request.
 		c.trace.CountExcuse(excuse.StatusAfterEnd)
+	case p.completesOutageStatus(m):
+		p.status = m
 	case p.status != nil:
 		c.Fail("pull-overserved", "%v has got %q after its end, %q", p, m, p.status)
 	case m.Reply != "":
@@ -95,6 +97,13 @@ func (p *pull) receive(m *sites.Message) {
 	case response.Status(m.Header) != idleHeartbeat:
 		p.status = m
 	}
+}
+
+// completesOutageStatus reports whether m is the second of the two statuses that end a request with heartbeats after an outage.
+func (p *pull) completesOutageStatus(m *sites.Message) bool {
+	hasFirst := p.Heartbeat > 0 && p.status != nil && hasStatus(p.status, "409 Batch Completed")
+	countsNothing := hasStatus(m, "408 Request Timeout") && response.Field(m.Header, "Nats-Pending-Messages") == "0"
+	return hasFirst && countsNothing && p.client.excused(p.sentAt)
 }
 
 func hasStatus(m *sites.Message, status string) bool {

@@ -38,6 +38,8 @@ type worker struct {
 	heardAt    time.Duration
 	received   int
 	lastStatus *sites.Message
+	// unrequested counts the messages that a status has given back, and that the worker has not asked for again.
+	unrequested int
 }
 
 func (w *worker) String() string {
@@ -56,6 +58,7 @@ func (w *worker) pull(batch int) {
 		return
 	}
 	w.heardAt = w.Now()
+	w.unrequested = 0
 	body := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"idle_heartbeat":%d}`, batch, expiry, w.heartbeat)
 	w.conn.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S."+w.consumer, w.inbox, body)
 }
@@ -70,8 +73,10 @@ func (w *worker) receive(m *sites.Message) {
 	w.lastStatus = m
 	is := func(status string) bool { return bytes.HasPrefix(m.Header, []byte("NATS/1.0 "+status)) }
 	missing, _ := strconv.Atoi(response.Field(m.Header, "Nats-Pending-Messages"))
+	missing += w.unrequested
 	switch {
 	case w.library == natsJS && is("409"):
+		w.unrequested = missing
 	case is(jsapi.StatusLeadershipChange):
 		w.pull(room)
 	case missing > 0 && (is(jsapi.StatusRequestTimeout) || is(jsapi.StatusBatchCompleted)):
