@@ -456,6 +456,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		return false // this server has repeated the message or answered it, and the client must not get a second answer
 	}
 	o.applied = applied
+	l.recovering = false
 
 	if at.kind == kindPublish || at.kind == kindAck {
 		return r.commandAnswered(at, l, lost)
@@ -538,7 +539,8 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 		c.done = true
 		r.trimCommands(o)
 	}
-	if o.requests.byNumber[at.number] != nil {
+	if k := o.requests.byNumber[at.number]; k != nil {
+		m.lapsesAt = k.lapsesAt
 		o.requestBytes -= r.releaseRequest(&o.requests, at.number)
 	}
 

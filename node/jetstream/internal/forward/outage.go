@@ -109,6 +109,13 @@ func (r *Relay) suspendQueued(group ident.Group, l *queue) {
 	}
 }
 
+// suspendReturned suspends a returned pull request that has lapsed at the end of an outage, and reports whether it did. A server that is
+// elected just after its restart returns all requests until the catalog has a leader too. The client may replace its request meanwhile.
+func (r *Relay) suspendReturned(now int64, group ident.Group, l *queue, m *Message) bool {
+	lapsed := m.lapsesAt != 0 && now >= m.lapsesAt
+	return l.recovering && lapsed && r.suspend(group, m, now)
+}
+
 // addSuspended takes over a request that is not counted in the usage. term is that of the last leader.
 func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o := r.outages[group]
@@ -116,6 +123,7 @@ func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 		o = &suspension{workers: map[worker]lastAsked{}, term: term}
 		r.outages[group] = o
 	}
+	r.queues[group].recovering = true
 	o.newest++
 	o.pulls.put(o.newest, k)
 	o.bytes += k.cost()

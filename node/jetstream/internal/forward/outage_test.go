@@ -73,3 +73,46 @@ func TestSuspendedPullsEndWithTheirConnection(t *testing.T) {
 		t.Errorf("%d requests are refused, and %d bytes stay", s.refusals, s.relay.Bytes())
 	}
 }
+
+// reviving is a stranded server whose stream has elected server 2. It records the requests that it passes there.
+type reviving struct {
+	*stranded
+	passed []Message
+}
+
+func (s *reviving) Down(ident.Group) bool                               { return false }
+func (s *reviving) Leader(ident.Group) ident.Server                     { return 2 }
+func (s *reviving) Keeps(ident.Server, ident.Group) (logPosition, bool) { return logPosition{}, true }
+func (s *reviving) SendBarrier(ident.Server, ident.Group)               {}
+
+func (s *reviving) Pass(_ ident.Server, _ ident.Group, m *Message) bool {
+	s.passed = append(s.passed, Message{
+		Request: true, From: m.From, Until: m.Until, Subject: m.Subject, Reply: bytes.Clone(m.Reply), Payload: m.Payload,
+	})
+	return true
+}
+
+func TestPullThatLapsesBeforeTheNewLeaderServesIsNotSentAgain(t *testing.T) {
+	s := &reviving{stranded: strand(1, 0)}
+	s.relay.env = s
+
+	// The request lapses just before 30 seconds.
+	for _, s.mesh.now = range []int64{29e9, 29.5e9, 29.8e9} {
+		s.relay.Tick(s.Now())
+		var at address
+		if len(s.passed) != 1 || !at.parse(s.passed[0].Reply) {
+			t.Fatalf("%d requests are passed at %d ns, want one with a return address", len(s.passed), s.Now())
+		}
+		returned := s.passed[0]
+		returned.Reply = at.reply
+		s.passed = nil
+		s.relay.ReturnedKept(s.Now(), 2, &at, &returned)
+		s.relay.Drained(2, group)
+	}
+
+	s.relay.Tick(s.Now())
+	s.relay.Audit()
+	if len(s.passed) != 0 {
+		t.Error("the lapsed request is sent again, although its client is about to replace it")
+	}
+}

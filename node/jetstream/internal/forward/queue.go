@@ -56,6 +56,8 @@ type queue struct {
 	// leaderless says that no leader is expected soon: the group is down, or messages have expired since the last one left. That can
 	// happen in any phase.
 	leaderless bool
+	// recovering says that pull requests have been suspended, and that no other server has responded as the leader since.
+	recovering bool
 	// extendedUntil is the time before which no message expires, because the leader was only slow.
 	extendedUntil int64
 	slow          slowClock

@@ -287,7 +287,10 @@ func (r *Relay) takeBack(now int64, from ident.Server, group ident.Group, m *Mes
 	case l.last == from:
 		// That server returns all later messages too (see Accepts). They are collected until it has answered the barrier.
 		l.backoff = from
-		r.enqueue(group, l, &l.returned, m)
+		suspended := r.suspendReturned(now, group, l, m)
+		if !suspended {
+			r.enqueue(group, l, &l.returned, m)
+		}
 		r.drain(group, l)
 	case f != nil && f.waitUntil[m.From] != 0:
 		// The queue has gone on without that server, but no later publish of this connection has left yet. More returns may follow.
