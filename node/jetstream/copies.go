@@ -117,6 +117,11 @@ func (c *copies) Attach(id ident.Group, cmd *command.Command, done func(*effect.
 	c.Propose(id, cmd, done)
 }
 
+func (c *copies) Readable(id ident.Group) bool {
+	g := c.group(id)
+	return g != nil && c.groups.HasSoundReplica(g)
+}
+
 func (c *copies) CanFetch(id ident.Group) bool {
 	g := c.groups.Get(id)
 	return g != nil && c.groups.CanFetch(g)

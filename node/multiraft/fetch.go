@@ -37,6 +37,15 @@ func (gs *Groups) CanFetch(g *Group) bool {
 	return admitted
 }
 
+// HasSoundReplica reports whether this server has a replica of a stream that runs, is not in doubt, and is not being replaced.
+func (gs *Groups) HasSoundReplica(g *Group) bool {
+	if g.Stream == nil || g.Replica == nil {
+		return false
+	}
+	replaced := g.unloaded != nil || gs.snapshots.Installing(g.ID)
+	return !replaced && !g.Health.Stopped() && !g.Health.Doubtful() && !g.replaying()
+}
+
 // PendingFetches returns the numbers of queued and running disk reads.
 func (gs *Groups) PendingFetches() (waiting, inFlight int) {
 	return gs.fetches.Waiting(), gs.fetches.InFlight()

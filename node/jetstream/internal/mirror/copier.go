@@ -41,7 +41,7 @@ type Env interface {
 	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
 	Term(group ident.Group) uint64
-	// Incarnation returns a nonzero id for the sequence space of a stream led here. It changes whenever sequences may be used again.
+	// Incarnation returns a nonzero id for the sequence space of a replica here. It changes whenever sequences may be used again.
 	Incarnation(group ident.Group) uint64
 	// Predecessor returns the incarnation before a rescue of a stream led here, and the last sequence that the two have in common. It
 	// returns zeros if the present incarnation did not begin with a rescue.
@@ -68,6 +68,8 @@ type Env interface {
 	// Propose adds a command to the next entry of a group, which keeps nothing of c. done gets the result once it is applied,
 	// or nil when that can not be known any more.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// Readable reports whether this server has a sound replica of a stream, which need not be the leader.
+	Readable(group ident.Group) bool
 	// CanFetch reports whether further reads of a stream can be queued.
 	CanFetch(group ident.Group) bool
 	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but unreadable.

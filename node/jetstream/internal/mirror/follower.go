@@ -52,6 +52,7 @@ type follower struct {
 	responseBytes int
 	round         round
 	throughput    throughput
+	replica       replicaProgress
 	// leaderlessSince is when the origin was first found without a leader that can be reached, or 0 if it has one.
 	leaderlessSince int64
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
@@ -231,7 +232,8 @@ func (c *Copier) ask(f *follower) {
 	if mirror.Version().Has(rules.FollowNamesSize) {
 		q.bytes = f.responseBytes
 	}
-	if (f.lag > 0 || f.throughput.busy) && mirror.Version().Has(rules.CopiesInRounds) {
+	needsWindow := (f.lag > 0 || f.throughput.busy) && c.growingReplica(f) == nil
+	if needsWindow && mirror.Version().Has(rules.CopiesInRounds) {
 		q.window = c.openWindow(f)
 		q.behind = true // a request that waited for a publish would keep the window from other followers
 	}
@@ -304,7 +306,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 	defer c.finishRound(f)
 	c.noteResponse(f, from == c.config.Server)
 	waited := time.Duration(c.step.Mono - f.askedAt)
-	if r.more {
+	if c.continueAtReplica(f, r) || r.more {
 		f.round.through = r.through
 		f.askedAt = c.step.Mono
 		c.setAlarm(f, requestNanos<<f.repeats)
@@ -381,6 +383,7 @@ func (c *Copier) begin(f *follower, r *response) {
 	f.diverged = false
 	f.starting = r.lag > 0
 	f.gapThrough = 0
+	f.replica = replicaProgress{}
 	f.taken = nil
 	if !into.Version().Has(rules.SourcesKeepHistory) {
 		r.shared = 0
@@ -451,8 +454,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		}
 		c.propose(f, &m, done)
 	}
-	f.round.messages += messages
-	f.round.weight += weight(r.batch, messages)
+	f.round.add(messages, weight(r.batch, messages))
 	if batch.Err() != nil {
 		// The rest of the batch has to be requested again, before any later response.
 		f.scanned = 0
@@ -504,6 +506,8 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 		}
 		if f.refused != nil {
 			f.taken = nil // it has seen messages that will come again
+			// The user may delete messages to get the copy going again.
+			f.replica = replicaProgress{}
 		}
 		switch refused := f.refused; {
 		case refused == nil:

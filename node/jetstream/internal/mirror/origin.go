@@ -227,7 +227,7 @@ func (r *reading) wasRead() {
 func (c *Copier) sendRead(r *reading) {
 	c.charge(len(r.known), r.bytes)
 	q, group := r.request, r.request.group
-	if c.env.Term(group) != q.term || c.env.Incarnation(group) != q.incarnation {
+	if !c.hasOrigin(q) {
 		// The stream has left this server meanwhile, or has started over. What was not found here may well exist elsewhere.
 		c.respond(q, &response{unknown: true})
 		return
@@ -239,7 +239,7 @@ func (c *Copier) sendRead(r *reading) {
 		if read.err != nil {
 			// A message that cannot be read is not gone: the response ends before it.
 			out.through = known.Seq - 1
-			if i == 0 {
+			if i == 0 && q.replica == nil { // otherwise the leader is asked next
 				out.failed = "a message of the stream cannot be read"
 			}
 			break
@@ -253,11 +253,25 @@ func (c *Copier) sendRead(r *reading) {
 		})
 	}
 	out.lag = c.env.Stream(group).Behind(out.through)
-	if removed := removedThrough(q, c.env.Stream(group)); removed > q.after {
+	origin := c.env.Stream(group)
+	if removed := removedThrough(q, origin); removed > q.after {
 		out.removed = removed
 	}
 	complete := len(r.known) > 0 && out.through == r.through
-	c.respondInRound(q, &out, len(r.known), complete && out.lag > 0)
+	hasMore := complete && out.lag > 0
+	if q.replica != nil {
+		hasMore = complete && c.step.Mono < q.endsAt
+	}
+
+	last := origin.State().LastSeq
+	if q.leaderLast > last {
+		out.lag += q.leaderLast - last // this replica has yet to get these
+	}
+	mayHaveReplica := q.from != c.config.Server && origin.Config().Replicas > 1
+	if hasMore && mayHaveReplica && origin.Version().Has(rules.CopiesInRounds) {
+		out.last = last
+	}
+	c.respondInRound(q, &out, len(r.known), hasMore)
 }
 
 // respond gives a response to the server that asked. If the route has no room, it postpones the request and reports false.

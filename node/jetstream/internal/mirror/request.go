@@ -72,6 +72,11 @@ type request struct {
 	ahead []*reading
 	// external is set if the responses come from the buffer of an external origin.
 	external *external
+	// replica is set if they come from a replica that need not lead; see replica.go. leaderLast is then last of the leader's response.
+	replica    *stream.Machine
+	leaderLast uint64
+	// endsAt is the monotonic time after which such a round sends its last response.
+	endsAt int64
 }
 
 // responseBytes returns the size at which the next response is full.
@@ -96,6 +101,8 @@ type response struct {
 	more    bool
 	// removed is the sequence before the origin's first message if the response may lack messages for that reason, and otherwise 0.
 	removed uint64
+	// last is the last sequence of the origin if another replica could continue the round, and otherwise 0.
+	last uint64
 	// continues says that the new incarnation has the same messages up to through as the one that the request named.
 	continues bool
 	// shared is the sequence up to which the new incarnation may have messages of earlier ones.
@@ -195,8 +202,9 @@ func (r *response) frame() *peerwire.Frame {
 		payload = append(binary.AppendUvarint(payload, r.shared), r.lineage...)
 	}
 	var header []byte
-	if r.follows != 0 || r.removed != 0 || r.more { // only once all servers have rules.CopiesInRounds
+	if r.follows != 0 || r.removed != 0 || r.last != 0 || r.more { // only once all servers have rules.CopiesInRounds
 		header = binary.AppendUvarint(binary.AppendUvarint(nil, r.follows), r.removed)
+		header = binary.AppendUvarint(header, r.last)
 	}
 	if r.more {
 		header = binary.AppendUvarint(header, 1)
@@ -215,6 +223,7 @@ func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	header := fields.NewReader(f.Header) // missing fields are 0
 	r.follows = header.Uvarint()
 	r.removed = header.Uvarint()
+	r.last = header.Uvarint()
 	r.more = header.Uvarint() != 0
 	if p := f.Payload; len(p) > 0 && (p[0] == continuesMark || p[0] == beginsMark) {
 		r.continues = p[0] == continuesMark

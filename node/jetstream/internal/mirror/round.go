@@ -33,6 +33,10 @@ const (
 // weight returns how many bytes of a window a batch of so many messages takes.
 func weight(batch []byte, messages int) int { return len(batch) + messages*messageWeight }
 
+// furtherBytes returns the size of the responses that follow the first. A small window means a slow route or little memory. Full responses
+// would overshoot it, and keep other clients waiting.
+func furtherBytes(window int) int { return min(max(window/windowResponses, leastWeight), BytesMax) }
+
 // respondInRound sends a response with messages. If the origin has further messages ready and the window has room, another one follows.
 func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore bool) {
 	if q.from == c.config.Server {
@@ -46,7 +50,7 @@ func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore b
 	}
 
 	window := q.window
-	if q.follows != 0 {
+	if q.follows != 0 && q.replica == nil { // see awaitsReplica
 		window -= max(weight(r.batch, messages), leastWeight)
 	}
 	r.follows = q.follows
@@ -58,8 +62,7 @@ func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore b
 
 	assert.True(r.through > q.follows, "each response of a round moves it on", r.through, q.follows)
 	if q.follows == 0 {
-		// A small window means a slow route or little memory. Full responses would overshoot it, and keep other clients waiting.
-		q.bytes = min(q.responseBytes(), max(window/windowResponses, leastWeight))
+		q.bytes = min(q.responseBytes(), furtherBytes(window))
 	}
 	q.window = window
 	q.after = r.through
@@ -79,7 +82,7 @@ func (c *Copier) continueRounds() (more bool) {
 		switch {
 		case q.external != nil:
 			c.respondFromBuffer(q.external, q)
-		case q.from != c.config.Server && !c.env.KeepsUp(q.from):
+		case q.from != c.config.Server && !c.env.KeepsUp(q.from), c.awaitsReplica(q):
 			c.postpone(q)
 		default:
 			c.continueRound(q)
@@ -96,7 +99,7 @@ func (c *Copier) charge(messages, bytes int) {
 // continueRound sends the next response of a round. It acknowledges nothing, because the copy may not have stored the earlier responses.
 // Nor does it wait for anything: it ends the round instead, and leaves the matter to the next request.
 func (c *Copier) continueRound(q *request) {
-	if c.env.Term(q.group) != q.term || c.env.Incarnation(q.group) != q.incarnation {
+	if !c.hasOrigin(q) {
 		c.respond(q, &response{unknown: true})
 		return
 	}

@@ -36,6 +36,34 @@ type round struct {
 	besideBefore uint64
 
 	responses, messages, weight int
+	// open holds the responses that may not be applied yet, the oldest first. openSize is their sum.
+	open     []responseLoad
+	openSize responseLoad
+}
+
+// responseLoad is the number of messages in responses, and their weight.
+type responseLoad struct{ messages, weight int }
+
+// add counts a response whose messages have been proposed.
+func (r *round) add(messages, weight int) {
+	r.messages += messages
+	r.weight += weight
+	if r.through == 0 {
+		return // no response follows that would need room
+	}
+	r.open = append(r.open, responseLoad{messages, weight})
+	r.openSize.messages += messages
+	r.openSize.weight += weight
+}
+
+// unapplied returns the weight of the responses that hold the last messages, of which so many are still proposed.
+func (r *round) unapplied(proposed int) int {
+	for len(r.open) > 0 && r.openSize.messages-r.open[0].messages >= proposed {
+		r.openSize.messages -= r.open[0].messages
+		r.openSize.weight -= r.open[0].weight
+		r.open = r.open[1:]
+	}
+	return r.openSize.weight
 }
 
 // throughput is what a follower has learned from its earlier rounds. Sizes are weights.
@@ -61,10 +89,16 @@ func (c *Copier) openWindow(f *follower) int {
 	needed := 2 * f.throughput.arrived
 	// A publisher that saturates the disk makes even the smallest round slow. What it has stored here meanwhile, the copy can store too.
 	forNew := min(needed, max(2*(f.throughput.capacity-first), f.throughput.beside))
+	return c.growWindow(f, forBacklog+forNew)
+}
+
+// growWindow enlarges the window of a follower's round towards a size, within its share of the memory, and returns the new size.
+func (c *Copier) growWindow(f *follower, size int) int {
+	c.windowsBytes -= f.round.window
 	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
 	share := (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - c.windowsBytes) * 3 / 4
 
-	f.round.window = max(min(forBacklog+forNew, share), 0)
+	f.round.window = max(min(size, share), f.round.window)
 	c.windowsBytes += f.round.window
 	return f.round.window
 }
@@ -80,6 +114,15 @@ func (c *Copier) lastBeside(f *follower) uint64 {
 		return 0
 	}
 	return origin.State().LastSeq
+}
+
+// storedBeside estimates the weight that the origin's replica on this server has stored during a round.
+func (c *Copier) storedBeside(f *follower, r *round) int {
+	if r.besideBefore == 0 || r.messages == 0 {
+		return 0
+	}
+	stored := max(c.lastBeside(f), r.besideBefore) - r.besideBefore
+	return int(min(min(stored, windowsBytesMax)*uint64(r.weight/r.messages), windowsBytesMax))
 }
 
 // noteResponse adds a response to the follower's round. Call it before the follower takes over its lag.
@@ -119,11 +162,7 @@ func (c *Copier) finishRound(f *follower) {
 
 	arrived := max(int64(f.lag-r.lagBefore)+int64(r.messages), 0)
 	t.arrived = int(min(min(arrived, windowsBytesMax)*int64(r.weight/r.messages), windowsBytesMax))
-	t.beside = 0
-	if r.besideBefore != 0 {
-		stored := max(c.lastBeside(f), r.besideBefore) - r.besideBefore
-		t.beside = int(min(min(stored, besideBytesMax)*uint64(r.weight/r.messages), besideBytesMax))
-	}
+	t.beside = min(c.storedBeside(f, &r), besideBytesMax)
 	if r.began == 0 {
 		return
 	}

@@ -55,6 +55,8 @@ type fakeServer struct {
 	copier *Copier
 	in     []sentFrame
 	down   bool
+	// unreadable is set while its replicas are being replaced.
+	unreadable bool
 	// stale holds the entries in which the catalog of this server lags behind. A read barrier fails while there are any.
 	stale map[ident.Group]*meta.Stream
 }
@@ -173,6 +175,10 @@ func (f *fakeStream) propose(c *command.Command, done func(*effect.Effect)) {
 	}
 	f.batch = command.Append(f.batch, c)
 	f.done = append(f.done, done)
+}
+
+func (s *fakeServer) Readable(group ident.Group) bool {
+	return !s.unreadable && s.byGroup(group) != nil
 }
 
 func (s *fakeServer) CanFetch(ident.Group) bool { return len(s.unread) < 4 }
