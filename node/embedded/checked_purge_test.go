@@ -39,6 +39,8 @@ func TestACheckedUserPurgesOnlyWhatItMayReadAndWrite(t *testing.T) {
 		{Name: "S", Subjects: []string{"$KV.prefs.>", "$KV.team.>", "orders"}},
 		{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "S"}},
 		{Name: "ARCHIVE", Subjects: []string{"$KV.archive.>"}, Sources: []*jetstream.StreamSource{{Name: "S"}}},
+		{Name: "RENAMED", Subjects: []string{"$KV.renamed.>"}, Sources: []*jetstream.StreamSource{{Name: "S",
+			SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "$KV.prefs.bob.>", Destination: "$KV.renamed.alice.>"}}}}},
 		{Name: "SWAPPED", Subjects: []string{"$KV.swapped.>"},
 			SubjectTransform: &jetstream.SubjectTransformConfig{Source: "$KV.swapped.*.*", Destination: "$KV.swapped.$2.$1"}},
 		{Name: "KEPT", Subjects: []string{"$KV.kept.>"}, DenyPurge: true},
@@ -74,6 +76,7 @@ func TestACheckedUserPurgesOnlyWhatItMayReadAndWrite(t *testing.T) {
 	expect(purge+"MIRROR", own, refused)
 	expect(purge+"ARCHIVE", own, refused)
 	expect(purge+"ARCHIVE", body("$KV.*.alice.>"), refused)
+	expect(purge+"RENAMED", body("$KV.renamed.alice.>"), refused)
 	expect(purge+"SWAPPED", body("$KV.swapped.alice.>"), refused)
 	expect(purge+"KEPT", body("$KV.kept.alice.>"), "purge not permitted")
 	expect(purge+"SEALED", body("$KV.sealed.alice.>"), "sealed stream")

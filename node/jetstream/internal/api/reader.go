@@ -179,7 +179,7 @@ func (c *call) restrictUpdate(old *consumer.State) *jsapi.Error {
 
 const (
 	purgeNotCovered = readrules.Violation + ": check_reads allows a purge only with a $KV or $O filter that the user may both subscribe and publish to"
-	purgeElsewhere  = readrules.Violation + ": check_reads allows a purge only in a stream that listens on the filter and has no subject transform"
+	purgeElsewhere  = readrules.Violation + ": check_reads allows a purge only in a stream that listens on the filter and has no sources or subject transform"
 )
 
 // mayPurge reports whether the requester may purge a filter. Libraries purge to remove the old chunks of objects, and deleted keys.
@@ -192,9 +192,9 @@ func (c *call) mayPurge(filter string) bool {
 	return inBucket && readrules.GrantsPurge(c.purgeHeader, filter) && c.covers([]string{filter})
 }
 
-// storesAsPublished reports whether a stream stores what is published to a valid filter, under the same subjects. If not, a right to publish
+// storesAsPublished reports whether a valid filter selects in a stream just what was published to that filter. If not, a right to publish
 // says nothing about the messages that the filter selects there: they are copies, or were published to other subjects.
 func storesAsPublished(config *jsapi.StreamConfig, filter string) bool {
 	contains := func(listened string) bool { return subject.Subset(filter, listened) }
-	return config.SubjectTransform == nil && slices.ContainsFunc(config.Subjects, contains)
+	return config.SubjectTransform == nil && len(config.Sources) == 0 && slices.ContainsFunc(config.Subjects, contains)
 }
