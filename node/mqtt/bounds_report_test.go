@@ -50,3 +50,16 @@ func TestDepartedDevicesKeepOnlyTheirBudget(t *testing.T) {
 		t.Error("the limit is not reported")
 	}
 }
+
+func TestDepartedDevicesLoseNothingToASlowSync(t *testing.T) {
+	const memory, size = 64 << 20, 200_000
+	devices := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 4
+	s := storyOn(t, 1, func(c *engine.Config) { c.MemoryBytes = memory })
+	s.play("w connect", "w sub meter", "stall L")
+	for i := range devices {
+		s.play(fmt.Sprint("&d connect id=", i), fmt.Sprintf("&d pub meter x%d", size), "d drop")
+	}
+	if got := strings.Count(s.play("unstall L", "wait 2s"), "w < PUBLISH"); got != devices {
+		t.Errorf("%d messages are delivered, want %d", got, devices)
+	}
+}
