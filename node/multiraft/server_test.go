@@ -113,6 +113,7 @@ func (s *server) Closing(*Group, []byte, int) {}
 
 func (s *server) RunSchedules(*Group) (command.Kind, time.Duration) { return command.Tick, 0 }
 func (s *server) Committed(int64)                                   {}
+func (s *server) Displacing(*Group)                                 {}
 func (s *server) Applied(*Group, bool, bool)                        {}
 func (s *server) ProposalDropped(*Group, *replica.Batch)            {}
 func (s *server) Elected(*Group)                                    {}
