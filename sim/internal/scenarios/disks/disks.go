@@ -21,7 +21,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "disks", PerMille: 22, Nodes: servers, Alone: true, Draw: draw, Start: start,
+	Name: "disks", PerMille: 20, Nodes: servers, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     35 * time.Second,
 		Progress: []string{progress.NotServed, progress.LeaderChanged, "slow-leader", healthUntrue, notCaughtUp, fetchedTooMuch},

@@ -17,7 +17,7 @@ import (
 // RotRow is the scenario in which every replica of a stream loses another message, often of the same block, while a client publishes. The
 // replicas must mend each other with few changes of leader.
 var RotRow = scenario.Row{
-	Name: "mutual-repair", PerMille: 25, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
+	Name: "mutual-repair", PerMille: 24, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
 	UnderFaults: scenario.UnderFaults{Span: 15 * time.Second, Progress: []string{"leader-bounces"}},
 }
 

@@ -27,7 +27,7 @@ import (
 
 // Row is the scenario. Each step of its script is one round.
 var Row = scenario.Row{
-	Name: "failover", PerMille: 20, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "failover", PerMille: 19, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     rounds * randomFaultsTime,
 		Progress: []string{sites.NoProgress, unanswered, failed, publishLost, ackLost, pullMiscounted, deliveryLate, readerGap},

@@ -23,7 +23,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "fleet", PerMille: 18, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "fleet", PerMille: 17, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 4 * time.Second, Progress: []string{sites.NoProgress, misplaced, problemMissing, problemStale}},
 }
 

@@ -22,7 +22,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "handovers", PerMille: 20, Nodes: servers, Alone: true, Draw: draw, Start: start,
+	Name: "handovers", PerMille: 18, Nodes: servers, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span: 8 * time.Second, Progress: []string{"publish-failed", "pull-unanswered", "consumer-stalled", "delivery-skipped"},
 	},

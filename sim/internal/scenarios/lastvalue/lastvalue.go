@@ -19,7 +19,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "last-value", PerMille: 18, Nodes: 3, Alone: true, Start: start,
+	Name: "last-value", PerMille: 16, Nodes: 3, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 20 * time.Second, KeepsClients: true, Progress: []string{sites.NoProgress}},
 }
 

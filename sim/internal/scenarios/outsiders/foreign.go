@@ -9,7 +9,7 @@ import (
 
 // ForeignRow is the scenario in which a server that has run alone meets a cluster, joins it, and is removed.
 var ForeignRow = scenario.Row{
-	Name: "foreign", PerMille: 17, Nodes: 3, Alone: true,
+	Name: "foreign", PerMille: 15, Nodes: 3, Alone: true,
 	UnderFaults: scenario.UnderFaults{Span: 10 * time.Second, Progress: []string{sites.NoProgress}},
 	Start:       func(e *scenario.Env) scenario.Running { return play(e, 3, 1, (*run).meetForeignServer) },
 }

@@ -12,7 +12,7 @@ import (
 
 // RescueRow is the scenario in which a stream, or the catalog too, loses its majority and is rescued.
 var RescueRow = scenario.Row{
-	Name: "rescue", PerMille: 20, Nodes: 3, Alone: true, Start: startRescue,
+	Name: "rescue", PerMille: 18, Nodes: 3, Alone: true, Start: startRescue,
 	UnderFaults: scenario.UnderFaults{Span: 12 * time.Second, Progress: []string{sites.NoProgress}},
 }
 

@@ -22,7 +22,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "overload", PerMille: 19, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "overload", PerMille: 18, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span: 4 * time.Second, KeepsClients: true,
 		Progress: []string{sites.NoProgress, "overload-lost", "overload-unbounded", "paused-by-listener", "link-stopped"},

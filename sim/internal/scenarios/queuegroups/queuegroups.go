@@ -24,7 +24,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "queuegroups", PerMille: 19, Nodes: 3, Alone: true, Start: start,
+	Name: "queuegroups", PerMille: 18, Nodes: 3, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 12 * time.Second, Progress: []string{sites.NoProgress, "core-lost", "unfair-share"}},
 }
 

@@ -28,7 +28,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "stuck", PerMille: 19, Nodes: 3, Alone: true, Draw: draw, Prepare: prepare, Start: start,
+	Name: "stuck", PerMille: 18, Nodes: 3, Alone: true, Draw: draw, Prepare: prepare, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 10 * time.Second, Progress: []string{bystander.Harmed}},
 }
 

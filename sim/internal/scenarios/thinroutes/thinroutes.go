@@ -18,7 +18,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "thin-routes", PerMille: 19, Nodes: servers, Alone: true, Draw: draw, Start: start,
+	Name: "thin-routes", PerMille: 18, Nodes: servers, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     12 * time.Second,
 		Progress: []string{progress.NotServed, progress.LeaderChanged, "route-underused", "sent-again"},

@@ -20,7 +20,7 @@ import (
 
 // Row is the scenario. Each step of its script begins a put.
 var Row = scenario.Row{
-	Name: "uploads", PerMille: 23, Nodes: servers, Alone: true, Draw: draw, Prepare: prepare, Start: start,
+	Name: "uploads", PerMille: 22, Nodes: servers, Alone: true, Draw: draw, Prepare: prepare, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 8 * time.Second, Progress: []string{"upload-failed", "upload-blocks-others"}},
 }
 
