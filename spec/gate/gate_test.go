@@ -51,11 +51,11 @@ func TestASampleIsATenthRoundedUp(t *testing.T) {
 
 // If the script looked for another text, the gate would pass without the long tests.
 func TestTheGateFindsSkippedTests(t *testing.T) {
-	script, err := os.ReadFile("../../.ci/gate")
+	script, err := os.ReadFile("../../.ci/gotest")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(script), "\nnotice='")
+	_, rest, _ := strings.Cut(string(script), "\ngate_notice='")
 	wanted, _, _ := strings.Cut(rest, "'")
 
 	setRunFlag(t, "")
