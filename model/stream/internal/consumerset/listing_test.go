@@ -21,7 +21,7 @@ func TestPurgeDuringManyDownloadsIsBounded(t *testing.T) {
 		chunks, size, survivors, copies int
 	}{
 		{name: "few chunks", chunks: 40, survivors: downloads, copies: 40},
-		{name: "too many for all readers", chunks: 128, survivors: 32, copies: 128},
+		{name: "too many for all readers", chunks: 128, survivors: scale.Of(bulkLossesMax) / 128, copies: 128},
 		{name: "too many for one reader", chunks: 129},
 		{name: "too large", chunks: 5, size: 128 << 10},
 	} {

@@ -239,3 +239,23 @@ func TestRoundsShareStepsAndMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestPublisherBesideACopyCountsOnlyUpToABound(t *testing.T) {
+	const size = 64 << 10
+	for _, burstBytes := range []int{besideBytesMax / 4, besideBytesMax + size} {
+		w := newWorld()
+		w.createAt(rules.Latest, 1, plainOrigin)
+		m := w.createAt(rules.Latest, 1, plainMirror)
+
+		most := 0
+		for _, burst := range []int{16, 16, 16, burstBytes / size} {
+			w.exchange()
+			w.store(burst, size)
+			w.sync(3 * roundTime)
+			most = max(most, w.server(1).copier.followers[m.group][0].throughput.beside)
+		}
+		if most < min(burstBytes, besideBytesMax) || most > min(2*burstBytes, besideBytesMax) {
+			t.Errorf("a burst of %d bytes counts as %d", burstBytes, most)
+		}
+	}
+}
