@@ -16,7 +16,7 @@ import (
 )
 
 // localLink finds the file that a Markdown link leads to, unless it is on the web.
-var localLink = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
+var localLink = regexp.MustCompile(`\]\(([^):#,]+)[#)]`)
 
 // staged returns a directory with the files of an installation.
 func staged(t *testing.T) string {
