@@ -296,6 +296,7 @@ func fill(x *Index, messages, spread, batch int) {
 func heapBytes() uint64 {
 	var stats runtime.MemStats
 	runtime.GC()
+	runtime.GC() // what earlier tests have left in a sync.Pool survives one collection
 	runtime.ReadMemStats(&stats)
 	return stats.HeapAlloc
 }
