@@ -343,6 +343,16 @@ func eachPlace(t *testing.T, test func(t *testing.T, c *caller, hops func(rounds
 	}
 }
 
+// confirmedByFollower names the reads that need no round of heartbeats if a follower forwards them.
+var confirmedByFollower = map[string]bool{
+	"get beside a writer":            true,
+	"get by the API beside a writer": true,
+	"stream info beside a writer":    true,
+	"consumer info beside a writer":  true,
+	"get behind one that waits":      true,
+	"get beside a worker":            true,
+}
+
 func TestSyncsAndRoundTripsOfRequests(t *testing.T) {
 	gate.Only(t, "tries many cases")
 
@@ -350,7 +360,11 @@ func TestSyncsAndRoundTripsOfRequests(t *testing.T) {
 		t.Run(request.name, func(t *testing.T) {
 			eachPlace(t, func(t *testing.T, c *caller, hops func(int, int) int) {
 				c.l.fill(100, 10)
-				if got, want := request.run(c), (price{request.syncs, hops(request.rounds, request.asks)}); got != want {
+				want := price{request.syncs, hops(request.rounds, request.asks)}
+				if forwarded := hops(0, 1) > 0; forwarded && confirmedByFollower[request.name] {
+					want.hops = hops(0, request.asks)
+				}
+				if got := request.run(c); got != want {
 					t.Errorf("it waits for %+v, want %+v", got, want)
 				}
 			})
