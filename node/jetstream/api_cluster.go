@@ -70,7 +70,34 @@ func (b *apiBackend) AwaitLeaseExpiry(done func()) {
 // stepDownNanos is the timeout of a leadership transfer.
 const stepDownNanos = int64(3e9)
 
+// followersNanos is how long a step-down waits for the followers to answer a heartbeat.
+const followersNanos = int64(500e6)
+
 func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)) {
+	ready := func() bool { return !b.awaitsFollowers(id) }
+	if ready() {
+		b.stepDown(id, to, done)
+		return
+	}
+	b.await(b.step.Mono+followersNanos, ready, func(bool) { b.stepDown(id, to, done) })
+}
+
+// awaitsFollowers reports whether this server leads a group, and counts none of its followers as active. Raft resets them all whenever it
+// checks the quorum, so a healthy group has no successor until the next heartbeat is answered.
+func (b *apiBackend) awaitsFollowers(id ident.Group) bool {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || g.Replica == nil || !g.Replica.IsLeader() {
+		return false
+	}
+	for _, m := range g.Replica.Members() {
+		if progress, _ := g.Replica.Progress(m.ID); progress.Active && m.ID != g.Replica.ID() {
+			return false
+		}
+	}
+	return true
+}
+
+func (b *apiBackend) stepDown(id ident.Group, to string, done func(*jsapi.Error)) {
 	g := b.groups.Get(id)
 	if g == nil || g.Health.Stopped() || !g.Replica.IsLeader() {
 		done(jsapi.CodeClusterNotAvail.Err())
