@@ -120,6 +120,20 @@ func (j *judge) limits(bySubject map[string][]uint64) {
 	}
 }
 
+// assigned returns the highest sequence that answers have shown by each time, if Rules.Remembers needs that.
+func (j *judge) assigned() (highest maxima[uint64]) {
+	if j.rules.Remembers <= 0 {
+		return nil
+	}
+	for i := range j.records {
+		if r := &j.records[i]; r.Outcome == history.OK {
+			highest.add(r.Return, r.Seq)
+		}
+	}
+	highest.seal()
+	return highest
+}
+
 // messageIDs checks deduplication: by the answers, and by the server's own timestamps of what is stored.
 func (j *judge) messageIDs() {
 	stored := make(map[string]*history.Message)
@@ -134,13 +148,16 @@ func (j *judge) messageIDs() {
 		}
 		stored[m.MsgID] = m
 	}
-	acked := make(map[string]uint64)
+	acked, assigned := make(map[string]uint64), j.assigned()
 	for _, seq := range slices.Sorted(maps.Keys(j.bySeq)) {
 		w := j.bySeq[seq]
 		if w.MsgID == "" {
 			continue
 		}
-		if first := acked[w.MsgID]; first != 0 && !j.rules.Forgets {
+		first := acked[w.MsgID]
+		// Neither publish needs an answer: any answer with this sequence or a later one shows by when both were stored.
+		inWindow := first != 0 && assigned.exceeds(j.bySeq[first].Call+j.rules.Remembers-1, seq-1)
+		if inWindow || first != 0 && !j.rules.Forgets {
 			j.fail(Repeated, w.Return, "message id %s was stored at %d and again at %d", w.MsgID, first, seq)
 		}
 		acked[w.MsgID] = seq

@@ -5,7 +5,8 @@
 // respect real time (package seqlin), and a message is what its publisher wrote, is stored once, and is still there in the end unless
 // something may have removed it. A violation of these rules stands whatever the search finds.
 //
-// The package promises a verdict that depends on its arguments alone. It does not check consumers or watches.
+// The package promises a verdict that depends on its arguments alone. With Rules.Complete it checks what consumers deliver, but not how
+// often or when they do so.
 package check
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
+	"weir/linearizability/models"
 	"weir/linearizability/seqlin"
 )
 
@@ -60,6 +62,11 @@ type Rules struct {
 	Name string
 	// MaxMsgs and MaxMsgsPerSubject are limits that discard old messages; 0 is none.
 	MaxMsgs, MaxMsgsPerSubject int
+	// Discard is the stream's policy, or "" if that is not known.
+	Discard models.Discard
+	// AcksRemove says that a message may leave once its first Ack has been called, and is gone once one is confirmed, as in a work queue.
+	// The history must have every ack and term, also those without an answer, and no nak.
+	AcksRemove bool
 	// Vanishes says that messages may go by age or bytes: the oldest ones at any time, unless MaxAge or MaxBytes say when.
 	Vanishes bool
 	// MaxAge, in nanoseconds, and MaxBytes are the limits by which messages vanish; 0 is none. Either implies Vanishes, and a caller that
@@ -69,6 +76,8 @@ type Rules struct {
 	Window int64
 	// Forgets says that the window may have passed during the history.
 	Forgets bool
+	// Remembers narrows Forgets: for so many nanoseconds of the history's own clock, the server is sure to remember an id.
+	Remembers int64
 	// Unread holds sequences that the server said it could not read, for a reason that the caller accepts.
 	Unread map[uint64]bool
 	// ExpiresOutOfOrder says that a message may expire before an older one of its subject, as after a clock was set back.
@@ -77,8 +86,8 @@ type Rules struct {
 	// Complete says that the history has every write since the stream was created, and every answer in full. Without it, a zero in
 	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and two kinds of histories are
 	// undecided: those that unrecorded publishes may explain, at sequences without a known writer, and those that per-message TTLs may
-	// explain, if Vanishes is set without MaxAge and MaxBytes. The messages of one subject must still expire in order, unless
-	// ExpiresOutOfOrder is set or the read-back shows that they do not.
+	// explain, if Vanishes is set without MaxAge and MaxBytes. A read of a subject's last message must still not return an older one,
+	// unless ExpiresOutOfOrder is set, the history has a consumer, or the read-back shows that messages expire out of order.
 	Complete bool
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.
@@ -93,6 +102,23 @@ type Rules struct {
 }
 
 func (r *Rules) vanishes() bool { return r.Vanishes || r.MaxAge != 0 || r.MaxBytes != 0 }
+
+// leavesInAnyOrder reports whether acks or TTLs remove messages in a history.
+func (r *Rules) leavesInAnyOrder(records []history.Record) bool {
+	return r.AcksRemove || slices.ContainsFunc(records, func(op history.Record) bool { return op.TTL != 0 })
+}
+
+// simplified returns rules for the checks that know nothing of acks, TTLs and updates. To them, any message of such a stream may vanish.
+func (r *Rules) simplified(records []history.Record) *Rules {
+	if !r.leavesInAnyOrder(records) && !slices.ContainsFunc(records, isUpdate) {
+		return r
+	}
+	simple := *r
+	simple.Vanishes, simple.ExpiresOutOfOrder = true, true
+	return &simple
+}
+
+func isUpdate(r history.Record) bool { return r.Kind == history.Update }
 
 // judge holds one history while it is judged.
 type judge struct {
@@ -122,7 +148,7 @@ func Check(records []history.Record, final *history.Final, rules *Rules) []Viola
 
 // applyRules returns the violations that show without a search.
 func applyRules(records []history.Record, final *history.Final, rules *Rules) []Violation {
-	j := newJudge(records, final, rules)
+	j := newJudge(records, final, rules.simplified(records))
 	j.values()
 	j.stream()
 	j.subjects()
@@ -264,6 +290,8 @@ func (j *judge) publish(r *history.Record, op *seqlin.Op) bool {
 		return true
 	case r.Outcome == history.OK: // A duplicate: the first one is there.
 		return true
+	case r.Batch != nil: // A refusal may be that of another member.
+		return false
 	case r.Outcome == history.Rejected && r.ExpectLast.Set && r.ExpectSubject.Set && r.Observed:
 		return true // The refusal may name either sequence, and the search tries both.
 	case r.Outcome == history.Rejected && r.ExpectLast.Set && r.Observed:

@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"weir/linearizability/history"
 	"weir/linearizability/internal/search"
@@ -47,6 +48,8 @@ type Result struct {
 	Reason     string
 	// NotSearched says that the model does not cover the history.
 	NotSearched bool
+	// Unchecked has a clause for each thing that a verdict other than Violated does not cover. Show them with the verdict.
+	Unchecked []string
 	// HTML is Porcupine's picture, or nil. Of a long history it shows the part where the search got stuck, or else the end.
 	HTML []byte
 }
@@ -69,8 +72,32 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	records = ofStream(records, rules.Name)
 	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
 
-	result := Result{Stream: rules.Name, Verdict: Undecided}
-	if len(records) > options.Bytes/search.BytesPerOperation {
+	// Of a history that is too long or too hard with its deliveries, the rest may still be decided.
+	result := Result{Verdict: Undecided}
+	dispensable := func(r history.Record) bool { return ofConsumer(r) && (r.Kind != history.Ack || !rules.AcksRemove) }
+	if !rules.Complete || !slices.ContainsFunc(records, dispensable) {
+		return decide(records, final, rules, options)
+	}
+	if options.admits(records) {
+		result = decide(records, final, rules, options)
+	}
+	if result.Verdict == Undecided && !result.NotSearched {
+		result = decide(slices.DeleteFunc(slices.Clone(records), dispensable), final, rules, options)
+		if result.Verdict == Linearizable {
+			result.Unchecked = append(result.Unchecked, DeliveriesUnchecked)
+		}
+	}
+	return result
+}
+
+// admits reports whether the budget of memory can suffice for a history.
+func (o Options) admits(records []history.Record) bool {
+	return len(records) <= o.Bytes/search.BytesPerOperation
+}
+
+func decide(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
+	result := Result{Stream: rules.Name, Verdict: Undecided, Unchecked: uncheckedLosses(records, final, rules)}
+	if !options.admits(records) {
 		// The rules work on a copy. They come last here, so that the collector can free the records meanwhile.
 		result.Reason = fmt.Sprintf("%d operations are too many for the search's budget of memory", len(records))
 		result.Violations = applyRules(records, final, rules)
@@ -80,7 +107,7 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	}
 
 	if len(result.Violations) > 0 {
-		result.Verdict, result.Reason = Violated, ""
+		result.Verdict, result.Reason, result.Unchecked = Violated, "", nil
 	}
 	return result
 }
@@ -112,7 +139,7 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 		r.Reason = fmt.Sprintf("the search used up its budget of %s before it could explain (%s)", s.Exhausted, models.Describe(op))
 	default:
 		if !rules.Complete && len(r.Violations) == 0 {
-			if r.Reason, s = omission(problem, final, s); r.Reason != "" {
+			if r.Reason, s = omission(problem, final, slices.ContainsFunc(records, ofConsumer), s); r.Reason != "" {
 				break
 			}
 		}
@@ -140,7 +167,7 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 // firstDifference returns the first get of a read-back that does not fit a state, or nil. It says more than a wrong count does.
 func firstDifference(state *models.State, final *history.Final) *history.Record {
 	oneByOne := &Rules{ReadBackAt: 1}
-	for _, read := range oneByOne.readsOf(final, 0) {
+	for _, read := range oneByOne.readsOf(final, 0, models.Limits{}) {
 		if state = state.Step(read); state == nil {
 			return read
 		}

@@ -15,15 +15,15 @@ import (
 //
 //   - A gap is a sequence without a known writer. The search gives it to an unanswered publish, but it may be older than the history, or
 //     belong to a client that was not recorded. Its message may have any subject, may be gone, and may have replaced older messages.
-//   - Rules.Vanishes may stand for per-message TTLs, by which messages expire in any order. Within one subject that would excuse most
-//     stale reads, so it takes Rules.ExpiresOutOfOrder, or evidence in the read-back.
+//   - Rules.Vanishes may stand for acks or per-message TTLs, by which messages leave in any order. That would excuse most stale reads
+//     of a subject's last message, so for these it takes Rules.ExpiresOutOfOrder, a consumer, or evidence in the read-back.
 //
 // So the history is searched again, with a model that allows all of that. This model also allows more than a server may do, so its failure
 // proves a violation, but its success leaves the history undecided.
 
 // omission returns what a caller without Rules.Complete may have left out of a problem whose search has failed. If nothing like that
 // explains the failure, it returns "" and the search that shows the violation.
-func omission(p search.Problem, final *history.Final, failed *search.Search) (reason string, shown *search.Search) {
+func omission(p search.Problem, final *history.Final, consumed bool, failed *search.Search) (reason string, shown *search.Search) {
 	gaps := findGaps(p.Records)
 	switch {
 	case len(gaps.writers) > 0:
@@ -34,7 +34,7 @@ func omission(p search.Problem, final *history.Final, failed *search.Search) (re
 		return "", failed
 	}
 
-	if p.Limits.ExpiresAnyTime && outlivesNewer(p.Records, final) {
+	if p.Limits.ExpiresAnyTime && (consumed || outlivesNewer(p.Records, final)) {
 		p.Limits.ExpiresOutOfOrder = true
 	}
 	relaxed := search.Run(relax(p, gaps))
@@ -128,7 +128,8 @@ func relax(p search.Problem, g *gaps) search.Problem {
 	relaxed.Records, relaxed.RemovedAfter = nil, nil
 	relaxed.Limits.MaxAge, relaxed.Limits.ExpiresAnyTime = maxAge, false
 	relaxed.Limits.ExpiresOutOfOrder, relaxed.Limits.StaysExpired = true, true
-	relaxed.Limits.SubjectsInOrder = !p.Limits.ExpiresOutOfOrder
+	relaxed.Limits.LastInOrder = !p.Limits.ExpiresOutOfOrder
+	relaxed.Limits.SubjectsInOrder = !p.Limits.ExpiresOutOfOrder && !p.Limits.ExpiresAnyTime
 	add := func(r history.Record, expiry int64) {
 		r.ClockError = r.Call + maxAge - expiry
 		relaxed.Records = append(relaxed.Records, &r)
@@ -155,7 +156,7 @@ func relax(p search.Problem, g *gaps) search.Problem {
 // expiryOf returns the earliest time at which the message of a publish may expire, or history.Never.
 func expiryOf(r *history.Record, limits models.Limits) int64 {
 	switch stored := r.Call - r.ClockError; {
-	case limits.ExpiresAnyTime:
+	case limits.ExpiresAnyTime || r.TTL != 0:
 		return r.Call
 	case limits.MaxAge > 0 && stored < history.Never-limits.MaxAge:
 		return stored + limits.MaxAge

@@ -37,6 +37,7 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	}
 	records = history.Resolve(records, &endless, false)
 
+	evicts := rules.MaxMsgs > 0 || slices.ContainsFunc(records, isUpdate)
 	var stored, optional uint64
 	for i := range records {
 		r := &records[i]
@@ -48,6 +49,15 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 		}
 
 		rules.fillIn(r)
+		if evicts && r.Batch != nil && r.Batch.Seq > 1 {
+			// A server looks at the subject before the batch, but in the model an earlier member may have evicted its last message.
+			r.ExpectSubject, r.Counter = history.Expected{}, nil
+		}
+		if r.Kind == history.Watch {
+			delivery := *r
+			delivery.Kind, delivery.At = history.Deliver, 0
+			p.Records = append(p.Records, &delivery)
+		}
 		p.Records = append(p.Records, r)
 		highest = max(highest, r.Seq)
 		if r.Stored() {
@@ -63,12 +73,17 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 		return p, fmt.Errorf("the stream has reached sequence %d, but the publishes of the history can have stored only %d", highest, stored+optional)
 	}
 
+	p.Records, p.Limits.Hindsight = backdateDeliveries(p.Records), rules.hindsight(records)
+	if rules.leavesInAnyOrder(records) {
+		p.Limits.ExpiresOutOfOrder, p.Limits.StaysExpired = true, true
+	}
+
 	if final != nil {
 		p.LastSeq = highest
 		if stored == highest {
 			p.Records = slices.DeleteFunc(p.Records, optionalPublish)
 		}
-		p.Records = append(p.Records, rules.readsOf(final, endOf(p.Records))...)
+		p.Records = append(p.Records, rules.readsOf(final, endOf(p.Records), p.Limits)...)
 	}
 	return p, nil
 }
@@ -101,7 +116,7 @@ func (r *Rules) limits() models.Limits {
 		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, Forgets: r.Forgets, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
 		ExpiresAnyTime:    r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0,
 		ExpiresOutOfOrder: r.ExpiresOutOfOrder && r.vanishes(),
-		FirstRecorded:     true,
+		FirstRecorded:     true, Discard: r.Discard, Remembers: r.Remembers,
 	}
 }
 
@@ -110,12 +125,19 @@ func (r *Rules) constrains(op *history.Record) bool {
 	if op.Duplicate && op.MsgID == "" && !r.Complete {
 		return false
 	}
+	if op.Delivers() {
+		return r.Complete && op.Outcome == history.OK && op.Seq != 0
+	}
+	if op.Kind == history.Ack {
+		return r.AcksRemove && op.Outcome == history.OK // The model knows the others from its hindsight.
+	}
 	if op.Outcome != history.Rejected {
-		return op.Reads() || op.Kind == history.Publish || op.Kind == history.Purge || op.Kind == history.DeleteMsg
+		return op.Reads() || op.Kind == history.Update || op.Kind == history.Publish || op.Kind == history.Purge || op.Kind == history.DeleteMsg
 	}
 	switch op.Kind {
 	case history.Publish:
-		return op.Observed || op.Code == codeWrongLastSequence
+		// The refusal of a batch does not say which member has caused it.
+		return op.Batch == nil && (op.Observed || op.Code == codeWrongLastSequence)
 	case history.DeleteMsg:
 		// The general code is also the answer of a stream with deny_delete.
 		return op.Code == codeNoMessage || op.Code == codeSequenceNotFound || op.Code == codeDeleteFailed && r.Complete
@@ -155,7 +177,7 @@ func endOf(records []*history.Record) (end int64) {
 }
 
 // readsOf returns the read-back as operations without IDs, which return after the end of the history.
-func (r *Rules) readsOf(final *history.Final, end int64) (reads []*history.Record) {
+func (r *Rules) readsOf(final *history.Final, end int64, limits models.Limits) (reads []*history.Record) {
 	began := cmp.Or(r.ReadBackAt, end+2)
 	ended := max(cmp.Or(r.ReadBackBy, history.Never-1), began, end+2)
 	read := func(op history.Record) *history.Record {
@@ -171,12 +193,12 @@ func (r *Rules) readsOf(final *history.Final, end int64) (reads []*history.Recor
 		present[m.Seq] = true
 	}
 
-	if r.limits().ExpiresAnyTime {
+	if limits.ExpiresAnyTime {
 		return reads // Every other message may have expired after these gets, so its absence says nothing.
 	}
 
 	// If the stream stood still, one count before the gets shows that it held nothing else. max_bytes acts only during a publish.
-	mayExpire := r.MaxAge != 0 || r.limits().ExpiresOutOfOrder
+	mayExpire := r.MaxAge != 0 || limits.ExpiresOutOfOrder
 	if r.ReadBackAt == 0 && !mayExpire && len(r.Unread) == 0 {
 		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), end+1, end+1
 		return reads

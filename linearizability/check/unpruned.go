@@ -20,14 +20,16 @@ const StepsMax = 300_000
 // model of a key covers. steps bounds each search. Streams whose messages vanish by age or bytes have no model and are
 // refused with an empty result.
 func SearchOrder(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.vanishes() {
+	if rules.simplified(ofStream(records, rules.Name)).vanishes() {
 		return nil
 	}
 	j := newJudge(records, final, rules)
 	j.found = nil
 	limits := models.Limits{MaxMsgs: rules.MaxMsgs, MaxMsgsPerSubject: rules.MaxMsgsPerSubject, Forgets: rules.Forgets}
+	limits.Discard, limits.Remembers = rules.Discard, rules.Remembers
 	budget := &models.Budget{Limit: steps}
-	j.search("stream", models.Stream(j.records, limits, budget), j.records, budget)
+	own := slices.DeleteFunc(slices.Clone(j.records), ofConsumer)
+	j.search("stream", models.Stream(own, limits, budget), own, budget)
 	j.searchKeys(steps)
 	return j.found
 }
@@ -35,7 +37,7 @@ func SearchOrder(records []history.Record, final *history.Final, rules *Rules, s
 // SearchKeys is SearchOrder without the search of the stream as a whole, for histories that are too long for that: only
 // each subject is searched. steps bounds each search.
 func SearchKeys(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.vanishes() {
+	if rules.simplified(ofStream(records, rules.Name)).vanishes() {
 		return nil
 	}
 	j := newJudge(records, final, rules)

@@ -18,12 +18,15 @@ const Never int64 = math.MaxInt64
 // NotRecorded is the value of Record.First or Record.Messages if the client did not note that part of an answer.
 const NotRecorded uint64 = math.MaxUint64
 
+// Corrupt is the Record.Value of a delivery whose bytes no publish has written. In a delivery, 0 means that the client did not look.
+const Corrupt uint64 = math.MaxUint64
+
 // Kind is the type of an operation.
 type Kind uint8
 
 // The closed set of operations. The comments name the fields of Record that each kind uses besides the common ones.
 const (
-	// Publish stores a message on Subject: MsgID, the Expect fields, Rollup. Result: Seq, Duplicate.
+	// Publish stores a message on Subject: MsgID, the Expect fields, Rollup, TTL, Batch, Counter. Result: Seq, Duplicate.
 	Publish Kind = 1
 	// GetLast reads the last message of Subject, which may be a filter. Result: Seq (0: none), Value, Time.
 	GetLast Kind = 2
@@ -46,6 +49,11 @@ const (
 	ResetStream Kind = 10
 	// ConsumerInfo reads the state of a consumer. Result: At, the sequence up to which all messages are acknowledged.
 	ConsumerInfo Kind = 11
+	// Watch is a Deliver by an ordered consumer, which has skipped none of its messages above the sequence At.
+	// Result: Seq, Subject, Value, and Messages, the number that is still pending.
+	Watch Kind = 12
+	// Update replaces the limits of the stream by Limits.
+	Update Kind = 13
 )
 
 // String names the kind in the words of the API.
@@ -73,6 +81,10 @@ func (k Kind) String() string {
 		return "reset-stream"
 	case ConsumerInfo:
 		return "consumer-info"
+	case Watch:
+		return "watch"
+	case Update:
+		return "update"
 	default:
 		return "invalid"
 	}
@@ -99,6 +111,30 @@ type Expected struct {
 	Set bool
 	// Seq is the sequence that the client expects; 0 means that nothing is there yet.
 	Seq uint64
+}
+
+// Member is the place of a publish in an atomic batch.
+type Member struct {
+	// ID identifies the batch in its history. Seq counts its members from 1, and Commit marks the last one.
+	ID, Seq uint64
+	Commit  bool
+}
+
+// Counter is what a publish has added to the counter on its subject, and the total after that. Both wrap around at 64 bits.
+type Counter struct{ Incr, Total int64 }
+
+// Limits are those that an Update sets; 0 is no limit.
+type Limits struct{ MaxMsgs, MaxMsgsPerSubject int }
+
+// Consumer is what is known about the consumer of a delivery.
+type Consumer struct {
+	// Name is unique in the history of a stream.
+	Name string
+	// The consumer was created between CreatedAfter and CreatedBy, which may be Never.
+	CreatedAfter, CreatedBy int64
+	// Filter selects its subjects; "" is all. LastPerSubject says that it begins with the last message of each.
+	Filter         string
+	LastPerSubject bool
 }
 
 // Record is one operation. Fields that its kind does not use are zero.
@@ -130,6 +166,15 @@ type Record struct {
 	Bytes int64 `json:"-"`
 	// ClockError is how many nanoseconds too early the message of a Publish may expire, because clocks of servers are wrong.
 	ClockError int64 `json:"-"`
+	// TTL is how many nanoseconds after Call the message of a Publish may leave by itself. 0 is no TTL, and Never is the TTL "never".
+	TTL int64 `json:",omitempty"`
+	// Batch is set for a Publish in an atomic batch, and Counter for one to a counter whose new total is known.
+	Batch   *Member  `json:",omitempty"`
+	Counter *Counter `json:",omitempty"`
+	// Limits are those of an Update.
+	Limits *Limits `json:",omitempty"`
+	// Via is the consumer of a Deliver or a Watch. nil stands for one without a filter that is as old as the stream.
+	Via *Consumer `json:",omitempty"`
 
 	// Seq is the sequence in the answer: assigned, found, or reported by a refusal (when Observed).
 	Seq uint64
@@ -149,6 +194,9 @@ type Record struct {
 
 // Reads says whether the record is an observation that changes nothing.
 func (r *Record) Reads() bool { return r.Kind == GetLast || r.Kind == GetSeq || r.Kind == Info }
+
+// Delivers says whether the record is a message from a consumer.
+func (r *Record) Delivers() bool { return r.Kind == Deliver || r.Kind == Watch }
 
 // Stored says whether the record is a Publish that is known to have stored a message at Seq.
 func (r *Record) Stored() bool {

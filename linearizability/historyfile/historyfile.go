@@ -24,7 +24,7 @@ type Stream struct {
 	Drained bool
 }
 
-// The kinds of retention. Other stands for messages with TTLs or schedules, and for a configuration that is not known.
+// The kinds of retention. Other stands for schedules, for TTLs that are not recorded, and for a configuration that is not known.
 const (
 	Limits    = "limits"
 	Interest  = "interest"
@@ -37,7 +37,7 @@ func (s *Stream) Uncovered() string {
 	switch {
 	case s.Partial:
 		return "the history may lack some of the stream's writes"
-	case s.Retention == Interest || s.Retention == WorkQueue:
+	case (s.Retention == Interest || s.Retention == WorkQueue) && !s.Rules.AcksRemove:
 		return "acks remove its messages"
 	case s.Retention == Other:
 		return "it may remove any message, for example by a TTL"
@@ -48,10 +48,27 @@ func (s *Stream) Uncovered() string {
 	}
 }
 
+// Records returns the operations for check.Decide.
+func (s *Stream) Records() []history.Record {
+	records := make([]history.Record, 0, len(s.Ops))
+	for _, op := range s.Ops {
+		if op.Consumer == "" || op.Delivers() || op.Kind == history.Ack && s.Rules.AcksRemove {
+			records = append(records, op.Record)
+		}
+	}
+	return records
+}
+
+// RemovesAny reports whether only the search can tell which messages may be gone, because of acks, TTLs or updates.
+func (s *Stream) RemovesAny() bool {
+	return s.Rules.AcksRemove || slices.ContainsFunc(s.Ops, func(op *witness.Op) bool { return op.TTL != 0 || op.Kind == history.Update })
+}
+
 // The kinds of lines that are no operations.
 const (
-	kindStream = "stream"
-	kindFinal  = "final"
+	kindStream   = "stream"
+	kindFinal    = "final"
+	kindConsumer = "consumer"
 )
 
 var outcomes = []string{history.Unknown: "unknown", history.OK: "ok", history.Rejected: "rejected"}
@@ -74,6 +91,8 @@ type streamLine struct {
 	ExpiresOutOfOrder bool   `json:"expires_out_of_order,omitempty"`
 	Partial           bool   `json:"partial,omitempty"`
 	Drained           bool   `json:"drained,omitempty"`
+	AcksRemove        bool   `json:"acks_remove,omitempty"`
+	Discard           string `json:"discard,omitempty"`
 }
 
 type operationLine struct {
@@ -94,6 +113,14 @@ type operationLine struct {
 	Bytes         int64   `json:"bytes,omitempty"`
 	ClockError    int64   `json:"clock_error,omitempty"`
 	Consumer      string  `json:"consumer,omitempty"`
+	TTL           int64   `json:"ttl,omitempty"`
+	Batch         uint64  `json:"batch,omitempty"`
+	BatchSeq      uint64  `json:"batch_seq,omitempty"`
+	Commit        bool    `json:"commit,omitempty"`
+	Incr          *int64  `json:"incr,omitempty"`
+
+	MaxMsgs           int `json:"max_msgs,omitempty"`
+	MaxMsgsPerSubject int `json:"max_msgs_per_subject,omitempty"`
 
 	Outcome   string  `json:"outcome"`
 	Seq       *uint64 `json:"seq,omitempty"`
@@ -104,6 +131,7 @@ type operationLine struct {
 	Messages  *uint64 `json:"messages,omitempty"`
 	Code      int     `json:"code,omitempty"`
 	Attempt   uint64  `json:"attempt,omitempty"`
+	Total     *int64  `json:"total,omitempty"`
 }
 
 type finalLine struct {
@@ -123,7 +151,7 @@ type storedMessage struct {
 
 // showsMessage reports whether the answer to an operation of a kind is a message.
 func showsMessage(kind history.Kind) bool {
-	return kind == history.GetLast || kind == history.GetSeq || kind == history.Deliver
+	return kind == history.GetLast || kind == history.GetSeq || kind == history.Deliver || kind == history.Watch
 }
 
 // span returns the time from the first call to the last call or answer.

@@ -44,7 +44,10 @@ func (r *reader) addOperation(s *Stream, text []byte) error {
 	r.lineOf[s][line.ID] = r.line
 
 	op := line.operation(kind, outcome)
-	op.Stream = s.Rules.Name
+	op.Stream, op.Via = s.Rules.Name, r.consumers[consumerName{line.Stream, line.Consumer}]
+	if kind == history.Watch && op.Via == nil {
+		return fmt.Errorf(`the consumer %q is not declared; put a line of the kind "consumer" before this line`, line.Consumer)
+	}
 	if seq := valueOr(line.Seq, 0); kind == history.Publish && outcome == history.Unknown && seq != 0 {
 		s.Rules.StoredAt[op.ID] = seq
 	}
@@ -53,8 +56,8 @@ func (r *reader) addOperation(s *Stream, text []byte) error {
 }
 
 func kindNamed(name string) (history.Kind, error) {
-	names := []string{kindStream, kindFinal}
-	for kind := history.Publish; kind <= history.ConsumerInfo; kind++ {
+	names := []string{kindStream, kindConsumer, kindFinal}
+	for kind := history.Publish; kind <= history.Update; kind++ {
 		if kind.String() == name {
 			return kind, nil
 		}
@@ -69,7 +72,7 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 	publish, info, purge := kind == history.Publish, kind == history.Info, kind == history.Purge
 	hasSeq := publish || showsMessage(kind)
 	found := ok && showsMessage(kind) && valueOr(l.Seq, 0) != 0
-	ofConsumer := kind >= history.Deliver && kind != history.ResetStream
+	ofConsumer := kind >= history.Deliver && kind != history.ResetStream && kind != history.Update
 
 	for _, field := range []struct {
 		name                     string
@@ -89,7 +92,14 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 		{"value", l.Value != nil, found && !partial, hasSeq},
 		{"duplicate", l.Duplicate, false, publish && ok},
 		{"first_seq", l.FirstSeq != nil, false, info},
-		{"messages", l.Messages != nil, false, info || purge},
+		{"messages", l.Messages != nil, false, info || purge || kind == history.Watch},
+		{"ttl", l.TTL != 0, false, publish},
+		{"batch", l.Batch != 0, l.BatchSeq != 0 || l.Commit, publish},
+		{"batch_seq", l.BatchSeq != 0, l.Batch != 0, publish},
+		{"incr", l.Incr != nil, l.Total != nil, publish},
+		{"total", l.Total != nil, false, publish},
+		{"max_msgs", l.MaxMsgs != 0, false, kind == history.Update},
+		{"max_msgs_per_subject", l.MaxMsgsPerSubject != 0, false, kind == history.Update},
 	} {
 		if field.needed && !field.present {
 			return fmt.Errorf("%q is missing, which the kind %s needs with the outcome %s", field.name, l.Kind, l.Outcome)
@@ -126,6 +136,12 @@ func (l *operationLine) operation(kind history.Kind, outcome history.Outcome) *w
 		ExpectLast:    history.Expected{Set: l.ExpectLast != nil, Seq: valueOr(l.ExpectLast, 0)},
 		ExpectSubject: history.Expected{Set: l.ExpectSubject != nil, Seq: valueOr(l.ExpectSubject, 0)},
 	}
+	if r.TTL = l.TTL; l.TTL < 0 {
+		r.TTL = history.Never
+	}
+	r.Batch = when(l.Batch != 0, history.Member{ID: l.Batch, Seq: l.BatchSeq, Commit: l.Commit})
+	r.Counter = when(l.Total != nil, history.Counter{Incr: valueOr(l.Incr, 0), Total: valueOr(l.Total, 0)})
+	r.Limits = when(kind == history.Update, history.Limits{MaxMsgs: max(l.MaxMsgs, 0), MaxMsgsPerSubject: max(l.MaxMsgsPerSubject, 0)})
 
 	switch {
 	case outcome == history.OK:

@@ -14,6 +14,7 @@ import (
 
 	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/linearizability/models"
 )
 
 // BytesMax bounds a file. The longest history that weir check records takes about half of it.
@@ -27,15 +28,16 @@ type reader struct {
 	streams []*Stream
 	byName  map[string]*Stream
 	// lineOf has the line of each ID, by stream.
-	lineOf map[*Stream]map[uint64]int
-	line   int
+	lineOf    map[*Stream]map[uint64]int
+	line      int
+	consumers map[consumerName]*history.Consumer
 }
 
 // Read returns the streams of a file in their order. An error about the content names the line.
 func Read(file io.Reader) ([]*Stream, error) { return read(file, BytesMax) }
 
 func read(file io.Reader, limit int64) ([]*Stream, error) {
-	r := &reader{byName: map[string]*Stream{}, lineOf: map[*Stream]map[uint64]int{}}
+	r := &reader{byName: map[string]*Stream{}, lineOf: map[*Stream]map[uint64]int{}, consumers: map[consumerName]*history.Consumer{}}
 	lines, size := bufio.NewReader(io.LimitReader(file, limit+1)), int64(0)
 	for ended := false; !ended; {
 		r.line++
@@ -52,7 +54,7 @@ func read(file io.Reader, limit int64) ([]*Stream, error) {
 	}
 
 	for _, s := range r.streams {
-		s.Rules.Forgets = s.span() >= s.Rules.Window
+		s.Rules.Forgets, s.Rules.Remembers = s.span() >= s.Rules.Window, s.Rules.Window
 	}
 	return r.streams, nil
 }
@@ -86,6 +88,8 @@ func (r *reader) add(text []byte) error {
 		return r.addStream(text)
 	case s == nil:
 		return fmt.Errorf(`the stream %q is not declared; put {"kind":"stream","stream":%[1]q} with its limits before this line`, h.Stream)
+	case h.Kind == kindConsumer:
+		return r.addConsumer(text)
 	case h.Kind == kindFinal:
 		return s.addFinal(text)
 	default:
@@ -101,10 +105,14 @@ func (r *reader) addStream(text []byte) error {
 	if !slices.Contains([]string{"", Limits, Interest, WorkQueue, Other}, line.Retention) {
 		return fmt.Errorf(`"retention" is %q, but must be limits, interest, workqueue or other`, line.Retention)
 	}
+	discard := models.Discard(line.Discard)
+	if !slices.Contains([]models.Discard{"", models.DiscardOld, models.DiscardNew}, discard) {
+		return fmt.Errorf(`"discard" is %q, but must be old or new`, discard)
+	}
 
 	// As in a stream's configuration, -1 is no limit, and max_age shortens the default window.
 	rules := check.Rules{
-		Name: line.Stream, Complete: true, StoredAt: map[uint64]uint64{}, Window: defaultWindow,
+		Name: line.Stream, Complete: true, StoredAt: map[uint64]uint64{}, Window: defaultWindow, Discard: discard, AcksRemove: line.AcksRemove,
 		MaxMsgs: max(line.MaxMsgs, 0), MaxMsgsPerSubject: max(line.MaxMsgsPerSubject, 0),
 		Vanishes: line.ExpiresAnyTime || line.MaxAge > 0 || line.MaxBytes > 0, ExpiresOutOfOrder: line.ExpiresOutOfOrder,
 	}
@@ -167,7 +175,7 @@ func decode(text []byte, line any) error {
 func inPlainWords(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		// Without the unit, a user would round times in seconds. Most operations would then overlap, and stale reads would pass.
-		if slices.Contains([]string{"call", "return", "max_age", "duplicate_window", "clock_error"}, wrong.Field) {
+		if slices.Contains([]string{"call", "return", "max_age", "duplicate_window", "clock_error", "ttl"}, wrong.Field) {
 			return fmt.Errorf("%q must be a whole number of nanoseconds, written with digits only (found: %s)", wrong.Field, wrong.Value)
 		}
 		wanted := map[reflect.Kind]string{

@@ -20,7 +20,12 @@ func Write(w io.Writer, streams []*Stream) error {
 
 	for _, s := range streams {
 		put(s.streamLine())
+		declared := map[string]bool{}
 		for _, op := range s.Ops {
+			if op.Via != nil && !declared[op.Via.Name] {
+				declared[op.Via.Name] = true
+				put(s.consumerLine(op.Via))
+			}
 			put(s.operationLine(op))
 		}
 		if s.Final != nil {
@@ -40,6 +45,7 @@ func (s *Stream) streamLine() streamLine {
 		head: head{kindStream, r.Name}, Retention: s.Retention, Partial: s.Partial, Drained: s.Drained, DuplicateWindow: &window,
 		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
 		ExpiresAnyTime: r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0, ExpiresOutOfOrder: r.ExpiresOutOfOrder,
+		AcksRemove: r.AcksRemove, Discard: string(r.Discard),
 	}
 }
 
@@ -49,7 +55,22 @@ func (s *Stream) operationLine(op *witness.Op) operationLine {
 		Call: &op.Call, Return: when(op.Outcome != history.Unknown, op.Return),
 		ExpectLast: when(op.ExpectLast.Set, op.ExpectLast.Seq), ExpectSubject: when(op.ExpectSubject.Set, op.ExpectSubject.Seq),
 		Subject: op.Subject, MsgID: op.MsgID, Rollup: op.Rollup, At: op.At, Keep: op.Keep, Bytes: op.Bytes, ClockError: op.ClockError,
-		Consumer: op.Consumer, Duplicate: op.Duplicate, Code: op.Code, Attempt: op.Attempt,
+		Consumer: op.Consumer, Duplicate: op.Duplicate, Code: op.Code, Attempt: op.Attempt, TTL: op.TTL,
+	}
+	if op.TTL == history.Never {
+		line.TTL = -1
+	}
+	if op.Via != nil {
+		line.Consumer = op.Via.Name
+	}
+	if op.Batch != nil {
+		line.Batch, line.BatchSeq, line.Commit = op.Batch.ID, op.Batch.Seq, op.Batch.Commit
+	}
+	if op.Counter != nil {
+		line.Incr, line.Total = &op.Counter.Incr, &op.Counter.Total
+	}
+	if op.Limits != nil {
+		line.MaxMsgs, line.MaxMsgsPerSubject = op.Limits.MaxMsgs, op.Limits.MaxMsgsPerSubject
 	}
 
 	switch {
@@ -60,6 +81,8 @@ func (s *Stream) operationLine(op *witness.Op) operationLine {
 		line.LastSeq = when(op.Observed, op.Seq)
 	case op.Kind == history.Publish:
 		line.Seq, line.Value = &op.Seq, when(s.Partial, op.Value)
+	case op.Kind == history.Watch:
+		line.Seq, line.Value, line.Messages = &op.Seq, &op.Value, recorded(op.Messages)
 	case showsMessage(op.Kind):
 		line.Seq, line.Value = &op.Seq, when(op.Seq != 0, op.Value)
 	case op.Kind == history.Info:
@@ -87,5 +110,5 @@ func when[T any](present bool, value T) *T {
 	if !present {
 		return nil
 	}
-	return &value
+	return new(value)
 }

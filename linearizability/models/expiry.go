@@ -7,7 +7,7 @@ import (
 	"weir/linearizability/history"
 )
 
-// Messages leave a stream by max_age and max_bytes at moments that no client sees. Trying every such moment would multiply the states. So
+// Messages leave a stream by max_age, max_bytes, TTLs and acks at moments that no client sees. Trying each would multiply the states. So
 // the model keeps a message until an answer shows that it is gone, and then asks whether it may be. That loses no legal order, because a
 // message that may go now may also go later. It follows that the model does not notice a message that stays too long.
 //
@@ -19,14 +19,48 @@ const always = math.MinInt64
 
 // expiry returns the earliest time at which a message may leave without a request, or history.Never.
 func (s *State) expiry(m *message) int64 {
-	switch {
-	case s.limits.ExpiresAnyTime || m.seq <= s.overflow || m.displaced:
+	if s.limits.ExpiresAnyTime || m.seq <= s.overflow || m.displaced {
 		return always
-	case s.limits.MaxAge > 0 && m.Call-m.ClockError < history.Never-s.limits.MaxAge:
-		return m.Call - m.ClockError + s.limits.MaxAge
-	default:
+	}
+	expiry := min(m.reaches(s.limits.MaxAge), m.reaches(m.TTL))
+	if acked, found := s.limits.Hindsight.Acked[m.seq]; found {
+		return min(expiry, acked)
+	}
+	return expiry
+}
+
+// reaches returns the earliest time at which a server can take a message to have an age. For the age 0 it returns history.Never.
+func (m *message) reaches(age int64) int64 {
+	stored := m.Call - m.ClockError
+	if age <= 0 || max(stored, 0) >= history.Never-age {
 		return history.Never
 	}
+	return stored + age
+}
+
+func (s *State) acksRemove() bool { return s.limits.Hindsight.Acked != nil }
+
+// exact reports whether all messages of the state are sure to be there, at any time.
+func (s *State) exact() bool {
+	l := s.limits
+	if l.MaxAge != 0 || l.MaxBytes != 0 || l.ExpiresAnyTime || l.ExpiresOutOfOrder {
+		return false
+	}
+	return s.messages == nil || !s.messages.nth(0).displaced
+}
+
+// mayFit reports whether the stream may be within MaxMsgs. It does not count how many messages may be gone, which each publish to a long
+// work queue would have to repeat.
+func (s *State) mayFit(r *history.Record) bool {
+	if s.limits.MaxMsgs == 0 || s.messages.len() <= s.limits.MaxMsgs {
+		return true
+	}
+	for m := range s.above(0, "") {
+		if s.mayBeGone(m, r.Return) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *State) mayBeGone(m *message, by int64) bool {
@@ -54,7 +88,7 @@ func (s *State) size(m *message) uint64 {
 
 // expireFor removes the messages that must have expired if the answer of an operation is right. It reports whether they may have.
 func (s *State) expireFor(r *history.Record) bool {
-	if s.limits.MaxAge == 0 && s.limits.MaxBytes == 0 && !s.limits.ExpiresAnyTime {
+	if s.exact() {
 		return true
 	}
 	if r.Return < s.notBefore {
@@ -67,10 +101,13 @@ func (s *State) expireFor(r *history.Record) bool {
 		}
 		if s.limits.ExpiresOutOfOrder {
 			s.remove(missed)
-			if s.limits.SubjectsInOrder {
+			namesLast := r.Kind == history.GetLast || r.Kind == history.Publish
+			if s.limits.SubjectsInOrder || s.limits.LastInOrder && namesLast {
 				s.remove(s.allButLast(0, missed.Subject, missed.seq)...)
 			}
-			s.changed = s.limits.StaysExpired // Otherwise Step forgets the removal, unless the operation changes something itself.
+			// Otherwise Step forgets the removal, unless the operation changes something itself. No answer follows those of the read-back,
+			// and to remember them would make the search try their orders.
+			s.changed = s.limits.StaysExpired && (r.ID != 0 || s.limits.SubjectsInOrder)
 			continue
 		}
 
@@ -90,12 +127,14 @@ func (s *State) missedBy(r *history.Record) *message {
 	refused := r.Outcome == history.Rejected
 	counted := r.Outcome == history.OK && !s.limits.ExpiresOutOfOrder
 	switch {
-	case r.Kind == history.GetSeq && r.Seq == 0, r.Kind == history.DeleteMsg && refused:
+	case r.Kind == history.GetSeq && r.Seq == 0, r.Kind == history.DeleteMsg && refused, r.Kind == history.Ack && s.acksRemove():
 		return s.at(r.At)
 	case r.Kind == history.GetLast:
 		return s.newerThan(r.Seq, r.Subject)
 	case r.Kind == history.Publish && r.ExpectSubject.Set && !r.Duplicate:
 		return s.missedByPublish(r)
+	case r.Stored() && !s.addsUp(r):
+		return s.lastOn(r.Subject)
 	case r.Kind == history.Info && r.Seq == s.last:
 		oldest := s.firstAbove(0)
 		beginsLater := r.First != history.NotRecorded && r.First > oldest.sequence()
@@ -177,7 +216,7 @@ func (s *State) countsUnknown(purge *history.Record, n int) bool {
 // operation, the messages may also stay.
 func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
 	messages := s.allButLast(keep, filter, below)
-	if oneSubject := filter != "" && !hasWildcard(filter); oneSubject && s.limits.SubjectsInOrder {
+	if oneSubject := filter != "" && !hasWildcard(filter); !s.limits.ExpiresOutOfOrder || oneSubject && s.limits.SubjectsInOrder {
 		s.remove(messages...)
 		return
 	}
@@ -186,13 +225,14 @@ func (s *State) displace(r *history.Record, keep uint64, filter string, below ui
 		s.remove(outnumbered...)
 		messages = messages[len(outnumbered):]
 	}
+	s.doubt(messages)
+}
 
+// doubt notes that a limit may or may not have removed messages.
+func (s *State) doubt(messages []*message) {
 	for _, m := range messages {
-		if m.displaced {
-			continue
-		}
-		s.remove(m)
-		if s.limits.ExpiresOutOfOrder {
+		if !m.displaced {
+			s.remove(m)
 			s.add(&message{Record: m.Record, seq: m.seq, displaced: true})
 		}
 	}
@@ -201,7 +241,8 @@ func (s *State) displace(r *history.Record, keep uint64, filter string, below ui
 // outnumbered returns those of the messages that are followed by at least keep others which cannot be gone during an operation.
 func (s *State) outnumbered(r *history.Record, messages []*message, keep uint64) []*message {
 	for ; keep > 0 && len(messages) > 0; messages = messages[:len(messages)-1] {
-		if m := messages[len(messages)-1]; m.Record == r || !s.mayBeGone(m, r.Return) {
+		// A stream with interest retention does not even store a new message that nobody wants.
+		if m := messages[len(messages)-1]; m.Record == r && !s.acksRemove() || !s.mayBeGone(m, r.Return) {
 			keep--
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // only: check.Decide prunes the search much further.
 //
 // An unanswered operation that would change nothing is only placed after all answered ones: any earlier position leads to the same states,
-// and trying them all makes the search explode. For the same reason an unanswered publish only takes a sequence that is known to be
-// assigned and has no known writer; if it took a later one, no client observed it.
+// and trying them all makes the search explode. For the same reason an unanswered publish only takes a sequence that has no known
+// writer.
 func Stream(records []history.Record, limits Limits, budget *Budget) porcupine.Model {
 	type progress struct {
 		*State
@@ -62,7 +62,8 @@ func countAnswered(records []history.Record) int {
 	return count
 }
 
-// unclaimed returns the sequences that were given out, as the observations show, without a known writer.
+// unclaimed returns the sequences that may have been given out, and have no known writer. A delete, a count or an eviction can
+// show a sequence that no answer names.
 func unclaimed(records []history.Record) map[uint64]bool {
 	known, top := make(map[uint64]bool), uint64(0)
 	for i := range records {
@@ -72,7 +73,7 @@ func unclaimed(records []history.Record) map[uint64]bool {
 		}
 	}
 	free := make(map[uint64]bool)
-	for seq := uint64(1); seq <= top; seq++ {
+	for seq := uint64(1); seq <= top+uint64(len(records)); seq++ {
 		if !known[seq] {
 			free[seq] = true
 		}

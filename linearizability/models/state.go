@@ -2,6 +2,7 @@ package models
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"strings"
 
@@ -12,7 +13,7 @@ import (
 type message struct {
 	*history.Record
 	seq       uint64
-	displaced bool // see State.displace
+	displaced bool // see State.doubt
 }
 
 // sequence returns 0 for nil.
@@ -30,6 +31,8 @@ type State struct {
 	work   *Work
 
 	last uint64
+	// batch is the last message's place in an atomic batch that has more members, and otherwise zero.
+	batch history.Member
 	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id.
 	messages, subjects, ids *tree
 
@@ -49,11 +52,15 @@ type Work struct{ Visits, Edits int }
 // NewState returns a stream that has never held a message.
 func NewState(limits Limits) *State {
 	limits.MaxBytes = max(limits.MaxBytes, 0)
+	limits.Hindsight = cmp.Or(limits.Hindsight, &Hindsight{})
 	return &State{limits: &limits, work: &Work{}, notBefore: always}
 }
 
 // Last returns the last sequence that the stream has assigned.
 func (s *State) Last() uint64 { return s.last }
+
+// Holds reports whether the message at a sequence may still be there.
+func (s *State) Holds(seq uint64) bool { return s.at(seq) != nil }
 
 // Work returns the sum over all states that stem from the same NewState.
 func (s *State) Work() Work { return *s.work }
@@ -73,7 +80,8 @@ func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.
 
 // Equal reports whether two states of one history are the same.
 func (s *State) Equal(other *State) bool {
-	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore &&
+	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore && s.batch == other.batch &&
+		s.limits.MaxMsgs == other.limits.MaxMsgs && s.limits.MaxMsgsPerSubject == other.limits.MaxMsgsPerSubject &&
 		s.messages.equal(other.messages) && s.ids.equal(other.ids)
 }
 
@@ -90,6 +98,11 @@ func (s *State) append(r *history.Record) {
 	s.add(m)
 	if r.MsgID != "" {
 		s.ids = s.ids.with(m, byID)
+	}
+
+	s.batch = history.Member{}
+	if r.Batch != nil && !r.Batch.Commit {
+		s.batch = *r.Batch
 	}
 }
 
@@ -148,6 +161,29 @@ func (s *State) lastOn(filter string) *message {
 	return nil
 }
 
+func (s *State) nextOnSubject(m *message) *message {
+	if next := s.subjects.nth(s.subjects.rank(sortKey{m.Subject, m.seq + 1}, bySubject)); next != nil && next.Subject == m.Subject {
+		return next
+	}
+	return nil
+}
+
+// above yields the messages that match a filter and lie above a sequence, oldest first. The state may change meanwhile.
+func (s *State) above(seq uint64, filter string) iter.Seq[*message] {
+	t, _, to := s.candidates(filter, 0)
+	_, _, from := s.candidates(filter, seq+1)
+	return func(yield func(*message) bool) {
+		for i := from; i < to; i++ {
+			s.work.Visits++
+			if m := t.nth(i); selects(filter, m) && !yield(m) {
+				return
+			}
+		}
+	}
+}
+
+func selects(filter string, m *message) bool { return filter == "" || Covers(filter, m.Subject) }
+
 // allButLast returns the messages that match a filter and lie below a sequence, oldest first, without the last keep of them. An empty
 // filter and a sequence of 0 select all messages.
 func (s *State) allButLast(keep uint64, filter string, below uint64) (found []*message) {
@@ -159,7 +195,7 @@ func (s *State) allButLast(keep uint64, filter string, below uint64) (found []*m
 	}
 	for i := from; i < to; i++ {
 		s.work.Visits++
-		if m := t.nth(i); filter == "" || Covers(filter, m.Subject) {
+		if m := t.nth(i); selects(filter, m) {
 			found = append(found, m)
 		}
 	}

@@ -3,14 +3,28 @@ package models
 import "weir/linearizability/history"
 
 // This file is the specification of a stream: what one server with one copy of the data, which takes one request at a time, may answer.
-// It shares no code with the server. expiry.go adds the messages that leave without a request.
+// It shares no code with the server. expiry.go adds the messages that leave without a request, and deliveries.go adds consumers.
+
+// Discard says what a stream does at MaxMsgs. The zero value allows what either policy does.
+type Discard string
+
+// The policies.
+const (
+	// DiscardOld removes the oldest messages.
+	DiscardOld Discard = "old"
+	// DiscardNew refuses a publish.
+	DiscardNew Discard = "new"
+)
 
 // Limits are the rules of a stream that its model needs.
 type Limits struct {
 	// MaxMsgs and MaxMsgsPerSubject remove the oldest messages; 0 is no limit.
 	MaxMsgs, MaxMsgsPerSubject int
+	Discard                    Discard
 	// Forgets says that the duplicate window may pass during the history, so that an id may be stored again.
 	Forgets bool
+	// Remembers narrows Forgets: an id is not stored again within so many nanoseconds.
+	Remembers int64
 	// MaxAge, in nanoseconds, and MaxBytes let the oldest messages go once they may be that old, or the stream that full; 0 is no limit.
 	MaxAge, MaxBytes int64
 	// ExpiresAnyTime stands for such a limit whose value is not known.
@@ -19,22 +33,33 @@ type Limits struct {
 	// A later answer may then show a message that an earlier answer has missed, unless StaysExpired is set.
 	ExpiresOutOfOrder, StaysExpired bool
 	// SubjectsInOrder narrows ExpiresOutOfOrder: the messages of any one subject still expire oldest first.
-	SubjectsInOrder bool
+	// LastInOrder assumes that only for answers that name the last message of a subject.
+	SubjectsInOrder, LastInOrder bool
 	// FirstRecorded says that a zero in Record.First is what the server answered. Otherwise it means history.NotRecorded.
 	FirstRecorded bool
+	// Hindsight may be nil. Acks that remove messages need ExpiresOutOfOrder and StaysExpired, and so does Record.TTL.
+	Hindsight *Hindsight
 }
 
 // Step returns the state after an operation, or nil if a stream in this state cannot give the operation's answer. It returns s itself if
 // nothing changes. For an operation without an answer, it returns the state after the operation has taken effect, or nil if it cannot.
 func (s *State) Step(r *history.Record) *State {
 	next := s.fork()
-	if !next.expireFor(r) || !next.apply(r) {
+	if !s.keepsBatchWhole(r) || !next.expireFor(r) || !next.apply(r) {
 		return nil
 	}
 	if !next.changed {
 		return s
 	}
 	return new(next)
+}
+
+// keepsBatchWhole reports whether an operation may come next, given that nothing comes between the members of an atomic batch.
+func (s *State) keepsBatchWhole(r *history.Record) bool {
+	if r.Batch == nil || r.Batch.Seq == 1 || r.Outcome == history.Rejected {
+		return s.batch == history.Member{}
+	}
+	return s.batch == history.Member{ID: r.Batch.ID, Seq: r.Batch.Seq - 1}
 }
 
 // apply carries out an operation, and reports whether its answer is right.
@@ -53,6 +78,14 @@ func (s *State) apply(r *history.Record) bool {
 		return r.Outcome == history.Rejected || s.purge(r)
 	case history.DeleteMsg:
 		return s.delete(r)
+	case history.Update:
+		return r.Limits != nil && (r.Outcome == history.Rejected || s.update(r))
+	case history.Deliver:
+		return s.delivers(r)
+	case history.Watch:
+		return r.Via != nil && s.continuesWatch(r)
+	case history.Ack:
+		return !s.acksRemove() || !s.Holds(r.At)
 	default:
 		return false
 	}
@@ -80,27 +113,82 @@ func (s *State) publish(r *history.Record) bool {
 		return s.refuses(r)
 	case r.Duplicate:
 		return original != nil && r.Seq == original.seq
-	case original != nil && !s.limits.Forgets:
+	case original != nil && s.remembers(original, r.Return):
 		return false
 	case !r.Optional() && r.Seq != s.last+1:
 		return false
-	case !s.meetsExpectations(r):
+	case !s.meetsExpectations(r) || !s.addsUp(r):
 		return false
 	}
 
+	before := s.messages.len()
 	s.append(r)
-	if limit := s.limits.MaxMsgsPerSubject; limit == 1 {
-		s.remove(s.allButLast(1, r.Subject, 0)...)
-	} else if limit > 1 {
-		s.displace(r, uint64(limit), r.Subject, 0)
-	}
+	s.limitSubject(r, r.Subject)
 	s.noteFullness()
 	if r.Rollup {
-		s.remove(s.allButLast(1, r.Subject, 0)...)
+		s.rollUp(r)
 	}
-	if limit := s.limits.MaxMsgs; limit > 0 {
+	s.limitStream(r)
+	return s.limits.Discard != DiscardNew || s.messages.len() <= before || s.mayFit(r)
+}
+
+// remembers reports whether the id of a message is sure to be in the duplicate window until a time.
+func (s *State) remembers(m *message, until int64) bool {
+	return !s.limits.Forgets || s.limits.Remembers > 0 && until-s.limits.Remembers < m.Call
+}
+
+// addsUp reports whether the total of a counter is right, as far as the previous total is known.
+func (s *State) addsUp(r *history.Record) bool {
+	if r.Counter == nil {
+		return true
+	}
+	previous := s.lastOn(r.Subject)
+	if previous == nil {
+		return r.Counter.Total == r.Counter.Incr
+	}
+	return previous.Counter == nil || r.Counter.Total == previous.Counter.Total+r.Counter.Incr
+}
+
+func (s *State) limitSubject(r *history.Record, subject string) {
+	if limit := s.limits.MaxMsgsPerSubject; limit == 1 && r.Kind == history.Publish {
+		s.remove(s.allButLast(1, subject, 0)...)
+	} else if limit > 0 {
+		s.displace(r, uint64(limit), subject, 0)
+	}
+}
+
+func (s *State) limitStream(r *history.Record) {
+	if limit := s.limits.MaxMsgs; limit > 0 && s.limits.Discard != DiscardNew {
 		s.displace(r, uint64(limit), "", 0)
 	}
+}
+
+// rollUp removes the older messages of a subject. A full stream with DiscardOld first drops its oldest message, although the rollup would
+// have made room.
+func (s *State) rollUp(r *history.Record) {
+	if limit := s.limits.MaxMsgs; limit > 0 && s.limits.Discard == "" {
+		s.doubt(s.allButLast(uint64(limit), "", 0))
+	} else {
+		s.limitStream(r)
+	}
+	s.remove(s.allButLast(1, r.Subject, 0)...)
+}
+
+// update applies new limits to the messages that are there.
+func (s *State) update(r *history.Record) bool {
+	limits := *s.limits
+	limits.MaxMsgs, limits.MaxMsgsPerSubject = r.Limits.MaxMsgs, r.Limits.MaxMsgsPerSubject
+	if limits == *s.limits {
+		return true
+	}
+
+	s.limits, s.changed = &limits, true
+	for m := range s.above(0, "") {
+		if s.nextOnSubject(m) == nil {
+			s.limitSubject(r, m.Subject)
+		}
+	}
+	s.limitStream(r)
 	return true
 }
 

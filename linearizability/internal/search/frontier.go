@@ -76,7 +76,7 @@ func (s *Search) settle(f *frontier, misfits int) {
 	f.open, f.optional = s.concat(f.open, open), s.concat(f.optional, optional)
 
 	for _, i := range f.open[misfits:] {
-		if r := s.Records[i]; onlyObserves(r) && s.Steps > 0 {
+		if r := s.Records[i]; onlyObserves(r) && s.Steps > 0 && !tooEarly(f, r) && !s.showsDeparture(f, r) {
 			if state, _ := s.try(f.state, r); state == f.state {
 				f.forced = i
 				return
@@ -90,6 +90,21 @@ func (s *Search) settle(f *frontier, misfits int) {
 	}
 }
 
+// tooEarly reports whether an operation delivers a message that is yet to be stored.
+func tooEarly(f *frontier, r *history.Record) bool { return r.Delivers() && r.Seq > f.state.Last() }
+
+// showsDeparture reports whether all that an operation would do is to remove a message that has left by an ack or a TTL. A state that
+// keeps such a message explains every answer that the state without it explains, and the operation also fits all later states. So it is
+// placed only when it is due, or the search would try every subset of the acks in progress.
+func (s *Search) showsDeparture(f *frontier, r *history.Record) bool {
+	missesMessage := r.Kind == history.Ack || r.Kind == history.GetSeq && r.Seq == 0 && r.ID != 0
+	return missesMessage && s.Limits.StaysExpired && !s.Limits.SubjectsInOrder && f.state.Holds(r.At)
+}
+
+// followsWriter reports whether the operation at a position is a delivery that comes right after its publish, or after another such
+// delivery. It then belongs to the piece of that publish.
+func (s *Search) followsWriter(i int) bool { return i < len(s.Records) && s.attached[i] }
+
 // onlyLaterWrites reports whether all that later pieces have called by a deadline are publishes whose turn has not come. The marker waits
 // then, or thousands of pipelined publishes would all end up in one piece.
 func (s *Search) onlyLaterWrites(f *frontier, deadline int64) bool {
@@ -100,11 +115,17 @@ func (s *Search) onlyLaterWrites(f *frontier, deadline int64) bool {
 
 func (s *Search) indexWriters() {
 	s.others, s.writers = make([]int64, len(s.Records)), map[uint64]int{}
+	s.attached = make([]bool, len(s.Records))
+	for i := 1; i < len(s.Records); i++ {
+		r, previous := s.Records[i], s.Records[i-1]
+		s.attached[i] = r.Delivers() && r.Seq == previous.Seq && (previous.Stored() || s.attached[i-1])
+	}
+
 	other := history.Never
 	for i, r := range slices.Backward(s.Records) {
 		if r.Stored() {
 			s.writers[r.Seq] = i
-		} else {
+		} else if !s.followsWriter(i) {
 			other = r.Call
 		}
 		s.others[i] = other
@@ -113,7 +134,8 @@ func (s *Search) indexWriters() {
 
 // onlyObserves reports whether the answer of an operation says that it has changed nothing.
 func onlyObserves(r *history.Record) bool {
-	return r.Reads() || r.Outcome == history.Rejected || r.Duplicate || r.Kind == history.Purge && r.Messages == 0
+	ofConsumer := r.Delivers() || r.Kind == history.Ack
+	return r.Reads() || ofConsumer || r.Outcome == history.Rejected || r.Duplicate || r.Kind == history.Purge && r.Messages == 0
 }
 
 // awaits reports whether an operation that is not optional has yet to be placed.

@@ -129,7 +129,7 @@ func (c *clues) note(i int, r *history.Record, reached uint64) {
 		c.ids[r.Seq] = r.MsgID
 	case r.Kind == history.GetLast, r.Observed && r.ExpectSubject.Set && !r.ExpectLast.Set:
 		foundLast(r.Seq, reached)
-	case r.Kind == history.GetSeq:
+	case r.Kind == history.GetSeq || r.Kind == history.Deliver:
 		c.lastNeed[r.Seq] = i
 	case r.Kind == history.Info && r.First <= r.Seq:
 		c.lastNeed[r.First] = i

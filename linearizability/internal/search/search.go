@@ -63,9 +63,10 @@ type Search struct {
 	// byReturn has the positions of the operations that must be placed.
 	byReturn []int
 	// others has, for each position, the first call from there on that is not of a stored publish. writers has those publishes by sequence.
-	others  []int64
-	writers map[uint64]int
-	clues   *clues
+	others   []int64
+	writers  map[uint64]int
+	attached []bool // see followsWriter
+	clues    *clues
 	// failed holds the frontiers from which a piece had no order, by their hashes.
 	failed   map[uint64][]*frontier
 	furthest *frontier
@@ -130,6 +131,13 @@ func (s *Search) Stuck() (*history.Record, *models.State) {
 	i := s.byReturn[s.furthest.due]
 	r := s.Records[i]
 
+	// A delivery is best compared with the last state that has its message, because the order may have gone far beyond that.
+	for f := s.furthest; r.Kind == history.Deliver && f != nil && f.next > i; f = f.parent {
+		if f.state.Holds(r.Seq) {
+			return r, f.state
+		}
+	}
+
 	// An info is best compared with the state that has its last sequence, if there was one while the info was in progress.
 	for f := s.furthest; r.Kind == history.Info && f != nil && f.next > i; f = f.parent {
 		if f.state.Last() == r.Seq {
@@ -144,6 +152,9 @@ func (s *Search) searchPiece(start frontier) bool {
 	// Carrying operations over must not cost more than the new ones do.
 	positions := slices.Concat(start.optional, start.open)
 	start.end = min(start.next+max(s.PieceLength, 2*len(positions)), len(s.Records))
+	for s.followsWriter(start.end) {
+		start.end++
+	}
 	for i := start.next; i < start.end; i++ {
 		positions = append(positions, i)
 	}
@@ -192,6 +203,10 @@ func (s *Search) step(f *frontier, i int) *frontier {
 
 	r := s.Records[i]
 	if r.Stored() && r.Seq != f.state.Last()+1 || r.Optional() && !s.worthTrying(f, i) {
+		return nil
+	}
+	// A delivery changes nothing, so it would be the forced step if it fitted.
+	if r.Delivers() && f.forced != i || i != s.byReturn[f.due] && s.showsDeparture(f, r) {
 		return nil
 	}
 	state, edits := s.try(f.state, r)

@@ -102,6 +102,9 @@ func TestHistoriesOfACorrectServerAreLinearizable(t *testing.T) {
 				MaxMsgs: l.MaxMsgs, MaxMsgsPerSubject: l.MaxMsgsPerSubject, MaxAge: l.MaxAge, MaxBytes: l.MaxBytes,
 				ExpiresOutOfOrder: l.ExpiresOutOfOrder, Complete: rapid.Bool().Draw(t, "complete"),
 			}
+			for _, v := range check.SearchOrder(records, final, rules, check.StepsMax) {
+				t.Fatalf("%s, with the read-back %v\n%s", v.Detail, final, listing(l, records))
+			}
 			for _, final := range []*history.Final{final, nil} {
 				if result := check.Decide(records, final, rules, check.Options{}); result.Verdict != check.Linearizable {
 					for _, v := range result.Violations {
