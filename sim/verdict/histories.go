@@ -51,6 +51,7 @@ func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
 	}
 	o.Verdicts[h.rules.Name] = result
 
+	found = storedRefusals(h.records, h.rules)
 	for _, v := range lossesFirst(slices.Clone(result.Violations)) {
 		found = append(found, Finding{Class: string(v.Class), Detail: v.Detail, At: v.At, HTML: v.HTML})
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/linearizability/refusal"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/recorder"
 	"weir/sim/internal/response"
@@ -108,6 +109,11 @@ func (c *client) end(i int, outcome history.Outcome) *history.Record {
 	return l.History.End(i, outcome, l.world.Now())
 }
 
+// endWithError is end for a call that got an error.
+func (c *client) endWithError(i int, e *refusal.Error) *history.Record {
+	return c.end(i, e.Apply(&c.load.History.Records[i], refusal.Weir))
+}
+
 func (c *client) publish(op *plan.Op, attempt int) {
 	l := c.load
 	stream := &l.plan.Streams[op.Stream]
@@ -163,13 +169,9 @@ func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 		Duplicate bool            `json:"duplicate"`
 	}
 	parsed := m != nil && m.status == 0 && json.Unmarshal(m.payload, &ack) == nil
-	if ack.Error.NotStored() || m != nil && m.status == response.NoResponders {
-		// No stream stored it, regardless of its expectation.
-		r := c.end(i, history.Rejected)
-		r.Code, r.ExpectLast, r.ExpectSubject = response.NoResponders, history.Expected{}, history.Expected{}
-		return nil
-	}
-	if !parsed {
+	if m != nil && m.status == response.NoResponders {
+		ack.Error = refusal.NoResponders()
+	} else if !parsed {
 		return c.end(i, history.Unknown)
 	}
 	if ack.Error == nil {
@@ -178,20 +180,17 @@ func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 		c.load.see(op.Stream, r.Subject, ack.Seq)
 		return r
 	}
-	if !ack.Error.Definite() {
-		return c.end(i, history.Unknown)
+
+	r := c.endWithError(i, ack.Error)
+	if r == nil || ack.Error.NotStored() {
+		return nil
 	}
-	r := c.end(i, history.Rejected)
-	r.Code = ack.Error.ErrCode
-	if at, found := strings.CutPrefix(ack.Error.Description, "wrong last sequence: "); found {
-		if seq, err := strconv.ParseUint(at, 10, 64); err == nil {
-			r.Seq, r.Observed = seq, true
-			subject := r.Subject
-			if r.ExpectLast.Set {
-				subject = ""
-			}
-			c.load.see(op.Stream, subject, seq)
+	if r.Observed {
+		subject := r.Subject
+		if r.ExpectLast.Set {
+			subject = ""
 		}
+		c.load.see(op.Stream, subject, r.Seq)
 	}
 	return r
 }
@@ -285,10 +284,8 @@ func (c *client) purge(op *plan.Op) {
 			c.end(i, history.Unknown)
 		case answer.Error == nil:
 			c.end(i, history.OK).Messages = answer.Purged
-		case answer.Error.Definite():
-			c.end(i, history.Rejected).Code = answer.Error.ErrCode
 		default:
-			c.end(i, history.Unknown)
+			c.endWithError(i, answer.Error)
 		}
 	})
 }
@@ -308,10 +305,8 @@ func (c *client) deleteMsg(op *plan.Op) {
 		case answer.Error == nil:
 			c.end(i, history.OK)
 			c.load.world.Invariants.ErasureConfirmed(name, seq)
-		case answer.Error.Definite():
-			c.end(i, history.Rejected).Code = answer.Error.ErrCode
 		default:
-			c.end(i, history.Unknown)
+			c.endWithError(i, answer.Error)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/linearizability/refusal"
 	"weir/model/jsapi"
 	"weir/sim/internal/response"
 )
@@ -18,7 +19,6 @@ const (
 
 	// messageOverhead is more than a message counts against max_bytes beside what its client has sent.
 	messageOverhead = 64
-	codeNoMessage   = 10037
 )
 
 // Bytes returns at least what a message counts against max_bytes.
@@ -191,9 +191,12 @@ func (c *Call) End(header, payload []byte) {
 		return
 	}
 
-	if len(header) > 0 {
+	switch {
+	case response.Status(header) == response.NoResponders:
+		r.Outcome = refusal.NoResponders().Apply(r, refusal.Weir)
+	case len(header) > 0:
 		r.Outcome = c.decodeDirect(r, header, payload)
-	} else {
+	default:
 		r.Outcome = c.decodeJSON(r, payload)
 	}
 	if r.Outcome != history.Unknown {
@@ -233,10 +236,10 @@ func (c *Call) decodeJSON(r *history.Record, payload []byte) history.Outcome {
 	switch err := json.Unmarshal(payload, &answer); {
 	case err != nil:
 		return history.Unknown
-	case r.Kind == history.Publish && answer.Stream != c.stream.name:
+	case r.Kind == history.Publish && answer.Stream != c.stream.name && !answer.Error.NotStored():
 		return history.Unknown // A subscriber has answered, or a stream that has taken the subject over.
 	case answer.Error != nil:
-		return c.decodeError(r, answer.Error)
+		return answer.Error.Apply(r, refusal.Weir)
 	case r.Kind == history.Publish:
 		r.Seq, r.Duplicate = answer.Seq, answer.Duplicate
 	case answer.State != nil:
@@ -249,21 +252,4 @@ func (c *Call) decodeJSON(r *history.Record, payload []byte) history.Outcome {
 		return history.Unknown
 	}
 	return history.OK
-}
-
-func (c *Call) decodeError(r *history.Record, e *response.Error) history.Outcome {
-	switch {
-	case r.Reads() && e.ErrCode == codeNoMessage:
-		return history.OK
-	case r.Reads() || !e.Definite():
-		return history.Unknown
-	case r.Kind == history.DeleteMsg && strings.Contains(e.Description, "not permitted"):
-		return history.Rejected // The code would say that the message is not there.
-	}
-
-	r.Code = e.ErrCode
-	if seq, err := strconv.ParseUint(strings.TrimPrefix(e.Description, "wrong last sequence: "), 10, 64); err == nil {
-		r.Seq, r.Observed = seq, true
-	}
-	return history.Rejected
 }

@@ -58,7 +58,8 @@ type Stream struct {
 	Name    string
 	Limits  Limits
 	Records []history.Record
-	// StoredAt has the sequences of the unanswered publishes in Records, by their IDs.
+	// StoredAt has the sequences of the unanswered publishes in Records, by their IDs. It has a refused publish if no other one
+	// explains a stored message.
 	StoredAt map[uint64]uint64
 	// Recorded counts the publishes and reads that the history stands for, and LeftOut the others by their reason.
 	Recorded int
@@ -248,12 +249,15 @@ func (st *Stream) resolve() {
 
 	writers := map[uint64]int{}
 	unanswered := map[uint64][]int{} // by fingerprint
+	refused := map[uint64]uint64{}   // IDs by fingerprint
 	for i := range st.Records {
 		if r := &st.Records[i]; r.Stored() {
 			writers[r.Seq] = i
 		} else if r.Kind == history.Publish && r.Outcome == history.Unknown {
 			mark := fingerprint(r.Subject, r.MsgID, r.Rollup, st.payloads[i])
 			unanswered[mark] = append(unanswered[mark], i)
+		} else if r.Kind == history.Publish && r.Outcome == history.Rejected {
+			refused[fingerprint(r.Subject, r.MsgID, r.Rollup, st.payloads[i])] = r.ID
 		}
 	}
 
@@ -261,6 +265,10 @@ func (st *Stream) resolve() {
 	for n, mark := range messages {
 		seq, candidates := uint64(n+1), unanswered[mark]
 		if _, known := writers[seq]; known && mark != skipped {
+			continue
+		}
+		if len(candidates) == 0 && refused[mark] != 0 {
+			st.StoredAt[refused[mark]] = seq
 			continue
 		}
 		if len(candidates) == 0 {

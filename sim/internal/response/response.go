@@ -5,32 +5,15 @@ package response
 import (
 	"bytes"
 	"strconv"
-	"strings"
+
+	"weir/linearizability/refusal"
 )
 
 // NoResponders is the status of a request that had no subscriber.
 const NoResponders = 503
 
 // Error is the error object of an answer.
-type Error struct {
-	Code        int    `json:"code"`
-	ErrCode     int    `json:"err_code"`
-	Description string `json:"description"`
-}
-
-// IsUnconfirmedDeletion reports whether a stream is deleted, and only a server that cannot be reached does not know. If that is gone for
-// good, and the stream was moving, the answer never changes.
-func (e *Error) IsUnconfirmedDeletion() bool {
-	return strings.HasPrefix(e.Description, "the stream is deleted")
-}
-
-// NotStored reports whether a publish found no leader to store it. Like NoResponders it says nothing about the stream. e may be nil.
-func (e *Error) NotStored() bool {
-	return e != nil && e.ErrCode == 10008 && strings.HasSuffix(e.Description, "the message was not stored")
-}
-
-// Definite reports whether the error proves that the operation did not take effect.
-func (e *Error) Definite() bool { return e.Code < 500 || e.ErrCode == 10077 || e.ErrCode == 10057 }
+type Error = refusal.Error
 
 // StreamState is the state of a stream in STREAM.INFO.
 type StreamState struct {

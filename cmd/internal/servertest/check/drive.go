@@ -123,6 +123,7 @@ func (s *session) newWorkload(kind string) *workload {
 
 // addClients connects the clients of a workload, spread over the servers and numbered from first.
 func (s *session) addClients(ctx context.Context, w *workload, first int) error {
+	anyServer := slices.ContainsFunc(s.report.Servers, func(c Checked) bool { return !c.isWeir })
 	for i := range s.options.Load.Clients {
 		server := s.servers[i%len(s.servers)]
 		js, err := s.connect(server.url.String())
@@ -130,7 +131,7 @@ func (s *session) addClients(ctx context.Context, w *workload, first int) error 
 			return fmt.Errorf("connect to %s: %w", server.Name, err)
 		}
 		c := &client{
-			Client: record.Client{Log: s.log, JS: js, Number: first + i, Server: server.Name, AnyServer: true},
+			Client: record.Client{Log: s.log, JS: js, Number: first + i, Server: server.Name, AnyServer: anyServer},
 			load:   &s.options.Load, workload: w,
 			position: i % len(s.servers), servers: min(len(s.servers), s.options.Load.Clients),
 			rng: rand.New(rand.NewPCG(s.options.Load.Seed, uint64(first+i))),

@@ -16,6 +16,8 @@ import (
 // Checked describes a server as it describes itself.
 type Checked struct {
 	Name, Address, Cluster, Software string
+
+	isWeir bool
 }
 
 // identify describes the server of a connection.
@@ -27,6 +29,7 @@ func identify(nc *nats.Conn) Checked {
 	}
 	switch info := greeting(c.Address); {
 	case info.WeirRelease != "":
+		c.isWeir = true
 		c.Software = "Weir " + info.WeirRelease + ", as " + c.Software
 	case info.GitCommit != "":
 		c.Software += ", commit " + info.GitCommit

@@ -10,11 +10,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/linearizability/history"
+	"weir/linearizability/refusal"
 	"weir/linearizability/witness"
 )
 
 // Client makes requests with nats.go, and records each with its outcome. Its methods may be called concurrently. They return the error
-// of the request; Known tells whether that leaves the outcome open.
+// of the request.
 type Client struct {
 	Log *Log
 	// JS is the connection. The caller makes it, and may replace it between requests.
@@ -62,6 +63,9 @@ func (c *Client) Begin(request history.Record) *Op {
 	if op.Server == "" && c.JS != nil {
 		op.Server = c.JS.Conn().ConnectedServerName()
 	}
+	if op.Kind == history.Publish {
+		op.reconnects = c.reconnects()
+	}
 	op.Client, op.Call, op.Return = c.Number, c.Log.Now(), history.Never
 
 	c.Log.Add(op)
@@ -70,19 +74,37 @@ func (c *Client) Begin(request history.Record) *Op {
 
 // End records the outcome that err stands for, and returns err. The caller has filled in the result.
 func (c *Client) End(op *Op, err error) error {
-	if err == nil {
-		c.Log.End(op, history.OK)
-	} else if refusal := refusalIn(err); c.believes(refusal) && !op.Reads() { // A refused read has seen nothing.
-		op.SetRefusal(refusal)
-		c.Log.End(op, history.Rejected)
+	if outcome := c.outcome(op, err); outcome != history.Unknown {
+		c.Log.End(op, outcome)
 	}
 
 	c.notify(op)
 	return err
 }
 
-func (c *Client) believes(refusal *jetstream.APIError) bool {
-	return refusal != nil && (refusal.Code < 500 || !c.AnyServer)
+func (c *Client) outcome(op *Op, err error) history.Outcome {
+	switch answer := answerIn(err); {
+	case err == nil:
+		return history.OK
+	case answer == nil, answer.NotStored() && c.mayHideAttempt(op):
+		return history.Unknown
+	case c.AnyServer:
+		return answer.Apply(&op.Record, refusal.AnyServer)
+	default:
+		return answer.Apply(&op.Record, refusal.Weir)
+	}
+}
+
+// mayHideAttempt reports whether the library may have sent a publish before the attempt that was answered, with an unknown outcome.
+// Libraries may resend after a reconnect, and the creation of a key tries again after any error if it finds a delete marker. A retry after
+// "no responders" hides nothing, because that attempt was refused too.
+func (c *Client) mayHideAttempt(op *Op) bool { return op.CreatesKey || c.reconnects() != op.reconnects }
+
+func (c *Client) reconnects() uint64 {
+	if c.JS == nil {
+		return 0
+	}
+	return c.JS.Conn().Stats().Reconnects
 }
 
 func (c *Client) notify(op *Op) {
@@ -91,27 +113,24 @@ func (c *Client) notify(op *Op) {
 	}
 }
 
-// Known reports whether a request has succeeded, or has been refused and so had no effect.
-func Known(err error) bool { return err == nil || refusalIn(err) != nil }
+// Known reports whether a server has decided on a request, for it or against it. Otherwise the request is worth repeating.
+func Known(err error) bool {
+	answer := answerIn(err)
+	return err == nil || answer != nil && answer.Definite()
+}
 
-// Server errors of Weir that, like all client errors, promise that the request had no effect.
-const (
-	deleteFailed jetstream.ErrorCode = 10057
-	storeFailed  jetstream.ErrorCode = 10077
-)
+// answerIn returns the answer of a server that err stands for, or nil.
+func answerIn(err error) *refusal.Error {
+	if errors.Is(err, jetstream.ErrNoStreamResponse) || errors.Is(err, nats.ErrNoResponders) {
+		return refusal.NoResponders()
+	}
 
-// refusalIn returns the API error in err if it proves that the request had no effect, and otherwise nil.
-func refusalIn(err error) *jetstream.APIError {
 	failure, ok := errors.AsType[jetstream.JetStreamError](err)
 	if !ok || failure.APIError() == nil {
 		return nil
 	}
-
 	e := failure.APIError()
-	if e.Code < 500 || e.ErrorCode == deleteFailed || e.ErrorCode == storeFailed {
-		return e
-	}
-	return nil
+	return &refusal.Error{Code: e.Code, ErrCode: int(e.ErrorCode), Description: e.Description}
 }
 
 // CreateStream creates a stream, and tells the log by which rules to judge it.

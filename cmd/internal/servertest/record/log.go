@@ -6,7 +6,6 @@
 package record
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -35,13 +34,9 @@ type Op struct {
 	ConsumerSeq, Pending uint64
 	// State is the answer to a ConsumerInfo.
 	State *jetstream.ConsumerInfo
-}
 
-// SetRefusal copies what a refusal reveals into the operation.
-func (op *Op) SetRefusal(e *jetstream.APIError) {
-	op.Code = int(e.ErrorCode)
-	_, err := fmt.Sscanf(e.Description, "wrong last sequence: %d", &op.Seq)
-	op.Observed = err == nil
+	// reconnects is how often the client had reconnected before a Publish.
+	reconnects uint64
 }
 
 // Log is a history stamped by one clock. It is safe for concurrent use.

@@ -57,7 +57,7 @@ func (c *Client) getFromLeader(ctx context.Context, stream string, request getRe
 		}
 	}
 	err := Request(ctx, c.JS.Conn(), "STREAM.MSG.GET."+stream, request, &answer)
-	if refusal := refusalIn(err); refusal != nil && refusal.ErrorCode == jetstream.JSErrCodeMessageNotFound {
+	if e := answerIn(err); e != nil && e.ErrCode == int(jetstream.JSErrCodeMessageNotFound) {
 		return nil, nil
 	}
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"weir/cmd/internal/servertest/record"
 	"weir/linearizability/history"
+	"weir/linearizability/refusal"
 	"weir/linearizability/witness"
 	"weir/model/header"
 	"weir/transport/wire"
@@ -27,6 +28,7 @@ type decoder struct {
 
 	mu         sync.Mutex
 	server     string
+	software   refusal.Server
 	ignored    bool                // the connection is not recorded
 	pending    map[string]*request // by reply subject; nil: the subject was reused, so answers cannot be attributed
 	subscribed map[string]int64    // when each subscription began, by sid
@@ -203,7 +205,7 @@ func (r *request) parseCall(call string, payload []byte) {
 
 // response holds the fields of all JSON answers that matter.
 type response struct {
-	Error     *jetstream.APIError
+	Error     *refusal.Error
 	Stream    string
 	Seq       uint64
 	Duplicate bool
@@ -265,9 +267,7 @@ func (d *decoder) result(op *record.Op, body *response) history.Outcome {
 	case op.Stream == "":
 		return history.Unknown
 	case body.Error != nil:
-		if !reads || body.Error.ErrorCode != jetstream.JSErrCodeMessageNotFound {
-			return refusal(op, body.Error)
-		}
+		return body.Error.Apply(&op.Record, d.software)
 	case reads && body.Message != nil:
 		op.Subject, op.Seq, op.Value = body.Message.Subject, body.Message.Seq, record.Hash(body.Message.Data)
 	case op.Kind == history.Info && body.Config != nil && body.State != nil:
@@ -277,13 +277,4 @@ func (d *decoder) result(op *record.Op, body *response) history.Outcome {
 		return history.Unknown
 	}
 	return history.OK
-}
-
-// refusal copies an error of the API into op and returns the outcome. Only client errors promise that any request had no effect.
-func refusal(op *record.Op, e *jetstream.APIError) history.Outcome {
-	if e.Code >= 500 {
-		return history.Unknown
-	}
-	op.SetRefusal(e)
-	return history.Rejected
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/record"
+	"weir/linearizability/refusal"
 	"weir/transport/wire"
 )
 
@@ -138,7 +139,7 @@ func (p *Proxy) appendOp(out []byte, op *wire.Op, d *decoder) []byte {
 	}
 }
 
-// identify takes the server's name and the client's account from an INFO.
+// identify takes the server's name and software, and the client's account from an INFO.
 func (p *Proxy) identify(args []byte, d *decoder) {
 	info, err := wire.DecodeInfo(args)
 	if err != nil {
@@ -149,6 +150,9 @@ func (p *Proxy) identify(args []byte, d *decoder) {
 	if d.server == "" {
 		d.server = info.ServerName
 		p.Say("client %d is connected to %s", d.client, d.server)
+	}
+	if info.WeirRelease != "" {
+		d.software = refusal.Weir
 	}
 	if p.Account != "" && info.RemoteAccount != "" && info.RemoteAccount != p.Account {
 		d.ignored = true

@@ -10,10 +10,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"testing"
 
 	"weir/cmd/internal/servertest/judge"
 	"weir/cmd/internal/servertest/record"
+	"weir/linearizability/history"
 	"weir/transport/wire"
 )
 
@@ -78,6 +80,27 @@ func TestAnswersToASharedInboxAreNotAttributed(t *testing.T) {
 	d.observe(&wire.Op{Kind: wire.KindMsg, Subject: []byte("inbox"), Payload: []byte(`{"stream":"S","seq":1}`)})
 	if ops := d.log.Ops(); len(ops) > 0 {
 		t.Errorf("recorded %+v", ops[0])
+	}
+}
+
+func TestARefusalOfWeirCoversOneAttempt(t *testing.T) {
+	const notStored = `{"stream":"S","error":{"code":503,"err_code":10008,"description":"unavailable: the message was not stored"}}`
+	for info, want := range map[string][]history.Outcome{`{"weir_release":"0.7.0"}`: {history.Rejected, history.OK}, `{}`: {history.OK}} {
+		d := newDecoder(record.NewLog(), 1)
+		d.log.Partial = true
+		(&Proxy{Say: t.Logf}).identify([]byte(info), d)
+		for _, answer := range []string{notStored, `{"stream":"S","seq":1}`} {
+			d.observe(&wire.Op{Kind: wire.KindPub, Subject: []byte("a"), Reply: []byte("inbox"), Payload: []byte("the same")})
+			d.observe(&wire.Op{Kind: wire.KindMsg, Subject: []byte("inbox"), Payload: []byte(answer)})
+		}
+
+		var got []history.Outcome
+		for _, op := range d.log.Ops() {
+			got = append(got, op.Outcome)
+		}
+		if wrong := judge.Decide(judge.Evidence{Log: d.log}).Paragraphs(); !slices.Equal(got, want) || len(wrong) > 0 {
+			t.Errorf("INFO %s: the outcomes are %v, want %v; violations: %q", info, got, want, wrong)
+		}
 	}
 }
 
