@@ -50,6 +50,7 @@ type checkFlags struct {
 	server        connect.Settings
 	proxy, page   string
 	history, save string
+	failUndecided bool
 }
 
 func checkCommand() *cobra.Command {
@@ -76,17 +77,25 @@ func checkCommand() *cobra.Command {
 					report.Incomplete, report.Notes = true, append(report.Notes, fmt.Sprintf("The histories were not saved: %v.", err))
 				}
 			}
+			if o.failUndecided {
+				report.RequireDecisions()
+			}
 			return concludeCheck(report, o.page, c.Flags().Changed("html"))
 		},
 	}
 	f := c.Flags()
 	f.SortFlags = false
+	// Plans call the fault power_cut.
+	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.ReplaceAll(name, "_", "-"))
+	})
 	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
 	o.server.AddPrefixedFlags(f, "")
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
 	f.StringVar(&o.save, "save", "", "write the histories to this `file`")
 	f.StringVar(&o.history, "history", "", "check the histories in this `file`, without a server; see weir help histories")
+	f.BoolVar(&o.failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided or not searched")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
@@ -131,7 +140,7 @@ func (o *checkFlags) validate() error {
 // checkFile checks the file that --history names.
 func (o *checkFlags) checkFile(flags *pflag.FlagSet) (_ *check.Report, err error) {
 	flags.Visit(func(f *pflag.Flag) {
-		if f.Name != "history" && f.Name != "html" {
+		if f.Name != "history" && f.Name != "html" && f.Name != "fail-undecided" {
 			err = fmt.Errorf("--history checks a file without a server, so leave out --%s", f.Name)
 		}
 	})

@@ -229,6 +229,8 @@ func TestExitCodesAndTexts(t *testing.T) {
 		{"-js -cluster nats://127.0.0.1:-1", 1, "jetstream cluster requires `server_name` to be set"},
 		{"cluster --nodes 0", 1, "between 1 and 9 servers"},
 		{"check", 2, "--server is missing"},
+		{"check --power_cut", 2, "--server is missing"},
+		{"torture --faults partiton", 1, "did you mean partition?"},
 		{"frobnicate", 1, "unknown command"},
 		{"sim --nodes 10", 2, "--nodes must be between 1 and 9, not 10"},
 		{"bench --replicas 2", 1, "it is 1 or 3"},

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -51,6 +50,7 @@ func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, save, hostile := "", "", false
 	var linkMbits float64
+	var failUndecided bool
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
 		Short: "Inject random faults into a real cluster, and check what its clients saw",
@@ -61,9 +61,15 @@ func tortureCommand() *cobra.Command {
 				return fmt.Errorf("--link-mbits takes a bandwidth from %v to %v Mbit/s", linkMbitsMin, linkMbitsMax)
 			}
 			o.Nemesis.LinkRate = int(linkMbits * bytesPerMbit)
-			if slices.Equal(o.Nemesis.Faults, []string{"all"}) {
-				o.Nemesis.Faults = nemesis.Kinds()
+
+			faults, warnings, err := nemesis.Select(o.Nemesis.Faults)
+			if err != nil {
+				return fmt.Errorf("--faults: %w", err)
 			}
+			for _, warning := range warnings {
+				fmt.Fprintln(os.Stderr, "warning: --faults:", warning)
+			}
+			o.Nemesis.Faults = faults
 
 			if save != "" && (hostile || len(program) > 0) {
 				return errors.New("--save needs torture's own clients, so it does not work with a program or with --hostile")
@@ -107,6 +113,9 @@ func tortureCommand() *cobra.Command {
 			if len(report.Findings) > 0 {
 				return exitCode(1)
 			}
+			if failUndecided && len(report.Undecided) > 0 {
+				return exitCode(2)
+			}
 			return nil
 		},
 	}
@@ -119,10 +128,11 @@ func tortureCommand() *cobra.Command {
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history")
+	f.BoolVar(&failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range
-	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all (default: all but thin-link and hung-disk)")
+	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all, or none (default: all but thin-link and hung-disk)")
 	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
 	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
 	f.Float64Var(&linkMbits, "link-mbits", nemesis.DefaultLinkRate/bytesPerMbit, "bandwidth between servers during the fault thin-link, in Mbit/s")

@@ -54,6 +54,10 @@ func (s *session) injectFaults(ctx context.Context) error {
 		s.report.Faults = append(s.report.Faults, Injected{Name: fault.Name, Server: victim.Name, Began: began, Ended: time.Now()})
 	}
 	<-ctx.Done()
+
+	if len(faults) > 0 && len(s.report.Faults) == 0 {
+		s.note("No fault was injected, because the check ended first. Raise --duration, or lower --every.")
+	}
 	return nil
 }
 

@@ -74,6 +74,14 @@ func (r *Report) summary() string {
 	return strings.Join(lines, "\n")
 }
 
+// RequireDecisions makes the check incomplete if a history is undecided or was not searched.
+func (r *Report) RequireDecisions() {
+	if len(r.verdict.Undecided()) > 0 {
+		r.Incomplete = true
+		r.Notes = append(r.Notes, "The check is incomplete, because --fail-undecided demands a verdict on every history.")
+	}
+}
+
 // decide judges the evidence, and counts its operations.
 func (r *Report) decide(evidence judge.Evidence) {
 	for _, op := range evidence.Log.Ops() {

@@ -51,6 +51,21 @@ func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
 	}
 }
 
+func TestAnUndecidedHistoryFailsOnlyOnRequest(t *testing.T) {
+	const publish = `{"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}`
+	for stream, undecided := range map[string]bool{`{"kind":"stream","stream":"S"}`: false, `{"kind":"stream","stream":"S","partial":true}`: true} {
+		report := checkText(t, stream+"\n"+publish)
+		if report.Incomplete {
+			t.Errorf("without the demand:\n%s", report)
+		}
+
+		report.RequireDecisions()
+		if report.Incomplete != undecided {
+			t.Errorf("with the demand:\n%s", report)
+		}
+	}
+}
+
 func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
 	if report := checkText(t, "\n"); !report.Incomplete {
 		t.Error(report)

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -58,11 +57,6 @@ type programRun struct {
 func RunProgram(ctx context.Context, o ProgramOptions) (code int, err error) {
 	if _, err := exec.LookPath(o.Program[0]); err != nil {
 		return 0, err
-	}
-	for _, kind := range o.Nemesis.Faults {
-		if !slices.Contains(nemesis.Kinds(), kind) {
-			return 0, fmt.Errorf("there is no fault %q; there are %s", kind, strings.Join(nemesis.Kinds(), ", "))
-		}
 	}
 	if len(o.Nemesis.Faults) == 0 {
 		o.Nemesis.Faults = slices.DeleteFunc(nemesis.Kinds(), func(kind string) bool { return !o.Nemesis.Wants(kind) || slices.Contains(optional, kind) })
@@ -139,6 +133,9 @@ func (p *programRun) runProgram(ctx context.Context, cluster *testbed.Cluster) (
 		return 0, waitErr
 	}
 	p.Logf("%s ended after %d faults: %v", p.options.Program[0], len(faults), program.ProcessState)
+	if p.options.Nemesis.Missed(faults) {
+		p.Logf("warning: %s", faultsMissed)
+	}
 	if status := program.ProcessState.Sys().(syscall.WaitStatus); status.Signaled() {
 		return 128 + int(status.Signal()), err
 	}

@@ -34,6 +34,8 @@ type Report struct {
 	Stalled time.Duration
 	// Failed lists the administrative faults whose request was refused.
 	Failed []string
+	// FaultsMissed says that the run was to inject faults, and did not.
+	FaultsMissed bool
 	// Searched streams were judged. Undecided names those on which Porcupine has no verdict, with the reason.
 	Searched  int
 	Undecided []string
@@ -55,12 +57,16 @@ func (t *Report) count(r *run) {
 			t.Failed = append(t.Failed, fmt.Sprintf("%.1fs %s %s: %s", time.Duration(e.From).Seconds(), e.Kind, e.What, e.Error))
 		}
 	}
+	t.FaultsMissed = r.options.Nemesis.Missed(r.faults)
 	for cause, gap := range r.outages.byKind {
 		t.Outages[cause] = time.Duration(gap)
 	}
 	t.Stalled = r.outages.stalled
 	t.Longest, t.During = time.Duration(r.outages.longest), r.outages.during
 }
+
+// faultsMissed qualifies the result of a run that was to inject faults, and did not.
+const faultsMissed = "no fault was injected: run for longer, or choose faults that this cluster allows"
 
 // listMax bounds the lines of a list in the report's text.
 const listMax = 20
@@ -104,16 +110,24 @@ func (t *Report) String() string {
 	if len(t.Files) > 0 {
 		line("files        %s", strings.Join(t.Files, " "))
 	}
-	if len(t.Findings) == 0 {
-		order := "linearizable"
-		if len(t.Undecided) > 0 {
-			order = "no violation, but some histories are undecided"
-		}
-		line("verdict      %s; nothing acknowledged is lost, nothing is stored twice, nothing came again after a confirmed acknowledgement", order)
-		return b.String()
+	if t.FaultsMissed {
+		line("verdict      %s; but %s", t.conclusion(), faultsMissed)
+	} else {
+		line("verdict      %s", t.conclusion())
 	}
-	line("verdict      %d violations", len(t.Findings))
 	return b.String()
+}
+
+func (t *Report) conclusion() string {
+	const kept = "; nothing acknowledged is lost, nothing is stored twice, nothing came again after a confirmed acknowledgement"
+	switch {
+	case len(t.Findings) > 0:
+		return fmt.Sprintf("%d violations", len(t.Findings))
+	case len(t.Undecided) > 0:
+		return "no violation, but some histories are undecided" + kept
+	default:
+		return "linearizable" + kept
+	}
 }
 
 // Save writes the histories to a file for weir check --history.

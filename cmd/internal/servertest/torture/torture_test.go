@@ -76,6 +76,16 @@ func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 	}
 }
 
+func TestTheVerdictSaysIfNoFaultWasInjected(t *testing.T) {
+	for fault, want := range map[string]bool{"split": true, "none": false} {
+		var report Report
+		report.count(&run{options: Options{Nemesis: nemesis.Options{Faults: []string{fault}}}, log: record.NewLog(), outages: newOutages()})
+		if _, verdict, _ := strings.Cut(report.String(), "\nverdict"); strings.Contains(verdict, faultsMissed) != want {
+			t.Errorf("with --faults %s, the verdict is %s", fault, verdict)
+		}
+	}
+}
+
 // TestOldIDsAreSentAgain: a resent id keeps its subject, but not its outdated expected sequences.
 func TestOldIDsAreSentAgain(t *testing.T) {
 	r := &run{options: Options{Cluster: testbed.Options{Nodes: 3}, Nemesis: nemesis.Options{Seed: 1}}, log: record.NewLog()}
