@@ -232,7 +232,7 @@ func (c *Copier) ask(f *follower) {
 	if mirror.Version().Has(rules.FollowNamesSize) {
 		q.bytes = f.responseBytes
 	}
-	needsWindow := (f.lag > 0 || f.throughput.busy) && c.growingReplica(f) == nil
+	needsWindow := (f.lag > 0 || f.throughput.busy) && c.usableReplica(f, q.after) == nil
 	if needsWindow && mirror.Version().Has(rules.CopiesInRounds) {
 		q.window = c.openWindow(f)
 		q.behind = true // a request that waited for a publish would keep the window from other followers

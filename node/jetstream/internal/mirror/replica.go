@@ -31,8 +31,9 @@ type replicaProgress struct {
 	grewAt int64
 }
 
-// growingReplica notes the progress of the origin's replica on this server. It returns the replica if rounds should go on there, or nil.
-func (c *Copier) growingReplica(f *follower) *stream.Machine {
+// usableReplica notes the progress of the origin's replica on this server. It returns the replica if that has reached a sequence and
+// rounds should go on there, or nil.
+func (c *Copier) usableReplica(f *follower, seq uint64) *stream.Machine {
 	p := &f.replica
 	if p.staleThrough == 0 || !c.env.Readable(f.origin) || c.env.Incarnation(f.origin) != f.incarnation {
 		return nil
@@ -43,10 +44,13 @@ func (c *Copier) growingReplica(f *follower) *stream.Machine {
 		p.last = last
 		p.grewAt = c.step.Mono
 	}
+	trails := p.last < seq || p.last <= p.staleThrough
 	stalled := time.Duration(c.step.Mono-p.grewAt) > replicaPatience
 	// Only the leader knows what a feed selects now.
 	needsFeed := f.config.Consumer != nil || replica.Config().Retention != jsapi.LimitsRetention
-	if p.last <= p.staleThrough || stalled || needsFeed {
+	// A window that slides is all that a commit gets, so a smaller one would be slower than asking the leader for each response.
+	tooSmall := min(c.wantedWindow(f), c.memoryShare(f)) < c.fullResponse(f)
+	if trails || stalled || needsFeed || tooSmall {
 		return nil
 	}
 	return replica
@@ -59,15 +63,12 @@ func (c *Copier) continueAtReplica(f *follower, r *response) bool {
 		return false
 	}
 	f.replica.staleThrough = cmp.Or(f.replica.staleThrough, r.last)
-	replica := c.growingReplica(f)
-	if replica == nil || replica.Behind(r.through) == 0 || f.round.window > 0 || r.more {
-		return false
-	}
-	window := c.growWindow(f, catchUpBytes)
-	if window == 0 {
+	replica := c.usableReplica(f, r.through+1)
+	if replica == nil || f.round.window > 0 || r.more {
 		return false
 	}
 
+	window := c.growWindow(f, max(c.backlogWindow(f), c.fullResponse(f)))
 	filters := f.config.Filters()
 	f.to = c.config.Server
 	f.round.besideBefore = c.lastBeside(f)
@@ -100,8 +101,8 @@ func (c *Copier) awaitsReplica(q *request) bool {
 	}
 
 	if unapplied >= q.window {
-		// Only new messages enlarge it, so that an old backlog makes no long queue at the disk.
-		allowed := catchUpBytes + 2*c.storedBeside(f, &f.round)
+		// Only new messages enlarge it, so that an old backlog makes no long queue at the disk or on the routes.
+		allowed := c.backlogWindow(f) + 2*c.storedBeside(f, &f.round)
 		q.window = c.growWindow(f, min(unapplied+BytesMax, allowed))
 		q.bytes = furtherBytes(q.window)
 	}

@@ -81,6 +81,64 @@ func TestRoundAtAReplicaGoesOnDuringACommit(t *testing.T) {
 	}
 }
 
+func TestCopyWithLittleMemoryGetsAFullResponseForEachSync(t *testing.T) {
+	const size = BytesMax / 17
+	for _, free := range []int{0, leastWeight, BytesMax / 2, 2 * BytesMax} {
+		w, m := besideReplica(rules.Latest, replicatedOrigin)
+		w.settle()
+		copier := w.server(2).copier
+		copier.followers[m.group][0].responseBytes = BytesMax
+		copier.windowsBytes = windowsBytesMax - free // other copies have the rest
+		w.store(200, size)
+
+		for sync := range 4 {
+			w.exchange()
+			if len(m.done) < 16 {
+				t.Errorf("%d bytes are free: sync %d stores %d messages, want at least 16", free, sync, len(m.done))
+			}
+			w.sync(time.Millisecond)
+		}
+	}
+}
+
+func TestCopyAheadOfItsReplicaGetsRoundsFromTheLeader(t *testing.T) {
+	w, m := besideReplica(rules.Latest, replicatedOrigin)
+	w.store(4, 1)
+	w.settle()
+
+	past := newWorld()
+	w.server(2).trailing = past.createAt(rules.Latest, 1, replicatedOrigin)
+	past.store(9, 1)
+	w.store(8, BytesMax/2+1)
+	for range 2 {
+		past.store(1, 1)
+		w.sync(time.Millisecond)
+	}
+	if len(m.stored) != 20 {
+		t.Errorf("the mirror holds %d of 20 messages after two syncs", len(m.stored))
+	}
+}
+
+func TestBacklogAtAReplicaLeavesRoomOnAThinRoute(t *testing.T) {
+	const size = 16 << 10
+	for _, bytesPerSecond := range []int{1 << 20, 4 << 20} {
+		w := newWorld()
+		w.createAt(rules.Latest, 1, replicatedOrigin)
+		m := w.createAt(rules.Latest, 2, `{"name":"M","num_replicas":3,"mirror":{"name":"O"}}`)
+		w.store(500, size)
+
+		for range 6 {
+			w.exchange()
+			commit := time.Duration(len(m.done)*size) * time.Second / time.Duration(bytesPerSecond)
+			if commit == 0 || commit > roundTime/3 {
+				t.Fatalf("at %d bytes a second, a commit occupies the route for %v", bytesPerSecond, commit)
+			}
+			w.store(1, 1)
+			w.sync(commit)
+		}
+	}
+}
+
 func TestLeaderTakesOverFromAFailedReplica(t *testing.T) {
 	for name, fail := range map[string]func(w *fakeWorld){
 		"damaged": func(w *fakeWorld) { w.damaged = 4 },

@@ -81,25 +81,39 @@ type throughput struct {
 // openWindow reserves the window of a follower's round, and returns its size.
 func (c *Copier) openWindow(f *follower) int {
 	assert.True(f.round.window == 0, "a round has one window", uint64(f.group))
+	return c.growWindow(f, c.wantedWindow(f))
+}
 
-	// On a low-bandwidth link, the first response alone takes all the time.
-	first := c.env.Stream(f.group).Scale().Of(BytesMax)
-	forBacklog := min(catchUpBytes, max(f.throughput.capacity/4-first, 0))
+// fullResponse returns what a round can bring without a window.
+func (c *Copier) fullResponse(f *follower) int { return c.env.Stream(f.group).Scale().Of(BytesMax) }
+
+// backlogWindow returns the window for an origin that gets no new messages. It is 0 on a low-bandwidth link, where the first response
+// alone takes all the time.
+func (c *Copier) backlogWindow(f *follower) int {
+	return min(catchUpBytes, max(f.throughput.capacity/4-c.fullResponse(f), 0))
+}
+
+// wantedWindow returns the window of a follower's next round if memory is ample.
+func (c *Copier) wantedWindow(f *follower) int {
 	// Twice, because a publisher keeps its queue full, while that of a round fills and drains.
 	needed := 2 * f.throughput.arrived
 	// A publisher that saturates the disk makes even the smallest round slow. What it has stored here meanwhile, the copy can store too.
-	forNew := min(needed, max(2*(f.throughput.capacity-first), f.throughput.beside))
-	return c.growWindow(f, forBacklog+forNew)
+	forNew := min(needed, max(2*(f.throughput.capacity-c.fullResponse(f)), f.throughput.beside))
+	return c.backlogWindow(f) + forNew
+}
+
+// memoryShare returns the largest window that a follower can have now.
+func (c *Copier) memoryShare(f *follower) int {
+	others := c.windowsBytes - f.round.window
+	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
+	return (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - others) * 3 / 4
 }
 
 // growWindow enlarges the window of a follower's round towards a size, within its share of the memory, and returns the new size.
 func (c *Copier) growWindow(f *follower, size int) int {
-	c.windowsBytes -= f.round.window
-	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
-	share := (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - c.windowsBytes) * 3 / 4
-
-	f.round.window = max(min(size, share), f.round.window)
-	c.windowsBytes += f.round.window
+	growth := max(min(size, c.memoryShare(f))-f.round.window, 0)
+	f.round.window += growth
+	c.windowsBytes += growth
 	return f.round.window
 }
 

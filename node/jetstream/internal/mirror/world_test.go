@@ -57,6 +57,8 @@ type fakeServer struct {
 	down   bool
 	// unreadable is set while its replicas are being replaced.
 	unreadable bool
+	// trailing, unless nil, is its replica of a stream, and has applied less than the others.
+	trailing *fakeStream
 	// stale holds the entries in which the catalog of this server lags behind. A read barrier fails while there are any.
 	stale map[ident.Group]*meta.Stream
 }
@@ -97,6 +99,9 @@ func (w *fakeWorld) byName(name string) *fakeStream {
 }
 
 func (s *fakeServer) Stream(group ident.Group) *stream.Machine {
+	if s.trailing != nil && s.trailing.group == group {
+		return s.trailing.machine
+	}
 	if found := s.byGroup(group); found != nil {
 		return found.machine
 	}
