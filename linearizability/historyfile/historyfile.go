@@ -22,6 +22,9 @@ type Stream struct {
 	Partial bool
 	// Drained says that the stream is a work queue whose consumer has reported that nothing is left.
 	Drained bool
+	// Pull and AckWait, in nanoseconds, describe the consumers as in witness.Stream.
+	Pull    bool
+	AckWait int64
 }
 
 // The kinds of retention. Other stands for schedules, for TTLs that are not recorded, and for a configuration that is not known.
@@ -93,6 +96,8 @@ type streamLine struct {
 	Drained           bool   `json:"drained,omitempty"`
 	AcksRemove        bool   `json:"acks_remove,omitempty"`
 	Discard           string `json:"discard,omitempty"`
+	Pull              bool   `json:"pull,omitempty"`
+	AckWait           int64  `json:"ack_wait,omitempty"`
 }
 
 type operationLine struct {

@@ -124,7 +124,7 @@ func (r *reader) addStream(text []byte) error {
 		rules.MaxAge, rules.MaxBytes = max(line.MaxAge, 0), max(line.MaxBytes, 0)
 	}
 
-	s := &Stream{Rules: rules, Retention: line.Retention, Partial: line.Partial, Drained: line.Drained}
+	s := &Stream{Rules: rules, Retention: line.Retention, Partial: line.Partial, Drained: line.Drained, Pull: line.Pull, AckWait: line.AckWait}
 	r.streams, r.byName[line.Stream], r.lineOf[s] = append(r.streams, s), s, map[uint64]int{}
 	return nil
 }
@@ -175,7 +175,7 @@ func decode(text []byte, line any) error {
 func inPlainWords(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		// Without the unit, a user would round times in seconds. Most operations would then overlap, and stale reads would pass.
-		if slices.Contains([]string{"call", "return", "max_age", "duplicate_window", "clock_error", "ttl"}, wrong.Field) {
+		if slices.Contains([]string{"call", "return", "max_age", "duplicate_window", "clock_error", "ttl", "ack_wait"}, wrong.Field) {
 			return fmt.Errorf("%q must be a whole number of nanoseconds, written with digits only (found: %s)", wrong.Field, wrong.Value)
 		}
 		wanted := map[reflect.Kind]string{

@@ -46,6 +46,7 @@ func (s *Stream) streamLine() streamLine {
 		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
 		ExpiresAnyTime: r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0, ExpiresOutOfOrder: r.ExpiresOutOfOrder,
 		AcksRemove: r.AcksRemove, Discard: string(r.Discard),
+		Pull: s.Pull, AckWait: s.AckWait,
 	}
 }
 

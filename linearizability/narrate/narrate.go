@@ -46,7 +46,17 @@ func Sentence(f witness.Finding) string {
 		return fmt.Sprintf("%s, although %s with the same id within the duplicate window", did, shown(first))
 	case witness.Redelivered:
 		return fmt.Sprintf("%s. It asked %v after the ack of that message had been confirmed to client %d", did, Gap(f), f.Proof[1].Client)
+	case witness.Kept:
+		return did + ". The work queue still holds that message at the end"
+	case witness.FloorFell:
+		return fmt.Sprintf("%s, %v after client %d had been told that of all messages up to %d", did, Gap(f), first.Client, first.At)
+	case witness.Early:
+		waited := time.Duration(last.Return - first.Call).Round(time.Microsecond)
+		return fmt.Sprintf("%s, at most %v after %s. The ack wait is longer than that", did, waited, shown(first))
 	case witness.Recounted:
+		if first.Attempt > last.Attempt {
+			return fmt.Sprintf("%s, although %s with a higher delivery count", did, shown(first))
+		}
 		return fmt.Sprintf("%s, although %s with the same delivery count", did, shown(first))
 	}
 	text := fmt.Sprintf("%s, %v after %s", did, Gap(f), shown(f.Proof[len(f.Proof)-2]))

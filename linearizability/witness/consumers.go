@@ -35,9 +35,12 @@ func (s *search) findRedeliveries() {
 			})
 		}
 		j := job{op.Consumer, op.Seq}
+		last := delivered[j]
+		// For pull consumers, findMisdeliveries has a stricter rule.
+		recounted := !s.Pull && last != nil && last.Attempt == op.Attempt && last.Return < op.Call
 		if done, ok := acked[j]; ok && done[1].Return < op.Call && !resetSince(done[0]) {
 			s.report(Redelivered, done[0], done[1], op)
-		} else if last := delivered[j]; last != nil && last.Attempt == op.Attempt && last.Return < op.Call && !resetSince(last) {
+		} else if recounted && !resetSince(last) {
 			s.report(Recounted, last, op)
 		}
 		delivered[j] = op

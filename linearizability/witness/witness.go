@@ -54,6 +54,10 @@ type Stream struct {
 	Final *history.Final
 	// Drained says that the stream is a work queue whose consumer reported no work left, and that the history has all its acks.
 	Drained bool
+	// Pull says that all consumers are pull consumers, and that none was deleted or reset during the history.
+	Pull bool
+	// AckWaitNanos, with Pull, is a time for which a delivered message is sure not to be delivered again. It must be 0 if workers send NAKs.
+	AckWaitNanos int64
 }
 
 // Class is a kind of violation.
@@ -75,12 +79,18 @@ const (
 	Duplicated Class = "duplicate stored"
 	// Redelivered: a delivery, its confirmed ack, and another delivery that was requested after the confirmation.
 	Redelivered Class = "redelivery after ack"
-	// Recounted: two deliveries of a message with the same delivery count.
+	// Recounted: two deliveries of a message with the same delivery count, or with a count that falls.
 	Recounted Class = "delivery not counted"
 	// Dropped: an acknowledged publish to a work queue that was drained without any worker acknowledging the message.
 	Dropped Class = "lost job"
 	// FloorAhead: a publish to a work queue, and a consumer info that counts the message as acknowledged before any ack was sent.
 	FloorAhead Class = "ack floor ahead"
+	// FloorFell: a consumer info, and a later one with a lower ack floor.
+	FloorFell Class = "ack floor went back"
+	// Early: a delivery, and another one of its message that arrived before the ack wait can have ended.
+	Early Class = "early redelivery"
+	// Kept: a confirmed ack of a job that is still in the read-back of its work queue.
+	Kept Class = "finished job kept"
 )
 
 // Finding is one violation.
@@ -103,6 +113,11 @@ func Find(ops []*Op, stream Stream) []Finding {
 		}
 		s.findDisorder()
 		s.findRedeliveries()
+		if s.Pull {
+			s.findMisdeliveries()
+			s.findFallenFloors()
+			s.findKept()
+		}
 		found = append(found, s.found...)
 	}
 	return found

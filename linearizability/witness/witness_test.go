@@ -28,6 +28,8 @@ func TestFind(t *testing.T) {
 	early := func(o *Op) { o.Call = -1000 }
 	id := func(o *Op) { o.MsgID = "x" }
 	again := func(o *Op) { o.Attempt = 2 }
+	first := func(o *Op) { o.Attempt = 1 }
+	workers := Stream{Pull: true, AckWaitNanos: 100}
 	create := func(o *Op) { o.ExpectSubject.Set = true }
 	onlySecond := &history.Final{Last: 2, Messages: []history.Message{{Seq: 2, Subject: "a", Value: 2}}}
 	for _, c := range []struct {
@@ -55,6 +57,15 @@ func TestFind(t *testing.T) {
 		{"requested before the ack", Stream{}, []*Op{op(deliver, "a", 1), op(ack, "", 1), op(deliver, "a", 1, again, early)}, ""},
 		{"new consumer", Stream{}, []*Op{op(deliver, "a", 1), op(ack, "", 1), op(history.ResetConsumer, "", 0), op(deliver, "a", 1)}, ""},
 		{"recounted", Stream{}, []*Op{op(deliver, "a", 1), op(deliver, "a", 1)}, "delivery not counted 0 1"},
+		{"two subscribers", Stream{}, []*Op{op(deliver, "a", 1, first), op(deliver, "a", 1, first, early)}, ""},
+		{"two workers", workers, []*Op{op(deliver, "a", 1, first), op(deliver, "a", 1, first, early)}, "delivery not counted 0 1"},
+		{"count falls", workers, []*Op{op(deliver, "a", 1, again), op(deliver, "a", 1, first)}, "delivery not counted 0 1"},
+		{"first delivery is slow", workers, []*Op{op(deliver, "a", 1, again), op(deliver, "a", 1, first, early)}, ""},
+		{"early", workers, []*Op{op(deliver, "a", 1, first), op(deliver, "a", 1, again)}, "early redelivery 0 1"},
+		{"ack wait over", workers, []*Op{op(deliver, "a", 1, first), op(deliver, "a", 1, again, slow)}, ""},
+		{"floor falls", workers, []*Op{op(history.ConsumerInfo, "", 2), op(history.ConsumerInfo, "", 1)}, "ack floor went back 0 1"},
+		{"concurrent floors", workers, []*Op{op(history.ConsumerInfo, "", 2), op(history.ConsumerInfo, "", 1, early)}, ""},
+		{"kept", Stream{Pull: true, Drained: true, Final: onlySecond}, []*Op{op(ack, "", 1), op(ack, "", 2)}, "finished job kept 1"},
 		{"floor", Stream{Drained: true}, []*Op{op(put, "a", 1), op(history.ConsumerInfo, "", 1), op(ack, "", 1)}, "ack floor ahead 0 1"},
 		{"dropped", Stream{Drained: true}, []*Op{op(put, "a", 1), op(put, "a", 2), op(ack, "", 2)}, "lost job 0"},
 	} {

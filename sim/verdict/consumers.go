@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sort"
 
 	"weir/linearizability/history"
 	"weir/linearizability/models"
@@ -61,6 +62,7 @@ func consumer(p *plan.Plan, all *workload.Observations, index int) []Finding {
 	o.postponed()
 	o.outstanding()
 	o.states()
+	o.floors()
 	o.complete()
 	return o.found
 }
@@ -88,6 +90,7 @@ func (o *observed) contents() {
 func (o *observed) order() {
 	late := make([]uint64, len(o.deliveries)) // by the first delivery that has overtaken them
 	counts := map[uint64]uint64{}
+	var peaks []int // the positions of the first deliveries that nothing has overtaken
 	for i, d := range o.deliveries {
 		if i > 0 && d.ConsumerSeq == o.deliveries[i-1].ConsumerSeq {
 			o.fail("consumer-order", d.At, "consumer sequence %d was delivered twice, for stream sequences %d and %d",
@@ -97,9 +100,13 @@ func (o *observed) order() {
 			o.fail("consumer-count", d.At, "delivery %d of sequence %d came after delivery %d", d.Count, d.StreamSeq, counts[d.StreamSeq])
 		}
 		counts[d.StreamSeq] = d.Count
-		overtakes := func(e delivery) bool { return e.Count == 1 && e.StreamSeq > d.StreamSeq }
-		if by := slices.IndexFunc(o.deliveries[:i], overtakes); d.Count == 1 && by >= 0 {
-			late[by]++
+		if d.Count == 1 {
+			by := sort.Search(len(peaks), func(n int) bool { return o.deliveries[peaks[n]].StreamSeq > d.StreamSeq })
+			if by < len(peaks) {
+				late[peaks[by]]++
+			} else {
+				peaks = append(peaks, i)
+			}
 		}
 		if o.spec.MaxDeliver > 0 && d.Count > uint64(o.spec.MaxDeliver) {
 			o.fail("consumer-max-deliver", d.At, "sequence %d was delivered %d times, max_deliver is %d",
@@ -216,18 +223,8 @@ func (o *observed) outstanding() {
 	}
 }
 
-// states: the ack floor never reaches a message that was delivered and not answered, neither it nor the delivered
-// position goes back, and num_ack_pending keeps to max_ack_pending.
+// states: neither the ack floor nor the delivered position goes back, and num_ack_pending keeps to max_ack_pending.
 func (o *observed) states() {
-	answered := map[uint64]int64{}
-	for _, d := range o.deliveries {
-		if d.ack == nil || !d.ack.Ends() {
-			continue
-		}
-		if at, twice := answered[d.StreamSeq]; !twice || d.ack.Call < at {
-			answered[d.StreamSeq] = d.ack.Call
-		}
-	}
 	var before *workload.ConsumerState
 	for i := range o.all.States {
 		s := &o.all.States[i]
@@ -246,11 +243,34 @@ func (o *observed) states() {
 				s.AckFloor, s.Delivered, before.AckFloor, before.Delivered)
 		}
 		before = s
-		for _, d := range o.deliveries {
+	}
+}
+
+// floors: the ack floor never reaches a message that was delivered and not answered.
+func (o *observed) floors() {
+	answered := map[uint64]int64{}
+	for _, d := range o.deliveries {
+		if d.ack == nil || !d.ack.Ends() {
+			continue
+		}
+		if at, twice := answered[d.StreamSeq]; !twice || d.ack.Call < at {
+			answered[d.StreamSeq] = d.ack.Call
+		}
+	}
+
+	// A message that may be done at one time may be done later too, so only the first state that passes it needs to be checked.
+	states := slices.SortedStableFunc(slices.Values(o.all.States), func(a, b workload.ConsumerState) int { return cmp.Compare(a.Return, b.Return) })
+	ahead := slices.SortedStableFunc(slices.Values(o.deliveries), func(a, b delivery) int { return cmp.Compare(a.StreamSeq, b.StreamSeq) })
+	for _, s := range states {
+		if s.Consumer != o.index {
+			continue
+		}
+		for ; len(ahead) > 0 && ahead[0].StreamSeq <= s.AckFloor.Stream; ahead = ahead[1:] {
+			d := ahead[0]
 			at, ok := answered[d.StreamSeq]
-			if open := !ok || at > s.Return; open && d.StreamSeq <= s.AckFloor.Stream && !o.mayHaveEnded(d, s.Return) {
+			if open := !ok || at > s.Return; open && !o.mayHaveEnded(d, s.Return) {
 				o.fail("consumer-floor", s.Return, "ack floor %v passed sequence %d, which nobody had acknowledged", s.AckFloor, d.StreamSeq)
-				break
+				return
 			}
 		}
 	}

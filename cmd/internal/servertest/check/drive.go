@@ -162,18 +162,10 @@ func (s *session) remove(w *workload) {
 func (s *session) judge(workloads []*workload) {
 	evidence := judge.Evidence{Log: s.log, Finals: map[string]*record.Final{}}
 	for _, w := range workloads {
-		name := w.config.Name
-		evidence.Finals[name] = s.readBack(name, 1)
-		if w.kind != queueWorkload {
-			continue
+		if w.kind == queueWorkload {
+			s.finishQueue(w, &evidence)
 		}
-
-		if err := w.clients[0].drain(); err != nil {
-			s.report.Incomplete = true
-			s.note("Work queue %s was not checked for lost jobs, because it cannot be drained: %v.", name, err)
-		} else {
-			evidence.Drained = append(evidence.Drained, name)
-		}
+		evidence.Finals[w.config.Name] = s.readBack(w.config.Name, 1)
 	}
 	s.report.decide(evidence)
 }

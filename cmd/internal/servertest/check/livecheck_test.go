@@ -128,3 +128,16 @@ func TestPlantsAreFound(t *testing.T) {
 		})
 	}
 }
+
+func TestACheckSaysIfItEndedBeforeItsFirstFault(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		o := Options{
+			Servers: []string{c.URL()}, Connection: c.Options, Duration: time.Second, Out: io.Discard,
+			Load: Load{Workloads: []string{streamWorkload}, Clients: 1, Keys: 1, Rate: 10},
+		}
+		o.Faults.Command, o.Faults.Every = "true", time.Minute
+		if report := must(Run(t.Context(), o)); !strings.Contains(report.summary(), "No fault was injected") {
+			t.Error(report)
+		}
+	})
+}

@@ -2,11 +2,14 @@ package check
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/servertest/judge"
 	"weir/cmd/internal/servertest/record"
+	"weir/sim/plan"
 )
 
 // The consumer of the work queue.
@@ -14,6 +17,8 @@ const (
 	workers   = "workers"
 	ackWait   = 2 * time.Second
 	fetchWait = 50 * time.Millisecond
+	// clockSkew is how much too early a job may come again, because the ack wait may begin on one server and end on another.
+	clockSkew = 500 * time.Millisecond
 	// drainBatch is how many jobs are fetched at a time after the load.
 	drainBatch = 256
 )
@@ -40,4 +45,41 @@ func (c *client) drain() error {
 		c.takeJobs(ctx, drainBatch, false)
 		return c.CheckDrained(ctx, c.workload.config.Name, workers)
 	})
+}
+
+// awaitRemovals waits a while for the queue to become empty. A cluster of nats-server confirms an ack first, and removes the job later.
+func (c *client) awaitRemovals() {
+	ctx, cancel := context.WithTimeout(context.Background(), answerMax)
+	defer cancel()
+	for ctx.Err() == nil {
+		stream, err := c.JS.Stream(ctx, c.workload.config.Name)
+		if err == nil && stream.CachedInfo().State.Msgs == 0 {
+			return
+		}
+		sleep(ctx, retryPause)
+	}
+}
+
+// finishQueue drains the work queue, and adds what the judge must know about it to the evidence.
+func (s *session) finishQueue(w *workload, evidence *judge.Evidence) {
+	worker, name := w.clients[0], w.config.Name
+	if err := worker.drain(); err != nil {
+		s.report.Incomplete = true
+		s.note("Work queue %s was not checked for lost jobs, because it cannot be drained: %v.", name, err)
+	} else {
+		evidence.Drained = append(evidence.Drained, name)
+	}
+	if worker.AnyServer {
+		worker.awaitRemovals()
+	}
+
+	const allKeys = -1
+	consumer := plan.Consumer{Name: workers, Key: allKeys, MaxAckPending: worker.consumer.CachedInfo().Config.MaxAckPending}
+	if consumer.MaxAckPending <= 0 {
+		consumer.MaxAckPending = math.MaxInt
+	}
+	// Durables.Drained stays empty, because a publish without an answer may still add a job after the drain.
+	evidence.Durables = &judge.Durables{
+		Stream: plan.Stream{Name: name, Prefix: w.prefix}, Consumers: []plan.Consumer{consumer}, AckWait: ackWait - clockSkew,
+	}
 }

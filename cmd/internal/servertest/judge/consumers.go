@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"weir/cmd/internal/servertest/record"
 	"weir/linearizability/check"
@@ -15,20 +16,28 @@ import (
 	"weir/sim/world"
 )
 
-// Durables describes the pull consumers of one stream as a plan of the simulator does. The servers must use this machine's clock, because
-// the times of redeliveries are compared with the timestamps of messages.
+// Durables describes the pull consumers of one stream as a plan of the simulator does.
 type Durables struct {
 	Stream    plan.Stream
 	Consumers []plan.Consumer
 	// Drained names those that have reported, after the last publish, that nothing is left.
 	Drained []string
+	// SameClock says that the servers use this machine's clock. The times of redeliveries are then compared with the timestamps of
+	// messages. Otherwise the Consumers must have no ack wait.
+	SameClock bool
+	// AckWait is a time for which, by the clients' clock, no consumer may deliver a message again. It must be 0 if clients send NAKs.
+	AckWait time.Duration
 }
 
 // checkDurables applies the simulator's judge of consumers.
 func (s *stream) checkDurables(d *Durables) {
 	seen := Observations(s.ops, d.Consumers)
 	for i := range seen.Deliveries {
-		seen.Deliveries[i].Time += world.Epoch - s.verdict.base.UnixNano() // That judge takes time 0 for the epoch.
+		storedAt := int64(0)
+		if d.SameClock {
+			storedAt = seen.Deliveries[i].Time - s.verdict.base.UnixNano()
+		}
+		seen.Deliveries[i].Time = world.Epoch + storedAt // That judge takes time 0 for the epoch.
 	}
 
 	seen.Finals = []*workload.Final{nil}

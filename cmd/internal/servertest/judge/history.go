@@ -32,7 +32,7 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 	}
 
 	switch {
-	case config.Retention == jetstream.WorkQueuePolicy:
+	case s.rules.WorkQueue:
 		h.Retention = historyfile.WorkQueue
 	case config.Retention == jetstream.InterestPolicy:
 		h.Retention = historyfile.Interest
@@ -44,6 +44,9 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 		h.Rules.MaxMsgsPerSubject = 1 // Only the last message of a subject is safe from the rollups of others.
 	}
 
+	if s.hasDurables(e) {
+		h.Pull, h.AckWait = true, int64(e.Durables.AckWait)
+	}
 	if s.final != nil {
 		h.Final, h.Rules.ReadBackBy = &s.final.Final, e.Log.Now()
 	}
@@ -145,7 +148,7 @@ func (v *Verdict) Undecided() (lines []string) {
 
 // findProofs applies the rules that hold in any part of a history, and reports whether one is broken.
 func (v *Verdict) findProofs(h *historyfile.Stream, retention witness.Retention) bool {
-	facts := witness.Stream{Retention: retention, WindowNanos: h.Rules.Window, Drained: h.Drained}
+	facts := witness.Stream{Retention: retention, WindowNanos: h.Rules.Window, Drained: h.Drained, Pull: h.Pull, AckWaitNanos: h.AckWait}
 	if len(h.Rules.Unread) == 0 {
 		facts.Final = h.Final
 	}
@@ -157,7 +160,9 @@ func (v *Verdict) findProofs(h *historyfile.Stream, retention witness.Retention)
 		return readsFilter || unnumbered
 	})
 
-	findings := witness.Find(ops, facts)
+	findings := slices.DeleteFunc(witness.Find(ops, facts), func(f witness.Finding) bool {
+		return f.Class == witness.Recounted && f.Proof[0].Attempt == 0 // The delivery counts were not recorded.
+	})
 	for _, f := range findings {
 		v.add(Violation{Class: string(f.Class), At: f.Proof[len(f.Proof)-1].Return, proof: f.Proof})
 	}

@@ -32,7 +32,7 @@ type Evidence struct {
 	Subscribers map[string][]string
 	// Durables are consumers to be judged by the rules of the simulator, or nil.
 	Durables *Durables
-	// EveryOpinion keeps the violations of package check even for a stream that has a short proof, and searches each subject of a stream
+	// EveryOpinion keeps the violations of all checkers even for a stream that has a short proof, and searches each subject of a stream
 	// that exceeds the budget.
 	EveryOpinion bool
 	// Pictures asks for Porcupine's pictures also of histories that pass.
@@ -105,14 +105,15 @@ type stream struct {
 func (s *stream) judge(e *Evidence) {
 	h := s.history(e)
 	s.verdict.checkHistory(h, s.rules.Retention, e)
+	result := &s.verdict.Histories[len(s.verdict.Histories)-1]
 	if e.EveryOpinion {
-		s.searchKeys(h, &s.verdict.Histories[len(s.verdict.Histories)-1])
+		s.searchKeys(h, result)
 	}
 	if e.Log.Partial {
 		return
 	}
 
-	if s.final != nil && s.rules.Retention != witness.DropsAny {
+	if s.final != nil && (s.rules.Retention != witness.DropsAny || s.rules.WorkQueue) {
 		s.countMessages()
 	}
 
@@ -121,9 +122,13 @@ func (s *stream) judge(e *Evidence) {
 	for _, name := range e.Subscribers[s.name] {
 		s.checkSubscriber(name)
 	}
-	if e.Durables != nil && e.Durables.Stream.Name == s.name {
+	if s.hasDurables(e) && (result.Verdict != check.Violated || e.EveryOpinion) {
 		s.checkDurables(e.Durables)
 	}
+}
+
+func (s *stream) hasDurables(e *Evidence) bool {
+	return e.Durables != nil && e.Durables.Stream.Name == s.name
 }
 
 func (s *stream) fail(class string, at int64, format string, args ...any) {

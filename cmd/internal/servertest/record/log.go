@@ -61,6 +61,8 @@ type Rules struct {
 	Known bool
 	// Config is the configuration that was seen last, if Known.
 	Config jetstream.StreamConfig
+	// WorkQueue says that any of the configurations was that of a work queue. No update can change that.
+	WorkQueue bool
 	// Inherited is the last sequence that the stream had before the log began.
 	Inherited uint64
 
@@ -136,6 +138,7 @@ func (l *Log) Configure(c *jetstream.StreamConfig) {
 	}
 	rules.Retention = max(rules.Retention, retention)
 	rules.Known, rules.Config = true, *c
+	rules.WorkQueue = rules.WorkQueue || c.Retention == jetstream.WorkQueuePolicy
 	rules.rewrites = rules.rewrites || c.SubjectTransform != nil || c.AllowMsgCounter
 	l.streams[c.Name] = rules
 }

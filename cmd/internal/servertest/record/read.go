@@ -19,6 +19,7 @@ import (
 type getRequest struct {
 	Seq    uint64 `json:"seq,omitempty"`
 	LastOf string `json:"last_by_subj,omitempty"`
+	NextOf string `json:"next_by_subj,omitempty"`
 }
 
 // GetLast reads the last message of a subject or a filter, by a direct get or from the leader. That there is none is no error.

@@ -79,11 +79,17 @@ func (c *Client) ReadBack(ctx context.Context, name string, from uint64) (*Final
 	if c.Log.Partial {
 		weakest = witness.KeepsLast
 	}
-	if from > final.Last || c.Log.Rules(name).Retention > weakest {
+	switch {
+	case from > final.Last:
 		return final, nil
+	case c.Log.Rules(name).WorkQueue && !c.Log.Partial:
+		final.Messages, err = c.readJobs(ctx, name, from, final.Last)
+	case c.Log.Rules(name).Retention > weakest:
+		return final, nil
+	default:
+		final.Messages, err = c.readMessages(ctx, stream, from)
 	}
-
-	if final.Messages, err = c.readMessages(ctx, stream, from); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if c.Log.Partial {
@@ -103,6 +109,27 @@ func (c *Client) ReadBack(ctx context.Context, name string, from uint64) (*Final
 // current reports whether a stream has a leader and no replica lags behind.
 func current(c *jetstream.ClusterInfo) bool {
 	return c == nil || c.Leader != "" && !slices.ContainsFunc(c.Replicas, func(p *jetstream.PeerInfo) bool { return !p.Current })
+}
+
+// readJobs reads the messages of a work queue between two sequences. It gets them one by one, because a queue allows no second consumer.
+func (c *Client) readJobs(ctx context.Context, stream string, from, last uint64) (all []history.Message, err error) {
+	for from <= last {
+		request, cancel := context.WithTimeout(ctx, answerMax)
+		m, err := c.getFromLeader(request, stream, getRequest{Seq: from, NextOf: ">"})
+		cancel()
+		if m == nil {
+			return all, err
+		}
+		if m.Sequence < from {
+			return nil, fmt.Errorf("the next message from sequence %d on has the sequence %d", from, m.Sequence)
+		}
+
+		all = append(all, history.Message{
+			Seq: m.Sequence, Subject: m.Subject, Time: m.Time.UnixNano(), Value: c.Log.value(m.Header, m.Data), MsgID: m.Header.Get(nats.MsgIdHdr),
+		})
+		from = m.Sequence + 1
+	}
+	return all, nil
 }
 
 // readMessages reads a stream to its end through a temporary consumer. It fails rather than return a part, which would look like loss.

@@ -45,7 +45,7 @@ func (r *run) judge() {
 	r.report.add("crash", r.crashes)
 
 	durables := &judge.Durables{
-		Stream: plan.Stream{Name: mainStream, Prefix: mainPrefix, Keys: mainKeys}, Consumers: consumers, Drained: r.drained,
+		Stream: plan.Stream{Name: mainStream, Prefix: mainPrefix, Keys: mainKeys}, Consumers: consumers, Drained: r.drained, SameClock: true,
 	}
 	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: r.finals, Durables: durables, EveryOpinion: true, SearchBytes: searchBytes})
 	for _, v := range decided.Violations {
