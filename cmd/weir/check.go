@@ -26,13 +26,13 @@ import (
 )
 
 const checkHelp = `Checks that a running server or cluster, Weir or nats-server, is linearizable. It looks for lost messages, stale reads, lost updates,
-duplicates, and jobs that a work queue has lost.
+duplicates, and jobs that a work queue has lost, has kept after their ack, or has given to two workers at once.
 
 By default its own clients use a new stream, a Key-Value bucket and a work queue, which are deleted afterwards. With --proxy it records
 the traffic of your application instead. Faults are optional, and hit the leader of a stream; use them on test clusters only.
 
-The checker Porcupine searches the histories of the stream and the bucket. Each is then linearizable, not linearizable, or undecided,
-which is no violation. With --history it checks a file instead, which --save or a test in any language has written.
+The checker Porcupine searches the three histories. Each is then linearizable, not linearizable, or undecided, which fails only with
+--fail-undecided. With --history it checks a file instead, which --save or a test in any language has written.
 
 Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
 violations, and 2 if the check could not be completed. "weir help linearizability" has the details.`
@@ -95,7 +95,7 @@ func checkCommand() *cobra.Command {
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
 	f.StringVar(&o.save, "save", "", "write the histories to this `file`")
 	f.StringVar(&o.history, "history", "", "check the histories in this `file`, without a server; see weir help histories")
-	f.BoolVar(&o.failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided or not searched")
+	f.BoolVar(&o.failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided, not searched, or checked only in part")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")

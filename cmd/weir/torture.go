@@ -113,7 +113,7 @@ func tortureCommand() *cobra.Command {
 			if len(report.Findings) > 0 {
 				return exitCode(1)
 			}
-			if failUndecided && len(report.Undecided) > 0 {
+			if failUndecided && len(report.Undecided)+len(report.Unchecked) > 0 {
 				return exitCode(2)
 			}
 			return nil
@@ -128,7 +128,7 @@ func tortureCommand() *cobra.Command {
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history")
-	f.BoolVar(&failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided")
+	f.BoolVar(&failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided, or checked only in part")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range

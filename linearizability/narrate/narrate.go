@@ -72,7 +72,7 @@ func shown(op *witness.Op) string {
 	switch op.Kind {
 	case history.Publish:
 		how = "acknowledged to"
-	case history.Deliver:
+	case history.Deliver, history.Watch:
 		how = "delivered to"
 	case history.Info:
 		how = "reported to"
@@ -103,6 +103,8 @@ func What(op *witness.Op) string {
 		return fmt.Sprintf("was told that stream %s ends at sequence %d", op.Stream, op.Seq)
 	case history.Deliver:
 		return fmt.Sprintf("got %s from consumer %s as delivery %d", result, op.Consumer, op.Attempt)
+	case history.Watch:
+		return fmt.Sprintf("got %s from consumer %s", result, op.Consumer)
 	case history.ConsumerInfo:
 		return fmt.Sprintf("was told that consumer %s has acks for all messages up to %d", op.Consumer, op.At)
 	case history.Ack:

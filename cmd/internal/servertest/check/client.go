@@ -46,6 +46,8 @@ func (c *client) work(ctx context.Context) {
 			c.publish(request, key)
 		case c.consumer != nil && choice == 8:
 			_, _ = c.ConsumerInfo(request, stream, workers)
+		case c.consumer != nil && choice == 7 && !c.AnyServer: // Only Weir promises to remove a job before it confirms the ack.
+			c.readQueue(request, key)
 		case c.consumer != nil:
 			c.takeJobs(request, 2, choice == 9)
 		case choice == 9:

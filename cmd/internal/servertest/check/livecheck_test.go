@@ -74,7 +74,7 @@ func TestHonestServersPass(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			c.Heal()
 		})
-		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 || strings.Count(report.String(), ": linearizable.") != 2 {
+		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 || strings.Count(report.String(), ": linearizable.") != len(Workloads) {
 			t.Error(report)
 		}
 		checkSavedCopy(t, report)

@@ -37,6 +37,15 @@ func (c *client) takeJobs(ctx context.Context, n int, abandon bool) {
 	}
 }
 
+// readQueue reads the state of the work queue's stream, or the last job of a subject. Errors are in the log.
+func (c *client) readQueue(ctx context.Context, key int) {
+	if c.rng.IntN(2) == 0 {
+		_, _ = c.Info(ctx, c.workload.config.Name)
+	} else {
+		_ = c.GetLast(ctx, c.workload.config.Name, c.subject(key), c.load.Direct)
+	}
+}
+
 // drain works until the consumer reports that nothing is left.
 func (c *client) drain() error {
 	return record.Persist(context.Background(), func(ctx context.Context) error {

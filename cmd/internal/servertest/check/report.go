@@ -60,6 +60,9 @@ func (r *Report) summary() string {
 	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer%s.", r.OK, r.Refused, r.Unknown, faults)}
 	for _, h := range r.Histories {
 		lines = append(lines, fmt.Sprintf("Stream %s: %v.", h.Stream, h))
+		for _, clause := range h.Unchecked {
+			lines = append(lines, "  But "+clause+".")
+		}
 	}
 	lines = append(lines, r.Notes...)
 	var classes []string
@@ -74,11 +77,11 @@ func (r *Report) summary() string {
 	return strings.Join(lines, "\n")
 }
 
-// RequireDecisions makes the check incomplete if a history is undecided or was not searched.
+// RequireDecisions makes the check incomplete if a history is undecided, was not searched, or was checked only in part.
 func (r *Report) RequireDecisions() {
-	if len(r.verdict.Undecided()) > 0 {
+	if len(r.verdict.Undecided()) > 0 || len(r.verdict.Unchecked()) > 0 {
 		r.Incomplete = true
-		r.Notes = append(r.Notes, "The check is incomplete, because --fail-undecided demands a verdict on every history.")
+		r.Notes = append(r.Notes, "The check is incomplete, because --fail-undecided demands a full verdict on every history.")
 	}
 }
 

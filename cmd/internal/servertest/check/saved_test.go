@@ -66,6 +66,16 @@ func TestAnUndecidedHistoryFailsOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestTheReportSaysWhatAMissingFieldHasExcused(t *testing.T) {
+	report := checkText(t, `{"kind":"stream","stream":"S","max_age":1000000}
+{"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}
+{"kind":"final","stream":"S","last_seq":1,"contents":[]}`)
+	report.RequireDecisions()
+	if !strings.Contains(report.String(), "max_age may have removed them") || !report.Incomplete {
+		t.Error(report)
+	}
+}
+
 func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
 	if report := checkText(t, "\n"); !report.Incomplete {
 		t.Error(report)

@@ -10,9 +10,12 @@ import (
 	"weir/linearizability/check"
 	"weir/linearizability/history"
 	"weir/linearizability/historyfile"
+	"weir/linearizability/models"
 	"weir/linearizability/witness"
 	"weir/model/subject"
 )
+
+var discards = map[jetstream.DiscardPolicy]models.Discard{jetstream.DiscardOld: models.DiscardOld, jetstream.DiscardNew: models.DiscardNew}
 
 // history returns what the checkers need of the stream, in the form that can also be saved.
 func (s *stream) history(e *Evidence) *historyfile.Stream {
@@ -26,6 +29,8 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 			MaxBytes:          max(config.MaxBytes, 0),
 			MaxAge:            int64(config.MaxAge / 2), // Servers measure it by their own clocks.
 			Window:            s.rules.WindowNanos,
+			Remembers:         s.rules.WindowNanos,
+			Discard:           discards[config.Discard],
 			Forgets:           e.Log.Now() >= s.rules.WindowNanos,
 			Complete:          true,
 		},
@@ -34,6 +39,7 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 	switch {
 	case s.rules.WorkQueue:
 		h.Retention = historyfile.WorkQueue
+		h.Rules.AcksRemove = s.hasDurables(e) // Only then does the log have every ack.
 	case config.Retention == jetstream.InterestPolicy:
 		h.Retention = historyfile.Interest
 	case s.rules.Retention == witness.DropsAny:
@@ -61,7 +67,7 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 // retentionOf returns which messages a stream may remove without a purge or a delete.
 func retentionOf(h *historyfile.Stream) witness.Retention {
 	switch rules := &h.Rules; {
-	case h.Retention != "" && h.Retention != historyfile.Limits, rules.ExpiresOutOfOrder:
+	case h.Retention != "" && h.Retention != historyfile.Limits, rules.ExpiresOutOfOrder, h.RemovesAny():
 		return witness.DropsAny
 	case rules.Vanishes || rules.MaxAge > 0 || rules.MaxBytes > 0 || rules.MaxMsgs > 0:
 		return witness.DropsOldest
@@ -98,13 +104,7 @@ func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retentio
 
 	result := check.Result{Stream: h.Rules.Name, Verdict: check.Undecided, NotSearched: true, Reason: h.Uncovered()}
 	if result.Reason == "" {
-		records := make([]history.Record, 0, len(h.Ops))
-		for _, op := range h.Ops {
-			if op.Consumer == "" {
-				records = append(records, op.Record)
-			}
-		}
-		result = check.Decide(records, h.Final, &h.Rules, check.Options{Bytes: e.SearchBytes, Picture: e.Pictures})
+		result = check.Decide(h.Records(), h.Final, &h.Rules, check.Options{Bytes: e.SearchBytes, Picture: e.Pictures})
 	}
 
 	// After a proof, the other checkers would mostly say the same less clearly.
@@ -114,7 +114,7 @@ func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retentio
 		}
 	}
 	if proven {
-		result.Verdict = check.Violated
+		result.Verdict, result.Unchecked = check.Violated, nil
 	}
 	v.Histories, v.streams = append(v.Histories, result), append(v.streams, h)
 }
@@ -141,6 +141,16 @@ func (v *Verdict) Undecided() (lines []string) {
 	for _, h := range v.Histories {
 		if h.Verdict == check.Undecided {
 			lines = append(lines, h.Stream+": "+h.String())
+		}
+	}
+	return lines
+}
+
+// Unchecked names what the verdicts on the streams do not cover.
+func (v *Verdict) Unchecked() (lines []string) {
+	for _, h := range v.Histories {
+		for _, clause := range h.Unchecked {
+			lines = append(lines, h.Stream+": "+clause)
 		}
 	}
 	return lines

@@ -53,7 +53,7 @@ func (r *run) judge() {
 	}
 
 	r.report.Searched, r.report.verdict = len(r.finals), decided
-	r.report.Undecided = decided.Undecided()
+	r.report.Undecided, r.report.Unchecked = decided.Undecided(), decided.Unchecked()
 	r.report.Judged = time.Since(began)
 }
 

@@ -39,6 +39,8 @@ type Report struct {
 	// Searched streams were judged. Undecided names those on which Porcupine has no verdict, with the reason.
 	Searched  int
 	Undecided []string
+	// Unchecked names what the verdicts on the other streams do not cover.
+	Unchecked []string
 	// Findings lists all violations.
 	Findings []Finding
 	// Files are where the history is, when something is wrong.
@@ -102,6 +104,9 @@ func (t *Report) String() string {
 	line("judged       %d streams in %v, %d searches of Porcupine without a verdict", t.Searched, t.Judged.Round(time.Millisecond), len(t.Undecided))
 	for _, stream := range t.Undecided {
 		line("             %s", stream)
+	}
+	for _, part := range t.Unchecked {
+		line("not checked  %s", part)
 	}
 	for i := range t.Findings[:min(len(t.Findings), listMax)] {
 		f := &t.Findings[i]
