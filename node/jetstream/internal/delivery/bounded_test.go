@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/command"
 	"weir/model/jsapi"
 )
 
@@ -52,5 +53,30 @@ func TestRemovalLetsNoLargerHeaderExceedMaxBytes(t *testing.T) {
 		if len(w.sent) != 4 || w.sent[3].reply != "" {
 			t.Errorf("with the ack policy %v, want three messages and a status:%s", policy, w.history())
 		}
+	}
+}
+
+// The request waits at max_ack_pending. The next new message would fit into it, but the message of the NAK does not.
+func TestNakInTheLogCostsHeadersOnlyNoConsumerSequence(t *testing.T) {
+	w := newWorld()
+	w.createConsumer(1, &jsapi.ConsumerConfig{
+		Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, MaxDeliver: -1, MaxAckPending: 1, HeadersOnly: true,
+	})
+	w.publish(fakeMessage{subject: "a.b", header: "NATS/1.0\r\nName: a value that is too long for the second request\r\n\r\n"})
+	w.publish(fakeMessage{subject: "a.b", size: 1000})
+	w.proposeFor("first", `{"batch":1}`)
+	w.commit()
+
+	nak := command.Command{Kind: command.Nak, Consumer: 1, StreamSeq: 1, ConsumerSeq: 1, Deliveries: 1}
+	w.dispatcher.ExpectAck(testGroup, &nak)
+	w.Propose(testGroup, &nak)
+	w.proposeFor("second", `{"batch":1,"max_bytes":100}`)
+	w.commit()
+
+	if len(w.sent) != 2 || w.sent[1].reply != "" {
+		t.Errorf("want one message and a status:%s", w.history())
+	}
+	if used := w.states[0].Delivered().Consumer; used != 1 {
+		t.Errorf("one delivery has used %d consumer sequences", used)
 	}
 }

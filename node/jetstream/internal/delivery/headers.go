@@ -55,6 +55,13 @@ func (p *puller) measureHeaders(state consumer.Ahead, count int) bool {
 		clear(m.sizes)
 	}
 
+	// A NAK in the log is about to put its message before those that the applied state shows. So this round measures nothing, and its
+	// empty Deliver begins the next round once the NAK is applied.
+	if p.consumer.unblocked.due > state.NumQueued() {
+		m.next = m.next[:0]
+		return true
+	}
+
 	wanted := 0
 	for _, r := range p.waiting.all()[:min(p.waiting.len(), count)] {
 		switch {
