@@ -79,9 +79,21 @@ func (q *Reads) extendLease(round uint64) {
 // grantsLeases reports whether another replica may hold a lease that relies on this one.
 func (q *Reads) grantsLeases() bool { return q.config.LeaseNanos > 0 && !q.members.soleVoter }
 
-// mayHavePromised reports whether a promise from before the restart may still hold. If so, the replica must not vote or campaign.
+// mayHavePromised reports whether a promise from before the restart may still hold. If so, the replica must not vote or campaign,
+// unless the leader asks for the election.
 func (q *Reads) mayHavePromised() bool {
 	return q.grantsLeases() && q.lease.uptimeTicks <= q.config.ElectionTicks
+}
+
+// transferContext is how the library marks the requests for votes of a successor that has got a MsgTimeoutNow.
+const transferContext = "CampaignTransfer"
+
+// mayBreakPromise reports whether m belongs to an election that a promise from before the restart forbids. A transfer is allowed, because
+// its leader has revoked the lease. A delayed transfer cannot depose a later leader either: it is for the very next term, which that leader
+// has won or passed.
+func (q *Reads) mayBreakPromise(m *pb.Message) bool {
+	transfer := m.GetType() == pb.MsgTimeoutNow || string(m.GetContext()) == transferContext
+	return q.mayHavePromised() && !transfer
 }
 
 // endsPromise reports whether m would free a follower to vote while its leader may hold a lease. The library ignores requests for votes

@@ -31,6 +31,9 @@ func (r *Replica) canQuiesce(absent []ident.Server) bool {
 		r.commit != r.last || r.applier.raftIndex != r.last || transferring {
 		return false
 	}
+	if r.Reads.mayHavePromised() {
+		return false // only ticks end that, and until then a request for a vote would not wake this leader
+	}
 	ready := true
 	r.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id != r.config.ID && (p.Match != r.last || p.State != tracker.StateReplicate || !p.RecentActive) {
