@@ -10,6 +10,7 @@ import (
 	"weir/node/event"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/rescue"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 )
 
@@ -67,42 +68,14 @@ func (b *apiBackend) AwaitLeaseExpiry(done func()) {
 	b.awaits.Add(over, func() bool { return false }, func(bool) { done() })
 }
 
-// stepDownNanos is the timeout of a leadership transfer.
-const stepDownNanos = int64(3e9)
-
-// followersNanos is how long a step-down waits for the followers to answer a heartbeat.
-const followersNanos = int64(500e6)
+const (
+	// stepDownNanos is how long a step-down waits for the next leader.
+	stepDownNanos = int64(3e9)
+	// successorNanos is the part of that time in which a successor has to be found.
+	successorNanos = int64(500e6)
+)
 
 func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)) {
-	ready := func() bool { return !b.awaitsFollowers(id) }
-	if ready() {
-		b.stepDown(id, to, done)
-		return
-	}
-	b.await(b.step.Mono+followersNanos, ready, func(bool) { b.stepDown(id, to, done) })
-}
-
-// awaitsFollowers reports whether this server leads a group, and counts none of its followers as active. Raft resets them all whenever it
-// checks the quorum, so a healthy group has no successor until the next heartbeat is answered.
-func (b *apiBackend) awaitsFollowers(id ident.Group) bool {
-	g := b.groups.Get(id)
-	if g == nil || g.Health.Stopped() || g.Replica == nil || !g.Replica.IsLeader() {
-		return false
-	}
-	for _, m := range g.Replica.Members() {
-		if progress, _ := g.Replica.Progress(m.ID); progress.Active && m.ID != g.Replica.ID() {
-			return false
-		}
-	}
-	return true
-}
-
-func (b *apiBackend) stepDown(id ident.Group, to string, done func(*jsapi.Error)) {
-	g := b.groups.Get(id)
-	if g == nil || g.Health.Stopped() || !g.Replica.IsLeader() {
-		done(jsapi.CodeClusterNotAvail.Err())
-		return
-	}
 	preferred := ident.Server(0)
 	if to != "" {
 		for _, s := range b.groups.Catalog().Servers() {
@@ -110,6 +83,36 @@ func (b *apiBackend) stepDown(id ident.Group, to string, done func(*jsapi.Error)
 				preferred = s.ID
 			}
 		}
+	}
+
+	// Raft counts all followers as inactive whenever it has checked the quorum. So a healthy follower is no successor until it has
+	// answered the next heartbeat.
+	decided := func() bool {
+		g := b.ledGroup(id)
+		return g == nil || b.groups.HasSuccessor(g, preferred)
+	}
+	deadline := b.step.Mono + stepDownNanos
+	if decided() {
+		b.stepDown(id, preferred, deadline, done)
+		return
+	}
+	b.await(b.step.Mono+successorNanos, decided, func(bool) { b.stepDown(id, preferred, deadline, done) })
+}
+
+// ledGroup returns a group whose Raft leader is on this server, or nil.
+func (b *apiBackend) ledGroup(id ident.Group) *multiraft.Group {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || g.Replica == nil || !g.Replica.IsLeader() {
+		return nil
+	}
+	return g
+}
+
+func (b *apiBackend) stepDown(id ident.Group, preferred ident.Server, deadline int64, done func(*jsapi.Error)) {
+	g := b.ledGroup(id)
+	if g == nil {
+		done(jsapi.CodeClusterNotAvail.Err())
+		return
 	}
 	someone, begun := b.groups.StepDown(g, preferred)
 	if !someone {
@@ -120,7 +123,7 @@ func (b *apiBackend) stepDown(id ident.Group, to string, done func(*jsapi.Error)
 		done(jsapi.CodeRaftGeneral.With("the leadership can not be moved now"))
 		return
 	}
-	b.await(b.step.Mono+stepDownNanos, func() bool {
+	b.await(deadline, func() bool {
 		leader := b.groups.Leader(g.ID)
 		return leader != 0 && leader != b.config.Server
 	}, func(moved bool) {

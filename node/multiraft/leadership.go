@@ -221,6 +221,11 @@ func (gs *Groups) announceAll(to ident.Server) {
 	}
 }
 
+// HasSuccessor reports whether StepDown would find a successor now.
+func (gs *Groups) HasSuccessor(g *Group, preferred ident.Server) bool {
+	return gs.handovers.successor(g, preferred) != 0
+}
+
 // StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
 // successor, the second whether the transfer has started.
 func (gs *Groups) StepDown(g *Group, preferred ident.Server) (hasSuccessor, started bool) {
