@@ -62,6 +62,12 @@ func TestEachGuaranteeIsEnforced(t *testing.T) {
 			o.History.Records[2].Subject, o.Finals[0].Messages[2].Subject = "s.k1", "s.k1"
 			o.Views = append(o.Views, workload.View{Call: 4000, Return: 4001, Seqs: []uint64{1, 3}})
 		}},
+		{"stored after its refusal, and seen by nobody", "invented", func(_ *plan.Plan, o *workload.Observations) {
+			o.History.Records = append(o.History.Records, history.Record{
+				ID: 4, Kind: history.Publish, Stream: "S", Subject: "s.k0", Outcome: history.Rejected, Code: 10008, Call: 4000, Return: 4001,
+			})
+			o.StoredAt = map[uint64]uint64{4: 4}
+		}},
 		{"an answer that contradicts itself", "miscounted", func(_ *plan.Plan, o *workload.Observations) {
 			o.Wrong = append(o.Wrong, workload.Wrong{Class: "miscounted"})
 		}},
