@@ -115,7 +115,8 @@ func (r *run) guarded(crash bool) (found []verdict.Finding) {
 		}()
 	}
 	found = r.phases()
-	r.load.Recorded, r.load.ClocksStepped = r.world.Recorders.Finish(), r.trace.Tally.Faults[plan.FaultClock] > 0
+	r.load.Delivered, r.load.ClocksStepped = r.world.Recorders.Deliveries, r.trace.Tally.Faults[plan.FaultClock] > 0
+	r.load.Recorded = r.world.Recorders.Finish(verdict.WrongClocks(r.plan, &r.load.Observations))
 	if len(found) == 0 {
 		found = verdict.Scenarios(r.plan, &r.load.Observations)
 	}

@@ -108,9 +108,10 @@ func (r *Rules) leavesInAnyOrder(records []history.Record) bool {
 	return r.AcksRemove || slices.ContainsFunc(records, func(op history.Record) bool { return op.TTL != 0 })
 }
 
-// simplified returns rules for the checks that know nothing of acks, TTLs and updates. To them, any message of such a stream may vanish.
+// simplified returns rules for the checks that know nothing of acks, TTLs, updates and rollups of all subjects. To them, any message of
+// such a stream may vanish.
 func (r *Rules) simplified(records []history.Record) *Rules {
-	if !r.leavesInAnyOrder(records) && !slices.ContainsFunc(records, isUpdate) {
+	if !r.leavesInAnyOrder(records) && !slices.ContainsFunc(records, evictsAnySubject) {
 		return r
 	}
 	simple := *r
@@ -118,7 +119,7 @@ func (r *Rules) simplified(records []history.Record) *Rules {
 	return &simple
 }
 
-func isUpdate(r history.Record) bool { return r.Kind == history.Update }
+func evictsAnySubject(r history.Record) bool { return r.Kind == history.Update || r.RollupAll }
 
 // judge holds one history while it is judged.
 type judge struct {

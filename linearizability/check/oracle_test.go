@@ -49,11 +49,13 @@ func (c *oracleClient) note(r history.Record, err *jsapi.Error) {
 
 func (c *oracleClient) draft() (history.Record, oracle.Draft) {
 	r, field := history.Record{Kind: history.Publish, Subject: pick(c.t, "a", "b", "c")}, "Plain: yes"
-	switch form := pick(c.t, "plain", "rollup", "ttl", "subject", "id"); {
+	switch form := pick(c.t, "plain", "rollup", "ttl", "subject", "id", "plain", "all"); {
 	case c.stream.Config.AllowMsgCounter:
 		field = "Nats-Incr: 2"
 	case form == "rollup":
 		r.Rollup, field = true, "Nats-Rollup: sub"
+	case form == "all":
+		r.RollupAll, field = true, "Nats-Rollup: all"
 	case form == "ttl" && c.stream.Config.AllowMsgTTL:
 		r.TTL, field = int64(time.Second), "Nats-TTL: 1s"
 	case form == "subject":

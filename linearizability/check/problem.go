@@ -37,7 +37,7 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	}
 	records = history.Resolve(records, &endless, false)
 
-	evicts := rules.MaxMsgs > 0 || slices.ContainsFunc(records, isUpdate)
+	evicts := rules.MaxMsgs > 0 || slices.ContainsFunc(records, evictsAnySubject)
 	var stored, optional uint64
 	for i := range records {
 		r := &records[i]

@@ -158,6 +158,8 @@ type Record struct {
 	ExpectLast, ExpectSubject Expected
 	// Rollup says that the Publish removes all earlier messages of its subject.
 	Rollup bool
+	// RollupAll says that it removes all earlier messages of the stream.
+	RollupAll bool `json:",omitempty"`
 	// At is a sequence in the request.
 	At uint64
 	// Keep is the number of messages that a Purge leaves.

@@ -62,9 +62,10 @@ func (s *Stream) Records() []history.Record {
 	return records
 }
 
-// RemovesAny reports whether only the search can tell which messages may be gone, because of acks, TTLs or updates.
+// RemovesAny reports whether only the search can tell which messages may be gone, because of acks, TTLs, updates or rollups of all.
 func (s *Stream) RemovesAny() bool {
-	return s.Rules.AcksRemove || slices.ContainsFunc(s.Ops, func(op *witness.Op) bool { return op.TTL != 0 || op.Kind == history.Update })
+	removes := func(op *witness.Op) bool { return op.TTL != 0 || op.Kind == history.Update || op.RollupAll }
+	return s.Rules.AcksRemove || slices.ContainsFunc(s.Ops, removes)
 }
 
 // The kinds of lines that are no operations.
@@ -113,6 +114,7 @@ type operationLine struct {
 	ExpectLast    *uint64 `json:"expect_last,omitempty"`
 	ExpectSubject *uint64 `json:"expect_subject,omitempty"`
 	Rollup        bool    `json:"rollup,omitempty"`
+	RollupAll     bool    `json:"rollup_all,omitempty"`
 	At            uint64  `json:"at,omitempty"`
 	Keep          uint64  `json:"keep,omitempty"`
 	Bytes         int64   `json:"bytes,omitempty"`

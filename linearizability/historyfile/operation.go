@@ -86,6 +86,7 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 		{"expect_last", l.ExpectLast != nil, false, publish},
 		{"expect_subject", l.ExpectSubject != nil, false, publish},
 		{"rollup", l.Rollup, false, publish},
+		{"rollup_all", l.RollupAll, false, publish},
 		{"keep", l.Keep != 0, false, purge},
 		{"last_seq", l.LastSeq != nil, ok && info, info || publish && rejected},
 		{"seq", l.Seq != nil, ok && hasSeq, hasSeq && !rejected},
@@ -131,7 +132,7 @@ func (l *operationLine) checkValues(kind history.Kind, outcome history.Outcome, 
 // operation converts a line that has been checked.
 func (l *operationLine) operation(kind history.Kind, outcome history.Outcome) *witness.Op {
 	r := history.Record{
-		ID: l.ID, Client: l.Client, Kind: kind, Outcome: outcome, Call: *l.Call, Return: history.Never,
+		ID: l.ID, Client: l.Client, Kind: kind, Outcome: outcome, Call: *l.Call, Return: history.Never, RollupAll: l.RollupAll,
 		Subject: l.Subject, MsgID: l.MsgID, Rollup: l.Rollup, At: l.At, Keep: l.Keep, Bytes: l.Bytes, ClockError: l.ClockError,
 		ExpectLast:    history.Expected{Set: l.ExpectLast != nil, Seq: valueOr(l.ExpectLast, 0)},
 		ExpectSubject: history.Expected{Set: l.ExpectSubject != nil, Seq: valueOr(l.ExpectSubject, 0)},

@@ -22,7 +22,7 @@ const everyField = `{"kind":"stream","stream":"S","max_msgs":9,"max_msgs_per_sub
 {"kind":"stream","stream":"Q","retention":"workqueue","duplicate_window":0,"expires_any_time":true,"partial":true,"drained":true}
 {"kind":"deliver","stream":"Q","id":1,"client":0,"call":7,"return":8,"subject":"q","consumer":"C","outcome":"ok","seq":1,"value":77,"attempt":2}
 {"kind":"stream","stream":"W","duplicate_window":0,"acks_remove":true,"discard":"new"}
-{"kind":"publish","stream":"W","id":1,"client":0,"call":0,"return":1,"subject":"a","ttl":-1,"batch":4,"batch_seq":1,"commit":true,"incr":-2,"outcome":"ok","seq":1,"total":0}
+{"kind":"publish","stream":"W","id":1,"client":0,"call":0,"return":1,"subject":"a","rollup_all":true,"ttl":-1,"batch":4,"batch_seq":1,"commit":true,"incr":-2,"outcome":"ok","seq":1,"total":0}
 {"kind":"consumer","stream":"W","consumer":"C","call":2,"return":3,"subject":"*","last_per_subject":true}
 {"kind":"watch","stream":"W","id":2,"client":0,"call":2,"return":4,"subject":"a","at":1,"consumer":"C","outcome":"ok","seq":2,"value":1,"messages":0}
 {"kind":"update","stream":"W","id":3,"client":0,"call":5,"max_msgs":3,"max_msgs_per_subject":2,"outcome":"unknown"}

@@ -56,7 +56,7 @@ func (s *Stream) operationLine(op *witness.Op) operationLine {
 		Call: &op.Call, Return: when(op.Outcome != history.Unknown, op.Return),
 		ExpectLast: when(op.ExpectLast.Set, op.ExpectLast.Seq), ExpectSubject: when(op.ExpectSubject.Set, op.ExpectSubject.Seq),
 		Subject: op.Subject, MsgID: op.MsgID, Rollup: op.Rollup, At: op.At, Keep: op.Keep, Bytes: op.Bytes, ClockError: op.ClockError,
-		Consumer: op.Consumer, Duplicate: op.Duplicate, Code: op.Code, Attempt: op.Attempt, TTL: op.TTL,
+		Consumer: op.Consumer, Duplicate: op.Duplicate, Code: op.Code, Attempt: op.Attempt, TTL: op.TTL, RollupAll: op.RollupAll,
 	}
 	if op.TTL == history.Never {
 		line.TTL = -1

@@ -23,6 +23,7 @@ func Describe(r *history.Record) string {
 	text.add(r.ExpectLast.Set, "expect_last=%d", r.ExpectLast.Seq)
 	text.add(r.ExpectSubject.Set, "expect_subject=%d", r.ExpectSubject.Seq)
 	text.add(r.Rollup, "rollup")
+	text.add(r.RollupAll, "rollup_all")
 	text.add(r.TTL != 0 && r.TTL != history.Never, "ttl=%v", time.Duration(r.TTL))
 	if r.Batch != nil {
 		text.add(true, "batch=%d/%d", r.Batch.ID, r.Batch.Seq)

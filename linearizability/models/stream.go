@@ -128,6 +128,9 @@ func (s *State) publish(r *history.Record) bool {
 	if r.Rollup {
 		s.rollUp(r)
 	}
+	if r.RollupAll {
+		s.remove(s.allButLast(1, "", 0)...)
+	}
 	s.limitStream(r)
 	return s.limits.Discard != DiscardNew || s.messages.len() <= before || s.mayFit(r)
 }

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -27,6 +28,8 @@ type Coverage struct {
 	// Searched counts the publishes and reads in the histories that are decided, and NotSearched the others by their reason.
 	Searched    int
 	NotSearched map[string]int
+	// Deliveries counts those of all consumers, and DeliveriesSearched those in the histories that are decided.
+	Deliveries, DeliveriesSearched int
 }
 
 // Add adds the counts of another run.
@@ -35,6 +38,8 @@ func (c *Coverage) Add(other Coverage) {
 	c.Violated += other.Violated
 	c.Undecided += other.Undecided
 	c.Searched += other.Searched
+	c.Deliveries += other.Deliveries
+	c.DeliveriesSearched += other.DeliveriesSearched
 	if c.NotSearched == nil {
 		c.NotSearched = map[string]int{}
 	}
@@ -55,7 +60,9 @@ func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
 	for _, v := range lossesFirst(slices.Clone(result.Violations)) {
 		found = append(found, Finding{Class: string(v.Class), Detail: v.Detail, At: v.At, HTML: v.HTML})
 	}
-	if result.Verdict == check.Undecided && !result.NotSearched {
+	// A user's plan may have a queue of any length, and its own checker follows every job. The summary still counts the history.
+	usersQueue := o.Answer != nil && h.rules.AcksRemove
+	if result.Verdict == check.Undecided && !result.NotSearched && !usersQueue {
 		found = append(found, Finding{Class: string(check.NoVerdict), Detail: sprintf("%s: %v", h.rules.Name, result)})
 	}
 	return found
@@ -83,7 +90,45 @@ func plannedHistory(p *plan.Plan, o *workload.Observations, stream int) streamHi
 		}
 		h.records = append(h.records, r)
 	}
+	h.records = append(h.records, plannedDeliveries(p, o, stream)...)
 	return h
+}
+
+// plannedDeliveries returns what the plan's consumers and watches have delivered from a stream.
+func plannedDeliveries(p *plan.Plan, o *workload.Observations, stream int) (records []history.Record) {
+	id := uint64(0)
+	for i := range o.History.Records {
+		id = max(id, o.History.Records[i].ID)
+	}
+	add := func(d *workload.Delivery, via *history.Consumer) *history.Record {
+		id++
+		records = append(records, history.Record{
+			ID: id, Kind: history.Deliver, Outcome: history.OK, Client: d.Client, Call: via.CreatedAfter, Return: d.At, Via: via,
+			Stream: p.Streams[stream].Name, Subject: d.Subject, Seq: d.StreamSeq, Value: cmp.Or(d.Value, history.Corrupt),
+		})
+		return &records[len(records)-1]
+	}
+
+	for i := range o.Deliveries {
+		if c := &p.Consumers[o.Deliveries[i].Consumer]; c.Stream == stream {
+			add(&o.Deliveries[i], &history.Consumer{Name: c.Name, CreatedBy: history.Never})
+		}
+	}
+	readable := served(o.Finals[stream]) && len(o.Finals[stream].Unread) == 0
+	for n, w := range o.Watches {
+		if w.Stream != stream {
+			continue
+		}
+		via := &history.Consumer{Name: sprintf("watch %d", n), CreatedAfter: w.Call, CreatedBy: w.Created, Filter: w.Filter, LastPerSubject: !w.All}
+		var previous workload.Delivery
+		for _, d := range w.Seen {
+			if r := add(&d, via); readable && d.ConsumerSeq == previous.ConsumerSeq+1 {
+				r.Kind, r.At, r.Messages = history.Watch, previous.StreamSeq, d.Pending
+			}
+			previous = d
+		}
+	}
+	return records
 }
 
 // clockError returns how much too early the message of a publish may expire, rounded up to milliseconds.
@@ -95,16 +140,25 @@ func clockError(clocks plan.Clocks, publish *history.Record, maxAge int64) int64
 	}))
 }
 
+// WrongClocks reports whether the clock of any server has been wrong in a run.
+func WrongClocks(p *plan.Plan, o *workload.Observations) bool {
+	return o.ClocksStepped || p.WrongClocks() || p.Drifts()
+}
+
 // scenarioHistory returns the history of a stream that the recorder covers.
 func scenarioHistory(p *plan.Plan, o *workload.Observations, s *recorder.Stream) streamHistory {
 	limits := s.Limits
 	rules := &check.Rules{
-		Name: s.Name, MaxMsgs: int(limits.MaxMsgs), MaxMsgsPerSubject: int(limits.MaxMsgsPerSubject), MaxAge: limits.MaxAge, MaxBytes: limits.MaxBytes,
+		Name: s.Name, MaxMsgs: s.Counts.MaxMsgs, MaxMsgsPerSubject: s.Counts.MaxMsgsPerSubject, MaxAge: limits.MaxAge, MaxBytes: limits.MaxBytes,
 		Vanishes: limits.MaxAge != 0 || limits.MaxBytes != 0, Forgets: true, Complete: true, StoredAt: s.StoredAt,
+		Discard: limits.Discard, AcksRemove: limits.AcksRemove(),
 	}
 	// The plan does not bound the clock steps that scenarios inject.
-	if wrongClocks := o.ClocksStepped || p.WrongClocks() || p.Drifts(); wrongClocks && limits.MaxAge != 0 {
-		rules.MaxAge, rules.MaxBytes, rules.ExpiresOutOfOrder = 0, 0, limits.MaxMsgsPerSubject <= 1
+	if !WrongClocks(p, o) {
+		rules.Window, rules.Remembers = s.Window/2, s.Window/2 // Servers measure it by the timestamps of their entries.
+	} else if limits.MaxAge != 0 {
+		updated := slices.ContainsFunc(s.Records, func(r history.Record) bool { return r.Kind == history.Update })
+		rules.MaxAge, rules.MaxBytes, rules.ExpiresOutOfOrder = 0, 0, rules.MaxMsgsPerSubject <= 1 || updated
 	}
 	return streamHistory{records: s.Records, rules: rules}
 }
@@ -124,7 +178,7 @@ func Scenarios(p *plan.Plan, o *workload.Observations) (found []Finding) {
 
 // CoverageOf returns what Judge and Scenarios have searched in a run. It leaves out streams to which nobody has published.
 func CoverageOf(p *plan.Plan, o *workload.Observations, failed bool) Coverage {
-	c := Coverage{NotSearched: map[string]int{}}
+	c := Coverage{NotSearched: map[string]int{}, Deliveries: o.Delivered}
 	leaveOut := func(reason string, operations int) {
 		if operations > 0 {
 			c.NotSearched[reason] += operations
@@ -151,7 +205,8 @@ func CoverageOf(p *plan.Plan, o *workload.Observations, failed bool) Coverage {
 		}
 	}
 
-	for _, s := range p.Streams {
+	for i, s := range p.Streams {
+		c.DeliveriesSearched += searchedDeliveries(o.Verdicts[s.Name], plannedDeliveries(p, o, i))
 		publishes, reads := countOperations(o.History.Records, s.Name)
 		count(s.Name, publishes+reads, publishes > 0)
 	}
@@ -161,8 +216,22 @@ func CoverageOf(p *plan.Plan, o *workload.Observations, failed bool) Coverage {
 		}
 		publishes, _ := countOperations(s.Records, s.Name)
 		count(s.Name, s.Recorded, publishes > 0)
+		c.DeliveriesSearched += searchedDeliveries(o.Verdicts[s.Name], s.Records)
 	}
 	return c
+}
+
+func searchedDeliveries(result check.Result, records []history.Record) (n int) {
+	decided := result.Verdict == check.Linearizable || result.Verdict == check.Violated
+	if !decided || slices.Contains(result.Unchecked, check.DeliveriesUnchecked) {
+		return 0
+	}
+	for i := range records {
+		if records[i].Delivers() {
+			n++
+		}
+	}
+	return n
 }
 
 func countOperations(records []history.Record, stream string) (publishes, reads int) {
@@ -181,7 +250,7 @@ func Files(p *plan.Plan, o *workload.Observations) (files []*historyfile.Stream)
 	add := func(h streamHistory) {
 		file := &historyfile.Stream{Rules: *h.rules, Final: h.final}
 		// A file measures the window in true time, which says nothing about servers whose clocks are wrong.
-		if p.WrongClocks() || p.Drifts() {
+		if WrongClocks(p, o) {
 			file.Rules.Window = 0
 		}
 		for _, r := range h.records {

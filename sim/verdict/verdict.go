@@ -9,6 +9,7 @@ import (
 
 	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/linearizability/models"
 	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
@@ -108,10 +109,14 @@ func Rules(p *plan.Plan, stream int) *check.Rules {
 	forgets := shortened || clocks.MayHavePassed(window*1_000_000, p.HealMillis*1_000_000)
 	// The checker measures the window between timestamps.
 	setback := clocks.Setback(end)
+	discard := models.DiscardOld
+	if s.KV {
+		discard = models.DiscardNew
+	}
 	return &check.Rules{
 		Name: s.Name, MaxMsgs: s.MaxMsgs, MaxMsgsPerSubject: s.MaxMsgsPerSubject,
 		Vanishes: s.MaxBytes != 0 || s.MaxAgeMillis != 0, MaxAge: s.MaxAgeMillis * 1_000_000, MaxBytes: int64(s.MaxBytes),
-		Window: window*1_000_000 - setback, Forgets: forgets, Complete: true,
+		Window: window*1_000_000 - setback, Forgets: forgets, Complete: true, Discard: discard,
 
 		ExpiresOutOfOrder: s.MaxAgeMillis != 0 && s.MaxMsgsPerSubject <= 1 && setback > 0,
 	}

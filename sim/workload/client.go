@@ -242,6 +242,7 @@ func (c *client) flush() {
 func (c *client) message(op *wire.Op) {
 	m := &message{subject: op.Subject, reply: op.Reply, header: op.Header, payload: op.Payload, status: response.Status(op.Header)}
 	c.load.checkDelivery(m)
+	c.recordReceived(m)
 	if string(op.Sid) != "in" {
 		if f := c.streams[string(op.Sid)]; f != nil {
 			f(m)
@@ -268,7 +269,7 @@ func (c *client) message(op *wire.Op) {
 // publishOnly publishes without waiting for an answer.
 func (c *client) publishOnly(m *wire.Msg) {
 	delete(c.load.writes, valueOf(m.Payload))
-	c.record(request{subject: string(m.Subject), header: m.Header, body: m.Payload}, len(m.Reply) > 0)
+	c.record(request{subject: string(m.Subject), header: m.Header, body: m.Payload}, m.Reply)
 	c.out = wire.AppendPub(c.out, m)
 	c.flush()
 }
@@ -281,7 +282,7 @@ func (c *client) request(r request, done func(m *message)) {
 	k.inBatch = bytes.Contains(r.header, []byte("Nats-Batch-Id"))
 	l.noteNeeds(k, r.body)
 	l.noteWrite(k, r.body)
-	k.recorded = c.record(r, false)
+	k.recorded = c.record(r, nil)
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
 	c.out = wire.AppendPub(c.out, &wire.Msg{

@@ -12,15 +12,22 @@ import (
 	"weir/spec/ident"
 )
 
-// record passes a request on to the recorder of scenarios, unless the plan's own history has it.
-func (c *client) record(r request, answerUnseen bool) *recorder.Call {
+// record passes a request on to the recorder of scenarios, unless the plan's own history has it. reply is as in recorder.Message.
+func (c *client) record(r request, reply []byte) *recorder.Call {
 	stream := targetOf(r.subject).stream
 	addressed := func(s plan.Stream) bool { return s.Name == stream || strings.HasPrefix(r.subject, s.Prefix+".") }
 	if !c.checksItself && slices.ContainsFunc(c.load.plan.Streams, addressed) {
 		return nil
 	}
-	return c.load.recorder.Begin(recorder.Request{
-		Client: c.index, User: c.user, Subject: r.subject, Header: r.header, Body: r.body, AnswerUnseen: answerUnseen,
+	return c.load.recorder.Begin(recorder.Message{
+		Client: c.index, User: c.user, Subject: r.subject, Header: r.header, Body: r.body, Reply: string(reply),
+	})
+}
+
+// recordReceived passes a message on to the recorder of scenarios.
+func (c *client) recordReceived(m *message) {
+	c.load.recorder.Receive(recorder.Message{
+		Client: c.index, User: c.user, Subject: string(m.subject), Reply: string(m.reply), Header: m.header, Body: m.payload,
 	})
 }
 

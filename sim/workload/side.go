@@ -78,6 +78,7 @@ func (s sideClient) Publish(r scenario.Request) {
 }
 
 func (s sideClient) Respond(to *scenario.Answer, body string) {
+	s.record(request{subject: string(to.Reply), body: []byte(body)}, nil)
 	s.out = wire.AppendPub(s.out, &wire.Msg{Subject: to.Reply, Payload: []byte(body)})
 }
 

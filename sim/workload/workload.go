@@ -42,6 +42,8 @@ type Observations struct {
 	// Recorded are the histories of the streams that scenarios have used. ClocksStepped says that a fault has set a clock on any site.
 	Recorded      []*recorder.Stream
 	ClocksStepped bool
+	// Delivered counts the deliveries to all clients, also to those of scenarios.
+	Delivered int
 	// Verdicts are the decisions on histories, by the names of their streams. Package verdict fills them in.
 	Verdicts map[string]check.Result
 	// Deliveries and Acks record the activity of pull consumers, ordered by time.
@@ -245,6 +247,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	l.Mirrors = make([]*MirrorFinal, len(p.Mirrors))
 	l.mirrorsRefused = make([]bool, len(p.Mirrors))
 	for i := range p.Streams {
+		l.recorder.NoteUnrecorded("$G", p.Streams[i].Name)
 		l.replicas = append(l.replicas, max(p.Streams[i].Replicas, 1))
 	}
 	l.Consumers = make([]*ConsumerState, len(p.Consumers))

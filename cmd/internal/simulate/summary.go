@@ -211,6 +211,8 @@ func (s *summary) print(w io.Writer) {
 		row("publishes and reads", "%d, of which Porcupine searched %d%%; the others:", h.Searched+rest, percent(h.Searched, h.Searched+rest))
 		list(h.NotSearched)
 	}
+	row("all deliveries", "%d with those of watches and scenarios, of which Porcupine searched %d%%",
+		h.Deliveries, percent(h.DeliveriesSearched, h.Deliveries))
 
 	row("requests", "%d, of which %d%% had to be served within 4 s for the run to pass", s.requests, percent(s.judged, s.requests))
 	row("stream entries", "%d, of which %d%% were compared with a second implementation", s.entries, percent(s.followed, s.entries))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -14,8 +15,13 @@ import (
 )
 
 const (
-	headerMsgID  = "Nats-Msg-Id"
-	headerRollup = "Nats-Rollup"
+	headerMsgID    = "Nats-Msg-Id"
+	headerRollup   = "Nats-Rollup"
+	headerBatchID  = "Nats-Batch-Id"
+	headerBatchSeq = "Nats-Batch-Sequence"
+	headerCommit   = "Nats-Batch-Commit"
+	headerSize     = "Nats-Msg-Size"
+	headerSource   = "Nats-Stream-Source"
 
 	// messageOverhead is more than a message counts against max_bytes beside what its client has sent.
 	messageOverhead = 64
@@ -26,33 +32,121 @@ func Bytes(subject string, header, payload []byte) int64 {
 	return int64(len(subject) + len(header) + len(payload) + messageOverhead)
 }
 
-// Request is a message that a client sends.
-type Request struct {
+// Message is what a client sends or receives.
+type Message struct {
 	Client int
 	// User is also the name of its account, and "" for the global account.
 	User, Subject string
-	Header, Body  []byte
-	// AnswerUnseen says that the request has a reply subject, but that Call.End will not get the answer.
-	AnswerUnseen bool
+	// Reply is "" for a request whose answer the client passes to Call.End.
+	Reply        string
+	Header, Body []byte
 }
+
+func (m *Message) account() string { return cmp.Or(m.User, "$G") }
 
 // Call is a recorded request.
-type Call struct {
-	stream   *Stream
-	position int
+type Call struct{ end func(header, payload []byte) }
+
+// End records an answer to the request. c may be nil.
+func (c *Call) End(header, payload []byte) {
+	if c != nil {
+		c.end(header, payload)
+	}
 }
 
-// Begin records a request that a client of the site sends now. It returns nil if the request is not a part of any history.
-func (s *Site) Begin(q Request) *Call {
-	st, r := s.decode(&q)
-	if st == nil {
-		return nil
+// Begin records a message that a client of the site sends now. It returns nil if no history needs the answer.
+func (s *Site) Begin(m Message) *Call {
+	if m.Reply == "" {
+		return s.begin(&request{Message: m})
 	}
+
+	// An answer to a shared reply subject may be that of any request. Those of a fast batch are about many messages.
+	inbox := [2]string{m.User, m.Reply}
+	_, shared := s.waiting[inbox]
+	q := &request{Message: m, answerUnseen: shared || strings.HasSuffix(m.Reply, "$FI")}
+	s.waiting[inbox] = s.begin(q)
+	if q.answerUnseen {
+		s.waiting[inbox] = nil
+	}
+	return nil
+}
+
+type request struct {
+	Message
+	answerUnseen bool
+}
+
+func (s *Site) begin(q *request) *Call {
+	if meta, isAck := response.ParseDelivery([]byte(q.Subject)); isAck {
+		return s.beginAck(&q.Message, meta)
+	}
+	if prefix, api, found := strings.Cut(q.Subject, ".API."); found && strings.HasPrefix(prefix, "$JS") {
+		if s.Linked != nil && prefix == "$JS."+s.Linked.domain {
+			s = s.Linked
+		}
+		return s.beginAPI(api, q)
+	}
+
+	account := q.account()
+	here, there := s.capturing(account, q.Subject), s.Linked.capturing(account, q.Subject)
 	switch {
-	case r.Kind == history.Purge || r.Kind == history.DeleteMsg:
+	case here == nil && there == nil:
+		return nil
+	case here == nil:
+		s, here = s.Linked, there
+	case there != nil:
+		s.streamNamed(account, here.Name).leaveOut(OtherForms) // Either stream may answer first.
+		s.Linked.streamNamed(account, there.Name).leaveOut(OtherForms)
+	}
+	st := s.streamNamed(account, here.Name)
+	return st.begin(st.decodePublish(&q.Message), q)
+}
+
+func (s *Site) beginAPI(api string, q *request) *Call {
+	var st *Stream
+	var key string
+	addresses := func(prefix string) bool {
+		rest, found := strings.CutPrefix(api, prefix)
+		if found {
+			var name string
+			name, key, _ = strings.Cut(rest, ".")
+			st = s.streamNamed(q.account(), name)
+		}
+		return found
+	}
+
+	switch {
+	case addresses("STREAM.INFO."):
+		return st.begin(history.Record{Kind: history.Info}, q)
+	case addresses("DIRECT.GET."), addresses("STREAM.MSG.GET."):
+		return st.begin(decodeGet(key, q.Body), q)
+	case addresses("STREAM.PURGE."):
+		return st.begin(st.decodeRemoval(history.Purge, q.Body), q)
+	case addresses("STREAM.MSG.DELETE."):
+		return st.begin(st.decodeRemoval(history.DeleteMsg, q.Body), q)
+	case addresses("STREAM.RESTORE."), addresses("STREAM.DELETE.") && st.group != 0:
+		st.leaveOut(Changed)
+	case addresses("STREAM.CREATE."):
+		s.run.noteOrigins(q.Body)
+	case addresses("STREAM.UPDATE."):
+		s.run.noteOrigins(q.Body)
+		return st.begin(st.decodeUpdate(q.Body), q)
+	case addresses("CONSUMER.CREATE."), addresses("CONSUMER.DURABLE.CREATE."):
+		name, _, _ := strings.Cut(key, ".")
+		return st.beginCreation(name, q.Body)
+	case addresses("CONSUMER.DELETE."), addresses("CONSUMER.RESET."):
+		st.noteConsumerChanged(key)
+	}
+	return nil
+}
+
+// begin counts an operation, and adds it to the history. A record without a kind stands for a read that the model lacks.
+func (st *Stream) begin(r history.Record, q *request) *Call {
+	switch {
+	case r.Kind == history.Purge || r.Kind == history.DeleteMsg || r.Kind == history.Update:
 	case st.ended != "":
 		st.LeftOut[st.ended]++
-	case r.Kind == 0 || q.AnswerUnseen:
+	case r.Kind == 0 || q.answerUnseen:
 		st.LeftOut[OtherForms]++
 	default:
 		st.Recorded++
@@ -61,88 +155,39 @@ func (s *Site) Begin(q Request) *Call {
 		return nil
 	}
 
-	r.ID, r.Client, r.Call, r.Return = uint64(len(st.Records)+1), q.Client, st.site.world.Now(), history.Never
-	st.Records, st.payloads = append(st.Records, r), append(st.payloads, checksum(q.Body))
-	return &Call{st, len(st.Records) - 1}
+	r.Client, r.Call, r.Return = q.Client, st.site.world.Now(), history.Never
+	op := &operation{st, st.add(r, contentOf(q.Subject, q.Header, q.Body))}
+	return &Call{end: op.end}
 }
 
-// decode returns the stream that a request writes or reads, or nil. A record without a kind stands for a read that the model lacks.
-func (s *Site) decode(q *Request) (*Stream, history.Record) {
-	account := cmp.Or(q.User, "$G")
-	if prefix, api, found := strings.Cut(q.Subject, ".API."); found && strings.HasPrefix(prefix, "$JS") {
-		if s.Linked != nil && prefix == "$JS."+s.Linked.domain {
-			s = s.Linked
+// noteOrigins notes the streams that a configuration copies from.
+func (r *Run) noteOrigins(body []byte) {
+	type origin struct{ Name string }
+	var config struct {
+		Mirror  origin
+		Sources []origin
+	}
+	if json.Unmarshal(body, &config) == nil {
+		for _, o := range append(config.Sources, config.Mirror) {
+			r.consumedUnseen[o.Name] = true
 		}
-		return s.decodeAPI(account, api, q.Body)
 	}
-
-	here, there := s.capturing(account, q.Subject), s.Linked.capturing(account, q.Subject)
-	switch {
-	case here == nil && there == nil:
-		return nil, history.Record{}
-	case here == nil:
-		s, here = s.Linked, there
-	case there != nil:
-		s.streamNamed(account, here.Name).leaveOut(OtherForms) // Either stream may answer first.
-		s.Linked.streamNamed(account, there.Name).leaveOut(OtherForms)
-	}
-	st := s.streamNamed(account, here.Name)
-	return st, st.decodePublish(q)
 }
 
-func (st *Stream) decodePublish(q *Request) history.Record {
-	r := history.Record{Kind: history.Publish, Subject: q.Subject, Bytes: Bytes(q.Subject, q.Header, q.Body)}
-	if len(q.Header) == 0 || st.ended != "" {
-		return r
-	}
-
-	field := func(name string) string { return response.Field(q.Header, name) }
-	expected := func(name string) history.Expected {
-		seq, err := strconv.ParseUint(field(name), 10, 64)
-		return history.Expected{Set: err == nil, Seq: seq}
-	}
-	r.MsgID, r.Rollup = field(headerMsgID), field(headerRollup) != ""
-	r.ExpectLast, r.ExpectSubject = expected("Nats-Expected-Last-Sequence"), expected("Nats-Expected-Last-Subject-Sequence")
-
-	rollsUpAll := r.Rollup && field(headerRollup) != "sub"
-	if rollsUpAll || field("Nats-Batch-Id") != "" || field("Nats-Expected-Last-Subject-Sequence-Subject") != "" {
-		st.leaveOut(OtherFeature)
-	}
-	return r
-}
-
-func (s *Site) decodeAPI(account, api string, body []byte) (*Stream, history.Record) {
-	var st *Stream
-	var key string
-	addresses := func(prefix string) bool {
-		rest, found := strings.CutPrefix(api, prefix)
-		if found {
-			var name string
-			name, key, _ = strings.Cut(rest, ".")
-			st = s.streamNamed(account, name)
-		}
-		return found
-	}
-
-	switch {
-	case addresses("STREAM.INFO."):
-		return st, history.Record{Kind: history.Info}
-	case addresses("DIRECT.GET."), addresses("STREAM.MSG.GET."):
-		return st, decodeGet(key, body)
-	case addresses("STREAM.PURGE."):
-		return st, st.decodeRemoval(history.Purge, body)
-	case addresses("STREAM.MSG.DELETE."):
-		return st, st.decodeRemoval(history.DeleteMsg, body)
-	case addresses("STREAM.RESTORE."), addresses("STREAM.DELETE.") && st.group != 0:
+// decodeUpdate goes by the request, because the catalog does not show an update that is undone before the next look.
+func (st *Stream) decodeUpdate(body []byte) history.Record {
+	var config jsapi.StreamConfig
+	if json.Unmarshal(body, &config) != nil || limitsOf(&config) != st.Limits || beyondModel(&config) != "" {
 		st.leaveOut(Changed)
-	case addresses("STREAM.UPDATE."):
-		// The catalog does not show an update that is undone before the next look.
-		var config jsapi.StreamConfig
-		if json.Unmarshal(body, &config) != nil || limitsOf(&config) != st.Limits || beyondModel(&config) != "" {
-			st.leaveOut(Changed)
-		}
 	}
-	return nil, history.Record{}
+
+	st.allowsSchedules = st.allowsSchedules || config.AllowMsgSchedules
+	counts := countsOf(&config)
+	if st.ended == "" && !slices.Contains(st.counts, counts) {
+		st.counts = append(st.counts, counts)
+	}
+	st.Window = min(st.Window, cmp.Or(int64(config.DuplicateWindow), st.Window))
+	return history.Record{Kind: history.Update, Limits: &counts}
 }
 
 func decodeGet(key string, body []byte) history.Record {
@@ -174,20 +219,23 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 	if len(body) > 0 && json.Unmarshal(body, &removal) != nil {
 		st.leaveOut(OtherForms)
 	}
-	if kind == history.Purge && removal.Seq > uint64(len(st.stored().messages))+1 {
+	if kind == history.Purge && removal.Seq > st.stored().last+1 {
 		st.leaveOut(OtherFeature) // It may skip sequences.
 	}
 	return history.Record{Kind: kind, Subject: removal.Filter, At: removal.Seq, Keep: removal.Keep}
 }
 
-// End records the first answer to a request. c may be nil.
-func (c *Call) End(header, payload []byte) {
-	if c == nil {
-		return
-	}
-	c.stream.site.refresh(c.stream)
-	r := &c.stream.Records[c.position]
-	if c.stream.ended != "" || r.Outcome != history.Unknown {
+// operation is a request in the history of a stream.
+type operation struct {
+	stream   *Stream
+	position int
+}
+
+// end records the first answer that decides the operation.
+func (op *operation) end(header, payload []byte) {
+	op.stream.site.refresh(op.stream)
+	r := &op.stream.Records[op.position]
+	if op.stream.ended != "" || r.Outcome != history.Unknown {
 		return
 	}
 
@@ -195,17 +243,17 @@ func (c *Call) End(header, payload []byte) {
 	case response.Status(header) == response.NoResponders:
 		r.Outcome = refusal.NoResponders().Apply(r, refusal.Weir)
 	case len(header) > 0:
-		r.Outcome = c.decodeDirect(r, header, payload)
+		r.Outcome = op.decodeDirect(r, header, payload)
 	default:
-		r.Outcome = c.decodeJSON(r, payload)
+		r.Outcome = op.decodeJSON(r, payload)
 	}
 	if r.Outcome != history.Unknown {
-		r.Return = c.stream.site.world.Now()
+		r.Return = op.stream.site.world.Now()
 	}
 }
 
 // decodeDirect reads the answer to a direct get. To other requests, an answer with a header is a status that decides nothing.
-func (c *Call) decodeDirect(r *history.Record, header, payload []byte) history.Outcome {
+func (op *operation) decodeDirect(r *history.Record, header, payload []byte) history.Outcome {
 	if r.Kind != history.GetLast && r.Kind != history.GetSeq {
 		return history.Unknown
 	}
@@ -216,15 +264,15 @@ func (c *Call) decodeDirect(r *history.Record, header, payload []byte) history.O
 	if err != nil {
 		return history.Unknown
 	}
-	r.Seq, c.stream.payloads[c.position] = seq, checksum(payload)
+	r.Seq, op.stream.contents[op.position].payload = seq, checksum(payload)
 	return history.OK
 }
 
-func (c *Call) decodeJSON(r *history.Record, payload []byte) history.Outcome {
+func (op *operation) decodeJSON(r *history.Record, payload []byte) history.Outcome {
 	var answer struct {
 		Error              *response.Error
-		Stream             string
-		Seq, Purged        uint64
+		Stream, Val        string
+		Seq, Purged, Count uint64
 		Duplicate, Success bool
 		State              *response.StreamState
 		Message            *struct {
@@ -236,16 +284,23 @@ func (c *Call) decodeJSON(r *history.Record, payload []byte) history.Outcome {
 	switch err := json.Unmarshal(payload, &answer); {
 	case err != nil:
 		return history.Unknown
-	case r.Kind == history.Publish && answer.Stream != c.stream.name && !answer.Error.NotStored():
+	case r.Kind == history.Publish && answer.Stream != op.stream.name && !answer.Error.NotStored():
 		return history.Unknown // A subscriber has answered, or a stream that has taken the subject over.
 	case answer.Error != nil:
 		return answer.Error.Apply(r, refusal.Weir)
+	case r.Batch != nil:
+		op.stream.commitBatch(r.Batch.ID, answer.Count, answer.Seq)
+		return r.Outcome
 	case r.Kind == history.Publish:
 		r.Seq, r.Duplicate = answer.Seq, answer.Duplicate
+		if sent := &op.stream.contents[op.position]; sent.incr != "" && !r.Duplicate {
+			r.Counter, sent.payload = counterOf(sent.incr, answer.Val), checksum([]byte(`{"val":"`+answer.Val+`"}`))
+		}
+	case r.Kind == history.Update:
 	case answer.State != nil:
 		r.Seq, r.First, r.Messages = answer.State.Last, answer.State.First, answer.State.Messages
 	case answer.Message != nil:
-		r.Seq, c.stream.payloads[c.position] = answer.Message.Seq, checksum(answer.Message.Data)
+		r.Seq, op.stream.contents[op.position].payload = answer.Message.Seq, checksum(answer.Message.Data)
 	case answer.Success:
 		r.Messages = answer.Purged
 	default:

@@ -1,4 +1,5 @@
-// Package recorder makes histories of what the clients of scenarios do with streams. It reads their requests and answers, and sends nothing.
+// Package recorder makes histories of what the clients of scenarios do with streams. It reads their requests, answers and deliveries,
+// and sends nothing.
 //
 // It also looks into the servers: at the catalog, for the stream and the limits that a request meets, and at the stored messages, for the
 // sequences of unanswered publishes and for writers that it does not see. No answer is ever corrected from there.
@@ -8,21 +9,21 @@ import (
 	"cmp"
 	"hash/crc32"
 	"slices"
+	"strings"
 
 	"weir/linearizability/history"
+	"weir/linearizability/models"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/sim/internal/invariant"
-	"weir/sim/internal/response"
 	"weir/spec/ident"
 )
 
 // The reasons why operations are not searched, as a summary names them.
 const (
-	AckRetention = "work queue or interest"
 	Copies       = "mirror or source"
-	TTLs         = "TTLs or schedules"
+	Schedules    = "schedules"
 	OtherFeature = "other stream features"
 	Changed      = "stream changed or replaced"
 	OtherWriters = "unrecorded writers"
@@ -31,32 +32,46 @@ const (
 )
 
 // Run holds the recorders of a run. The zero value has none.
-type Run struct{ sites []*Site }
+type Run struct {
+	// Deliveries counts all that clients have received, whether or not a history has them.
+	Deliveries int
+
+	sites []*Site
+	// consumedUnseen has the names of the streams with consumers that are not recorded, such as those of mirrors.
+	consumedUnseen map[string]bool
+}
 
 // Site records the streams of one server or cluster.
 type Site struct {
 	// Linked is the site at the other end of leaf links, or nil.
 	Linked *Site
 
+	run     *Run
 	domain  string
 	world   World
 	checker *invariant.Checker
 	streams []*Stream
 	byName  map[[2]string]*Stream // by account and name
 	stored  map[ident.Group]*contents
+	// waiting has the requests with reply subjects of their own, by user and subject. It has nil for a subject that was used twice.
+	waiting map[[2]string]*Call
 }
 
 // World is what a recorder needs of the simulation.
 type World interface {
 	Now() int64
+	Boots() int
 	Damaged(concerns func(stream string) bool) bool
 }
 
 // Stream is the history of one stream.
 type Stream struct {
 	// Name is unique in the run.
-	Name    string
-	Limits  Limits
+	Name   string
+	Limits Limits
+	// Counts are the limits with which the stream began, and Window is its shortest duplicate window.
+	Counts  history.Limits
+	Window  int64
 	Records []history.Record
 	// StoredAt has the sequences of the unanswered publishes in Records, by their IDs. It has a refused publish if no other one
 	// explains a stored message.
@@ -66,31 +81,50 @@ type Stream struct {
 	LeftOut  map[string]int
 
 	site *Site
-	// ended is why the recording has stopped, or "". The servers had stored storedAtEnd messages by then.
+	// ended is why the recording has stopped, or "". The servers had reached the sequence storedAtEnd by then.
 	ended         string
-	storedAtEnd   int
+	storedAtEnd   uint64
 	account, name string
 	group         ident.Group
 	version       uint64
-	payloads      []uint32 // the checksum of what each record has written or read
+	// volatile says that a restart may empty the stream. boots is World.Boots when the recorder first saw the stream.
+	volatile, allowsSchedules bool
+	boots                     int
+	// counts has Counts, and the other limits that updates have asked for.
+	counts   []history.Limits
+	contents []content // of each record
+
+	// batchIDs numbers the atomic batches, and members has the positions of their publishes.
+	batchIDs map[string]uint64
+	members  map[history.Member][]int
+
+	consumers     []*consumer
+	consumerNamed map[string]*consumer
+	acks          map[uint64][]*ack // by sequence
 }
 
-// Limits are those of a stream's configuration; 0 is none.
-type Limits struct{ MaxMsgs, MaxMsgsPerSubject, MaxBytes, MaxAge int64 }
-
-// contents is what the servers have stored in a stream.
-type contents struct {
-	// messages has a fingerprint for each sequence from 1 on. broken says that a sequence was skipped.
-	messages []uint64
-	broken   bool
+// Limits are the parts of a stream's configuration that must stay the same during a history; 0 is no limit.
+type Limits struct {
+	MaxBytes, MaxAge int64
+	Retention        jsapi.RetentionPolicy
+	Discard          models.Discard
+	// refusedAbove is max_msgs_per_subject with discard_new_per_subject, which an update does not apply to the stored messages.
+	refusedAbove                      int64
+	hasCounters, ignoresCopiedRollups bool
 }
 
-// skipped stands in place of a fingerprint for the first sequence that was skipped.
-const skipped = 0
+// AcksRemove reports whether the stream is a work queue or has interest retention.
+func (l Limits) AcksRemove() bool { return l.Retention != jsapi.LimitsRetention }
 
 // Add returns a recorder for the servers of a JetStream domain.
 func (r *Run) Add(domain string, w World, checker *invariant.Checker) *Site {
-	s := &Site{domain: domain, world: w, checker: checker, byName: map[[2]string]*Stream{}, stored: map[ident.Group]*contents{}}
+	s := &Site{
+		run: r, domain: domain, world: w, checker: checker,
+		byName: map[[2]string]*Stream{}, stored: map[ident.Group]*contents{}, waiting: map[[2]string]*Call{},
+	}
+	if r.sites == nil {
+		r.consumedUnseen = map[string]bool{}
+	}
 	r.sites = append(r.sites, s)
 
 	other := checker.OnStored
@@ -103,38 +137,16 @@ func (r *Run) Add(domain string, w World, checker *invariant.Checker) *Site {
 	return s
 }
 
-func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
-	c := s.stored[group]
-	if c == nil {
-		c = &contents{}
-		s.stored[group] = c
-	}
-	if c.broken || stored.Seq <= uint64(len(c.messages)) {
-		return
-	}
-	c.broken = stored.Seq != uint64(len(c.messages))+1
-	rollup := response.Field(stored.Header, headerRollup) != ""
-	mark := fingerprint(string(stored.Subject), response.Field(stored.Header, headerMsgID), rollup, checksum(stored.Payload))
-	if c.broken {
-		mark = skipped
-	}
-	c.messages = append(c.messages, mark)
-}
-
 func checksum(data []byte) uint32 { return crc32.ChecksumIEEE(data) }
-
-func fingerprint(subject, msgID string, rollup bool, payload uint32) uint64 {
-	if rollup {
-		payload = ^payload
-	}
-	return uint64(checksum([]byte(subject+" "+msgID)))<<32 | uint64(payload)
-}
 
 // streamNamed returns the history of a name, whether or not such a stream exists now.
 func (s *Site) streamNamed(account, name string) *Stream {
 	st := s.byName[[2]string{account, name}]
 	if st == nil {
-		st = &Stream{LeftOut: map[string]int{}, site: s, account: account, name: name}
+		st = &Stream{
+			LeftOut: map[string]int{}, site: s, account: account, name: name,
+			batchIDs: map[string]uint64{}, members: map[history.Member][]int{}, consumerNamed: map[string]*consumer{}, acks: map[uint64][]*ack{},
+		}
 		s.streams, s.byName[[2]string{account, name}] = append(s.streams, st), st
 	}
 	s.refresh(st)
@@ -153,8 +165,15 @@ func (s *Site) capturing(account, subject string) *meta.Stream {
 	return catalog.ByGroup(catalog.StreamOf(account, []byte(subject)))
 }
 
-// refresh compares what is known of a stream with the catalog.
+// refresh compares what is known of a stream with the catalog and the servers.
 func (s *Site) refresh(st *Stream) {
+	s.readCatalog(st)
+	if st.volatile && s.world.Boots() != cmp.Or(st.stored().boots, st.boots) {
+		st.leaveOut(DataLoss)
+	}
+}
+
+func (s *Site) readCatalog(st *Stream) {
 	catalog := s.checker.NewestCatalog()
 	if catalog == nil || st.ended != "" && st.group != 0 {
 		return
@@ -166,30 +185,43 @@ func (s *Site) refresh(st *Stream) {
 
 	st.leaveOut(beyondModel(entry.Config))
 	if st.group == 0 {
-		st.group, st.Limits = entry.Group, limitsOf(entry.Config)
+		st.group, st.Limits, st.Counts = entry.Group, limitsOf(entry.Config), countsOf(entry.Config)
+		st.Window, st.counts = int64(entry.Config.DuplicateWindow), []history.Limits{st.Counts}
+		st.volatile, st.boots = entry.Config.Storage == jsapi.MemoryStorage && entry.Config.Replicas <= 1, s.world.Boots()
 	}
-	if entry.Group != st.group || limitsOf(entry.Config) != st.Limits {
+	if entry.Group != st.group || limitsOf(entry.Config) != st.Limits || !slices.Contains(st.counts, countsOf(entry.Config)) {
 		st.leaveOut(Changed)
 	}
-	st.version = entry.Version
+	st.allowsSchedules = st.allowsSchedules || entry.Config.AllowMsgSchedules
+	st.version, st.Window = entry.Version, min(st.Window, int64(entry.Config.DuplicateWindow))
 }
 
 func limitsOf(c *jsapi.StreamConfig) Limits {
-	return Limits{max(c.MaxMsgs, 0), max(c.MaxMsgsPerSubject, 0), max(c.MaxBytes, 0), int64(c.MaxAge)}
+	l := Limits{MaxBytes: max(c.MaxBytes, 0), MaxAge: int64(c.MaxAge), Retention: c.Retention, Discard: models.DiscardOld}
+	if c.Discard == jsapi.DiscardNew {
+		l.Discard = models.DiscardNew
+	}
+	if c.DiscardNewPerSubject {
+		l.refusedAbove = c.MaxMsgsPerSubject
+	}
+	l.hasCounters, l.ignoresCopiedRollups = c.AllowMsgCounter, len(c.Sources) > 0 && (!c.AllowRollup || c.DenyPurge)
+	return l
+}
+
+func countsOf(c *jsapi.StreamConfig) history.Limits {
+	return history.Limits{MaxMsgs: int(max(c.MaxMsgs, 0)), MaxMsgsPerSubject: int(max(c.MaxMsgsPerSubject, 0))}
 }
 
 // beyondModel returns why the model does not cover a configuration, or "".
 func beyondModel(c *jsapi.StreamConfig) string {
 	switch {
-	case c.Retention != jsapi.LimitsRetention:
-		return AckRetention
-	case c.Mirror != nil || len(c.Sources) > 0:
-		return Copies
-	case c.AllowMsgTTL || c.AllowMsgSchedules || c.SubjectDeleteMarkerTTL != 0:
-		return TTLs
-	case c.AllowMsgCounter || c.AllowBatched || c.SubjectTransform != nil || c.FirstSeq > 1 || c.Sealed:
+	case c.Mirror != nil || len(c.Sources) > 0 && c.Retention == jsapi.InterestRetention:
+		return Copies // Both skip sequences.
+	case strings.HasPrefix(c.Name, "$MQTT"):
+		return OtherWriters // The gateways also remove messages.
+	case c.SubjectTransform != nil || c.FirstSeq > 1 || c.Sealed:
 		return OtherFeature
-	case c.Storage == jsapi.MemoryStorage || c.PersistMode == jsapi.AsyncPersist:
+	case c.PersistMode == jsapi.AsyncPersist:
 		return OtherFeature // A restart may lose acknowledged messages.
 	default:
 		return ""
@@ -199,10 +231,22 @@ func beyondModel(c *jsapi.StreamConfig) string {
 // NoteLoss ends the history of a stream that is made to lose acknowledged messages.
 func (s *Site) NoteLoss(account, name string) { s.streamNamed(account, name).leaveOut(DataLoss) }
 
+// NoteUnrecorded ends the history of a stream that clients use without telling the recorder.
+func (s *Site) NoteUnrecorded(account, name string) {
+	s.streamNamed(account, name).leaveOut(OtherWriters)
+}
+
+// add appends an operation to the history, and returns its position.
+func (st *Stream) add(r history.Record, c content) int {
+	r.ID = uint64(len(st.Records) + 1)
+	st.Records, st.contents = append(st.Records, r), append(st.contents, c)
+	return len(st.Records) - 1
+}
+
 // leaveOut ends the recording of a stream, unless reason is "". The history so far stays valid: its open requests get no answer any more.
 func (st *Stream) leaveOut(reason string) {
 	if st.ended == "" && reason != "" {
-		st.ended, st.storedAtEnd = reason, len(st.stored().messages)
+		st.ended, st.storedAtEnd = reason, st.stored().last
 	}
 }
 
@@ -214,12 +258,13 @@ func (st *Stream) discard(reason string) {
 
 func (st *Stream) stored() *contents { return cmp.Or(st.site.stored[st.group], &contents{}) }
 
-// Finish returns the histories of all streams that clients have written or read. It must be called only once.
-func (r *Run) Finish() (streams []*Stream) {
+// Finish returns the histories of all streams that clients have written or read. It must be called only once. With wrongClocks,
+// a TTL may end at any time.
+func (r *Run) Finish(wrongClocks bool) (streams []*Stream) {
 	taken := map[string]bool{}
 	for _, s := range r.sites {
 		for _, st := range s.streams {
-			if st.group == 0 || st.Recorded+len(st.LeftOut) == 0 {
+			if st.group == 0 || len(st.Records)+len(st.LeftOut) == 0 {
 				continue
 			}
 
@@ -231,70 +276,11 @@ func (r *Run) Finish() (streams []*Stream) {
 
 			if s.checker.Waived() || s.world.Damaged(func(name string) bool { return name == st.name }) {
 				st.discard(DataLoss)
-			} else {
-				st.resolve()
+			} else if len(st.Records) > 0 {
+				st.resolve(wrongClocks)
 			}
 			streams = append(streams, st)
 		}
 	}
 	return streams
-}
-
-// resolve names the publish behind each stored message and each value that was read, and drops the publishes that came to nothing.
-func (st *Stream) resolve() {
-	messages := st.stored().messages
-	if st.ended != "" {
-		messages = messages[:st.storedAtEnd]
-	}
-
-	writers := map[uint64]int{}
-	unanswered := map[uint64][]int{} // by fingerprint
-	refused := map[uint64]uint64{}   // IDs by fingerprint
-	for i := range st.Records {
-		if r := &st.Records[i]; r.Stored() {
-			writers[r.Seq] = i
-		} else if r.Kind == history.Publish && r.Outcome == history.Unknown {
-			mark := fingerprint(r.Subject, r.MsgID, r.Rollup, st.payloads[i])
-			unanswered[mark] = append(unanswered[mark], i)
-		} else if r.Kind == history.Publish && r.Outcome == history.Rejected {
-			refused[fingerprint(r.Subject, r.MsgID, r.Rollup, st.payloads[i])] = r.ID
-		}
-	}
-
-	st.StoredAt = map[uint64]uint64{}
-	for n, mark := range messages {
-		seq, candidates := uint64(n+1), unanswered[mark]
-		if _, known := writers[seq]; known && mark != skipped {
-			continue
-		}
-		if len(candidates) == 0 && refused[mark] != 0 {
-			st.StoredAt[refused[mark]] = seq
-			continue
-		}
-		if len(candidates) == 0 {
-			st.discard(OtherWriters)
-			return
-		}
-
-		// Of equal messages, the earliest fits whenever any does. It need not be the one whose condition held.
-		first := &st.Records[candidates[0]]
-		if len(candidates) > 1 {
-			for _, i := range candidates[:2] {
-				st.Records[i].ExpectLast, st.Records[i].ExpectSubject = history.Expected{}, history.Expected{}
-			}
-		}
-		writers[seq], st.StoredAt[first.ID], unanswered[mark] = candidates[0], seq, candidates[1:]
-	}
-
-	for i := range st.Records {
-		r := &st.Records[i]
-		r.Stream = st.Name
-		gets := r.Kind == history.GetLast || r.Kind == history.GetSeq
-		if w, known := writers[r.Seq]; gets && known && st.payloads[w] == st.payloads[i] {
-			r.Value = st.Records[w].ID
-		}
-	}
-	st.Records = slices.DeleteFunc(st.Records, func(r history.Record) bool {
-		return r.Kind == history.Publish && r.Outcome == history.Unknown && st.StoredAt[r.ID] == 0
-	})
 }

@@ -82,8 +82,11 @@ type Delivery struct {
 
 // ParseDelivery reads "$JS.ACK.stream.consumer.count.sseq.cseq.time.pending".
 func ParseDelivery(reply []byte) (Delivery, bool) {
+	if !bytes.HasPrefix(reply, []byte("$JS.ACK.")) {
+		return Delivery{}, false
+	}
 	parts := bytes.Split(reply, []byte("."))
-	if len(parts) != 9 || string(parts[0]) != "$JS" || string(parts[1]) != "ACK" {
+	if len(parts) != 9 {
 		return Delivery{}, false
 	}
 	var n [5]uint64

@@ -190,6 +190,7 @@ func (c *Client) handle(op *wire.Op) {
 		c.pongs++
 	case wire.KindMsg:
 		m := &Message{Subject: string(op.Subject), Reply: string(op.Reply), Header: bytes.Clone(op.Header), Payload: bytes.Clone(op.Payload)}
+		c.site.recorder.Receive(c.forRecorder(m))
 		dispatch(c.subscriptions, string(op.Sid), m)
 	case wire.KindErr:
 		if !c.expectsError && !c.handshakeTimedOut(op) {

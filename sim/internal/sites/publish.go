@@ -11,9 +11,9 @@ func (c *Client) PublishMessage(m *Message) {
 	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(m.Subject), Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload}))
 }
 
-// record adds a message to the history of its stream, if it has one. An answer to m.Reply is not recorded.
-func (c *Client) record(m *Message) *recorder.Call {
-	return c.site.recorder.Begin(recorder.Request{
-		Client: c.number, User: c.user, Subject: m.Subject, Header: m.Header, Body: m.Payload, AnswerUnseen: m.Reply != "",
-	})
+// record adds a message that the client sends to the history of its stream, if it has one.
+func (c *Client) record(m *Message) *recorder.Call { return c.site.recorder.Begin(c.forRecorder(m)) }
+
+func (c *Client) forRecorder(m *Message) recorder.Message {
+	return recorder.Message{Client: c.number, User: c.user, Subject: m.Subject, Reply: m.Reply, Header: m.Header, Body: m.Payload}
 }
