@@ -15,6 +15,7 @@ import (
 
 	"weir/sim/weirtest"
 	"weir/sim/weirtest/faultgen"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestOneInstanceLeadsAtATimeAndADeadLeaderIsReplaced(t *testing.T) {
+	gate.Only(t, "simulates many runs")
 	const faultsLast = 3 * TTL
 
 	faultgen.Check(t, 3, faultsLast, rapid.IntRange(2, 4), func(t faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, instances int) {

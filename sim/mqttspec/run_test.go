@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 	. "weir/transport/mqttwire"
 )
 
@@ -46,7 +47,10 @@ func eachCheck(t *testing.T, checks []check, run func(t *testing.T, c check, v V
 }
 
 func TestOneServer(t *testing.T)    { testWeir(t, 1, checks()) }
-func TestThreeServers(t *testing.T) { testWeir(t, 3, sessionChecks()) }
+func TestThreeServers(t *testing.T) {
+	gate.Only(t, "simulates a cluster for each check")
+	testWeir(t, 3, sessionChecks())
+}
 
 func testWeir(t *testing.T, servers int, checks []check) {
 	// Each simulation forces garbage collections, in which one thread would spin while it waits for another.

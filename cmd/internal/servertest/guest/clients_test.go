@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/node/embedded"
+	"weir/spec/gate"
 )
 
 func noError(t *testing.T, err error) {
@@ -42,6 +43,7 @@ func loadedServer(t *testing.T) (c *clients, js jetstream.JetStream) {
 }
 
 func TestEachLossIsNoticed(t *testing.T) {
+	gate.Only(t, "loads a real server for each stream")
 	for _, name := range (&clients{flows: usualFlows()}).unserved() {
 		t.Run(name, func(t *testing.T) {
 			c, js := loadedServer(t)
