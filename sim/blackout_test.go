@@ -11,6 +11,7 @@ import (
 // sync is there afterwards, and everything that they acknowledge then.
 func TestBlackoutCostsTheNewestMessages(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for seed := range uint64(4) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

@@ -14,6 +14,7 @@ import (
 // damage is logged, and once the bytes are restored every acknowledged write is back.
 func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	struck := map[bool]int{}
 	for seed := range uint64(12) {

@@ -11,6 +11,7 @@ import (
 // published a moment ago is found, as the verdict on early expiry says.
 func TestOneWrongClockExpiresNothing(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	noticed := 0
 	for seed := range uint64(10) {

@@ -11,6 +11,7 @@ import (
 // the end one of the three continues standalone.
 func TestOneServerBecomesAClusterAndBack(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

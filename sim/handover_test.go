@@ -12,6 +12,7 @@ import (
 // any fault.
 func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	requests := 0
 	for seed := range uint64(10) {
@@ -31,6 +32,7 @@ func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 // response with the connection, but none is told that there is no stream.
 func TestNoPublishIsRefusedWhileServersEnd(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for seed := range uint64(4) {
 		var faults []plan.Fault

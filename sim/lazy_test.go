@@ -10,6 +10,7 @@ import (
 // TestPowerLossInLazyModeCostsTheClusterNothing has servers that sync at an interval lose power one at a time.
 func TestPowerLossInLazyModeCostsTheClusterNothing(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

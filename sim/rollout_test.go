@@ -12,6 +12,7 @@ import (
 // TestRolloutThatTrustsHealthLosesNothing wipes one server after another under load, each as soon as the one before is healthy.
 func TestRolloutThatTrustsHealthLosesNothing(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for _, seed := range []uint64{1, 6} {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

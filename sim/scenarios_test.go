@@ -12,33 +12,58 @@ import (
 	"weir/spec/gate"
 )
 
-// seedsPerScenario is in how many runs each row of the table takes part at least.
+// seedsPerScenario is in how many runs of the gate each row of the table takes part at least.
 const seedsPerScenario = 10
 
 // TestEveryScenarioPasses asks for each row until it has had its runs. A run counts for all the rows that its seed draws.
 func TestEveryScenarioPasses(t *testing.T) {
 	gate.Only(t, "simulates many runs")
-	runs := map[string]int{}
+	t.Parallel()
+	runs := ordinaryRuns()
 	for _, row := range table.Rows {
 		t.Run(row.Name, func(t *testing.T) {
+			var seeds []uint64
 			if row.Alone {
-				for _, seed := range seedsAlone(row) {
-					t.Run(fmt.Sprint(seed), func(t *testing.T) {
-						t.Parallel()
-						runScenario(t, row.Name, 3, seed)
-					})
-				}
-				return
+				seeds = seedsAlone(row)
+			} else {
+				seeds = missingSeeds(row, runs)
 			}
 
-			// With the same seeds all these rows would meet the same faults.
-			for seed := uint64(crc32.ChecksumIEEE([]byte(row.Name))); runs[row.Name] < seedsPerScenario; seed++ {
-				for _, name := range runScenario(t, row.Name, 3, seed) {
-					runs[name]++
-				}
+			t.Parallel() // only now, because all rows share the counts
+			for _, seed := range seeds {
+				t.Run(fmt.Sprint(seed), func(t *testing.T) {
+					t.Parallel()
+					runScenario(t, row.Name, 3, seed)
+				})
 			}
 		})
 	}
+}
+
+// missingSeeds returns the seeds that a row still needs, and adds their runs to the counts.
+func missingSeeds(row *scenario.Row, runs map[string]int) (seeds []uint64) {
+	// With the same seeds all rows would meet the same faults.
+	first := uint64(crc32.ChecksumIEEE([]byte(row.Name)))
+	for i := range seedsPerScenario - runs[row.Name] {
+		seed := first + uint64(i)
+		seeds = append(seeds, seed)
+		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name})) {
+			runs[name]++
+		}
+	}
+	return seeds
+}
+
+// ordinaryRuns counts, for each row, the ordinary seeds of three servers in the gate that draw it. It leaves at least one run to the caller,
+// so that a subtest which is selected by its name tests something.
+func ordinaryRuns() map[string]int {
+	runs := map[string]int{}
+	for seed := range uint64(lastGateSeed + 1) {
+		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true})) {
+			runs[name] = min(runs[name]+1, seedsPerScenario-1)
+		}
+	}
+	return runs
 }
 
 // seedsAlone returns the seeds for a row that runs alone. Progress is judged only without random faults, so only two have any. Some rows
@@ -65,6 +90,7 @@ func seedsAlone(row *scenario.Row) (seeds []uint64) {
 
 func TestChosenSeedsOfScenariosPass(t *testing.T) {
 	gate.Only(t, "simulates long runs")
+	t.Parallel()
 
 	for _, c := range []struct {
 		scenario string
@@ -78,8 +104,8 @@ func TestChosenSeedsOfScenariosPass(t *testing.T) {
 	}
 }
 
-// runScenario runs a seed as it would be read from a file, and returns all its scenarios. A row may insist on another number of servers.
-func runScenario(t *testing.T, name string, nodes int, seed uint64) []string {
+// runScenario runs a seed as it would be read from a file. A row may insist on another number of servers.
+func runScenario(t *testing.T, name string, nodes int, seed uint64) {
 	t.Helper()
 	p, err := plan.Decode(plan.Generate(seed, plan.Options{Nodes: nodes, Swarm: true, Scenario: name}).Encode())
 	if err != nil || !slices.Contains(plan.ScenariosOf(p), name) {
@@ -90,5 +116,4 @@ func runScenario(t *testing.T, name string, nodes int, seed uint64) []string {
 		f := r.Findings[0]
 		t.Errorf("%s at %d ms: %s\nreplay: weir sim --nodes %d --scenario %s --replay %d", f.Class, f.At/1_000_000, f.Detail, nodes, name, seed)
 	}
-	return plan.ScenariosOf(p)
 }

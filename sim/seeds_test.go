@@ -35,6 +35,7 @@ func TestFirstSeedsPass(t *testing.T) {
 
 func TestRemainingSeedsPass(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	done := lastOfFirstSeeds(t)
 	for _, nodes := range []int{1, 3} {

@@ -10,6 +10,7 @@ import (
 // TestStreamsShrinkWhileAServerIsGone has streams give up replicas when one of them is on a server that never comes back.
 func TestStreamsShrinkWhileAServerIsGone(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

@@ -12,6 +12,7 @@ import (
 // other fault, whether that leads or follows.
 func TestWrongStateOfAStreamIsFoundAndReplaced(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	led, replaced := map[bool]int{}, 0
 	for seed := range uint64(10) {

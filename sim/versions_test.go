@@ -17,6 +17,7 @@ import (
 // raised and some not, or the profile tests less than it says.
 func TestMixedVersions(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	t.Parallel()
 
 	for _, nodes := range []int{1, 3} {
 		var formats []string
