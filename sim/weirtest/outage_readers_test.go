@@ -143,9 +143,21 @@ func (r *outageReader) oldAPI() nats.JetStreamContext {
 	return js
 }
 
-func (r *outageReader) oldPull() {
+// delivered returns the number of deliveries that the reader's consumer has made.
+func (r *outageReader) delivered() int {
+	consumer, err := r.js.Consumer(r.t.Context(), outageStream, r.durable)
+	r.must(err)
+	return int(consumer.CachedInfo().Delivered.Consumer)
+}
+
+func (r *outageReader) oldPullSubscription() *nats.Subscription {
 	sub, err := r.oldAPI().PullSubscribe(outageKeys+">", r.durable)
 	r.must(err)
+	return sub
+}
+
+func (r *outageReader) oldPull() {
+	sub := r.oldPullSubscription()
 	r.repeat(func() error {
 		batch, err := sub.Fetch(10)
 		for _, m := range batch {

@@ -31,7 +31,7 @@ import (
 //
 // If no report comes in time, pull requests end with the status "Leadership Change", and the publishes that are known not to be stored get
 // an error. The other messages get no answer, and their clients time out. The error (JetStream's code 10008) would tell a client that its
-// message is not stored, and nobody knows that. Pull requests with heartbeats do not end, but are suspended (outage.go).
+// message is not stored, and nobody knows that. Pull requests with heartbeats are suspended instead (outage.go).
 //
 // All of this needs the client's own server to survive. A client that was connected to the dead leader has to reconnect, and to repeat its
 // requests itself.
@@ -475,7 +475,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		if l.phase.failingOver() {
 			k.correctPending(m) // the leader also counts the deliveries that were lost with a route
 		}
-		k.lapsesAt = lapseOf(r.env.Now(), &k.owed)
+		k.heard(r.env.Now())
 		finished := k.count(m)
 		if finished {
 			o.requestBytes -= r.releaseRequest(&o.requests, at.number)
@@ -515,7 +515,7 @@ func (r *Relay) respondedLocally(at *address, m *bridge.Message, lost bool) (del
 		}
 		return false
 	default:
-		k.lapsesAt = lapseOf(r.env.Now(), &k.owed)
+		k.heard(r.env.Now())
 		finished := k.count(m)
 		if finished {
 			r.releaseRequest(&r.kept.local, at.number)
@@ -541,6 +541,7 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 	}
 	if k := o.requests.byNumber[at.number]; k != nil {
 		m.lapsesAt = k.lapsesAt
+		m.heartbeat = k.heartbeat
 		o.requestBytes -= r.releaseRequest(&o.requests, at.number)
 	}
 

@@ -10,8 +10,8 @@ import (
 // stranded is a server whose streams are all down. It counts what becomes of the requests of its clients.
 type stranded struct {
 	node
-	disconnected                    bool
-	notKept, refusals, noResponders int
+	disconnected                              bool
+	notKept, refusals, noResponders, timeouts int
 }
 
 func (s *stranded) Now() int64                            { return s.mesh.now }
@@ -19,6 +19,7 @@ func (s *stranded) Down(ident.Group) bool                 { return true }
 func (s *stranded) LeaderTerm(ident.Group) uint64         { return 1 }
 func (s *stranded) HasInterest(*Message) bool             { return true }
 func (s *stranded) Connected(ident.Conn) bool             { return !s.disconnected }
+func (s *stranded) Ordered(ident.Group, []byte) bool      { return false }
 func (s *stranded) NotKept(*Message)                      { s.notKept++ }
 func (s *stranded) Refuse(ident.Group, *Message, refusal) { s.refusals++ }
 
@@ -26,6 +27,21 @@ func (s *stranded) SendStatus(_ *Message, hdr []byte) {
 	if bytes.Equal(hdr, noResponders) {
 		s.noResponders++
 	}
+	if bytes.HasPrefix(hdr, []byte("NATS/1.0 408")) {
+		s.timeouts++
+	}
+}
+
+const (
+	defaultHeartbeats = `{"expires":30000000000,"idle_heartbeat":15000000000}`
+	// shortHeartbeats lapses after 1.75 seconds.
+	shortHeartbeats = `{"expires":30000000000,"idle_heartbeat":1000000000}`
+)
+
+func (s *stranded) pull(body string, hdr []byte) {
+	m := Message{Request: true, From: 1, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.c"), Reply: []byte("inbox"), Header: hdr, Payload: []byte(body)}
+	s.relay.noteAsked(group, m.From, m.Subject)
+	s.relay.Send(s.Now(), group, &m)
 }
 
 // strand sends pull requests with heartbeats, and lets the wait for an election pass.
@@ -34,10 +50,7 @@ func strand(pulls, headerBytes int) *stranded {
 	s.relay = newRelay(s)
 	hdr := make([]byte, headerBytes)
 	for range pulls {
-		s.relay.Send(s.Now(), group, &Message{
-			Request: true, From: 1, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.c"), Reply: []byte("inbox"), Header: hdr,
-			Payload: []byte(`{"expires":30000000000,"idle_heartbeat":15000000000}`),
-		})
+		s.pull(defaultHeartbeats, hdr)
 	}
 	s.wait()
 	return s
@@ -58,7 +71,8 @@ func TestPullsBeyondTheBoundAreNotSuspended(t *testing.T) {
 }
 
 func TestSuspendedPullsOfADeletedStreamGetNoResponders(t *testing.T) {
-	s := strand(3, 0)
+	s := strand(2, 0)
+	s.pull(defaultHeartbeats, nil) // unlike the others, it has not failed yet
 	s.relay.Forget(group)
 	if s.noResponders != 3 || s.relay.Bytes() != 0 || s.relay.NeedsTicks() {
 		t.Errorf("%d of 3 requests get the status, and %d bytes stay", s.noResponders, s.relay.Bytes())
@@ -92,27 +106,61 @@ func (s *reviving) Pass(_ ident.Server, _ ident.Group, m *Message) bool {
 	return true
 }
 
+// returnAll lets server 2 return the requests that it has got, of which there must be some.
+func (s *reviving) returnAll(t *testing.T) {
+	passed := s.passed
+	s.passed = nil
+	if len(passed) == 0 {
+		t.Fatalf("no request is passed at %d ns", s.Now())
+	}
+	for _, m := range passed {
+		var at address
+		if !at.parse(m.Reply) {
+			t.Fatalf("%q is no return address", m.Reply)
+		}
+		m.Reply = at.reply
+		s.relay.ReturnedKept(s.Now(), 2, &at, &m)
+	}
+	s.relay.Drained(2, group)
+}
+
 func TestPullThatLapsesBeforeTheNewLeaderServesIsNotSentAgain(t *testing.T) {
-	s := &reviving{stranded: strand(1, 0)}
+	s := &reviving{stranded: strand(0, 0)}
+	s.pull(shortHeartbeats, nil)
 	s.relay.env = s
 
-	// The request lapses just before 30 seconds.
-	for _, s.mesh.now = range []int64{29e9, 29.5e9, 29.8e9} {
+	for range 3 {
+		s.mesh.now += 600e6
 		s.relay.Tick(s.Now())
-		var at address
-		if len(s.passed) != 1 || !at.parse(s.passed[0].Reply) {
-			t.Fatalf("%d requests are passed at %d ns, want one with a return address", len(s.passed), s.Now())
-		}
-		returned := s.passed[0]
-		returned.Reply = at.reply
-		s.passed = nil
-		s.relay.ReturnedKept(s.Now(), 2, &at, &returned)
-		s.relay.Drained(2, group)
+		s.returnAll(t)
 	}
 
 	s.relay.Tick(s.Now())
 	s.relay.Audit()
 	if len(s.passed) != 0 {
 		t.Error("the lapsed request is sent again, although its client is about to replace it")
+	}
+}
+
+func TestPullThatReturnsAfterItsReplacementIsDropped(t *testing.T) {
+	for _, replaced := range []bool{true, false} {
+		s := &reviving{stranded: strand(0, 0)}
+		s.pull(shortHeartbeats, nil)
+		s.relay.env = s
+		s.relay.Tick(s.Now())
+
+		s.mesh.now += 2e9
+		if replaced {
+			s.pull(shortHeartbeats, nil)
+		}
+		s.returnAll(t)
+		for range 2 {
+			s.mesh.now += writeOffNanos / 2
+			s.relay.Tick(s.Now())
+		}
+		s.relay.Audit()
+		if askedAgain := s.timeouts > 0; askedAgain == replaced {
+			t.Errorf("replaced %t: the client is told %d times to pull again", replaced, s.timeouts)
+		}
 	}
 }

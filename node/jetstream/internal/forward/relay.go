@@ -3,6 +3,7 @@ package forward
 import (
 	"math"
 	"slices"
+	"time"
 
 	"weir/model/rules"
 	"weir/model/stream/outcomes"
@@ -70,6 +71,8 @@ type Message struct {
 	queuedAt int64
 	// lapsesAt is when a pull request will have missed two heartbeats (outage.go). It is 0 until the request has been kept.
 	lapsesAt int64
+	// heartbeat is the interval from which lapsesAt follows. The body of a repeated request may name a shorter one.
+	heartbeat time.Duration
 	// repeated and after are Repeated and After of Path.
 	repeated bool
 	after    uint64
@@ -161,6 +164,8 @@ type failoverEnv interface {
 	HasInterest(m *Message) bool
 	// Connected reports whether a connection of this server is still open.
 	Connected(conn ident.Conn) bool
+	// Ordered reports whether the subject of a pull request names an ordered consumer that this server follows.
+	Ordered(group ident.Group, subject []byte) bool
 	// ResumePuller must precede a pull request of a connection of this server. If the request is for an ordered consumer, it tells the leader
 	// where the client is, unless that leader knows it, and returns the reader.
 	ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader
@@ -333,6 +338,7 @@ func (r *Relay) resume(group ident.Group, l *queue) {
 	l.window.restart()
 	l.requeue(l.returned)
 	l.returned = nil
+	r.noteQueuedPulls(group, l)
 
 	// What the server has neither answered nor returned may or may not be stored. Nothing is forwarded until the leader has said which.
 	if !l.sent.empty() {

@@ -20,6 +20,8 @@ type keptRequest struct {
 	buffer []byte
 
 	isPull bool
+	// failed says that a suspended pull request has got its error (outage.go).
+	failed bool
 	// owed is the pull request, less the messages and bytes that its client has got.
 	owed jsapi.PullRequest
 	// expiresAt is the monotonic time at which the client stops waiting, or 0 for never.
@@ -58,7 +60,8 @@ func (k *keptRequest) setPull(now int64, pull jsapi.PullRequest) {
 	k.owed = pull
 	k.expiresAt = expiryOf(now, &pull)
 	if k.lapsesAt == 0 {
-		k.lapsesAt = lapseOf(now, &pull)
+		k.heartbeat = pull.IdleHeartbeat
+		k.heard(now)
 	}
 }
 

@@ -1,7 +1,8 @@
 // Package outages is the scenario in which workers cannot reach any leader of their stream for up to 45 seconds, while their connections
 // last. The workers pull again only when a real client library would (worker.go).
 //
-// Each worker must go on within two seconds of the stream being served again, and must not get more messages than it has room for.
+// Each worker must go on within two seconds of the stream being served again, and must not get more messages than it has room for. Only a
+// worker that overlooks two missed heartbeats may wait longer; see writeOffTime.
 package outages
 
 import (
@@ -47,6 +48,8 @@ const (
 	randomFaultsTime = 15 * time.Second
 	// wakeBound is how long a worker may stay idle after a publish through its server has succeeded.
 	wakeBound = 2 * time.Second
+	// writeOffTime is how long after two missed heartbeats a server takes a silent worker for one that sleeps, and sends it nothing.
+	writeOffTime = 10500 * time.Millisecond
 	// tick is the interval at which workers look at their timers.
 	tick = 20 * time.Millisecond
 )
@@ -82,15 +85,25 @@ func start(e *scenario.Env) scenario.Running {
 		r.publisher.Publish("S", nil)
 	}
 	r.pass(wakeBound)
+	r.checkWorkers(lasts)
+
+	// The server has now dealt with all requests that have missed their heartbeats.
+	r.pass(writeOffTime)
+	r.checkWorkers(lasts)
+	return r.Report()
+}
+
+func (r *run) checkWorkers(outage time.Duration) {
 	for _, w := range r.workers {
+		overlookedFor := r.Now() - w.heardAt - 2*w.heartbeat
+		seemsAsleep := w.library == natsGoPolling && overlookedFor >= 0 && overlookedFor < writeOffTime
 		switch {
 		case w.received > room:
-			r.Fail(overfull, "%v has got %d messages after an outage of %v, and has room for %d", w, w.received, lasts, room)
-		case w.received == 0:
-			r.Fail(sleeps, "%v has no message %v after an outage of %v; its last status was %q", w, wakeBound, lasts, w.lastStatus)
+			r.Fail(overfull, "%v has got %d messages after an outage of %v, and has room for %d", w, w.received, outage, room)
+		case w.received == 0 && !seemsAsleep:
+			r.Fail(sleeps, "%v is still idle after an outage of %v; its last status was %q", w, outage, w.lastStatus)
 		}
 	}
-	return r.Report()
 }
 
 func (r *run) setUp(which int) {
