@@ -101,7 +101,9 @@ func (p *pull) receive(m *sites.Message) {
 
 // completesOutageStatus reports whether m is the second of the two statuses that end a request with heartbeats after an outage.
 func (p *pull) completesOutageStatus(m *sites.Message) bool {
-	if p.Heartbeat == 0 || p.status == nil || !p.client.excused(p.sentAt) {
+	// Under random faults any request may fail, because the scenario does not see every outage that they cause.
+	mayFail := p.client.excused(p.sentAt) || p.client.HasFaults()
+	if p.Heartbeat == 0 || p.status == nil || !mayFail {
 		return false
 	}
 	timeout := hasStatus(m, "408 Request Timeout")
