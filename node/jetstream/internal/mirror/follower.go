@@ -454,7 +454,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		}
 		c.propose(f, &m, done)
 	}
-	f.round.add(messages, weight(r.batch, messages))
+	f.round.add(messages, weight(r.batch, messages), c.lastBeside(f))
 	if batch.Err() != nil {
 		// The rest of the batch has to be requested again, before any later response.
 		f.scanned = 0

@@ -101,8 +101,8 @@ func (c *Copier) awaitsReplica(q *request) bool {
 	}
 
 	if unapplied >= q.window {
-		// Only new messages enlarge it, so that an old backlog makes no long queue at the disk or on the routes.
-		allowed := c.backlogWindow(f) + 2*c.storedBeside(f, &f.round)
+		// Only what arrives during a commit enlarges it, so that a backlog makes no long queue, behind which the copy's readers wait.
+		allowed := c.backlogWindow(f) + 2*c.storedBeside(f, f.round.open[0].besideBefore)
 		q.window = c.growWindow(f, min(unapplied+BytesMax, allowed))
 		q.bytes = furtherBytes(q.window)
 	}

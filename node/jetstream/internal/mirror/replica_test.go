@@ -121,7 +121,7 @@ func TestCopyAheadOfItsReplicaGetsRoundsFromTheLeader(t *testing.T) {
 
 func TestBacklogAtAReplicaLeavesRoomOnAThinRoute(t *testing.T) {
 	const size = 16 << 10
-	for _, bytesPerSecond := range []int{1 << 20, 4 << 20} {
+	for _, bytesPerSecond := range []int{128 << 10, 1 << 20, 4 << 20} {
 		w := newWorld()
 		w.createAt(rules.Latest, 1, replicatedOrigin)
 		m := w.createAt(rules.Latest, 2, `{"name":"M","num_replicas":3,"mirror":{"name":"O"}}`)
@@ -129,13 +129,33 @@ func TestBacklogAtAReplicaLeavesRoomOnAThinRoute(t *testing.T) {
 
 		for range 6 {
 			w.exchange()
-			commit := time.Duration(len(m.done)*size) * time.Second / time.Duration(bytesPerSecond)
-			if commit == 0 || commit > roundTime/3 {
+			bytes := len(m.done) * size
+			commit := time.Duration(bytes) * time.Second / time.Duration(bytesPerSecond)
+			if bytes == 0 || bytes > max(bytesPerSecond/4, BytesMax)+4*size {
 				t.Fatalf("at %d bytes a second, a commit occupies the route for %v", bytesPerSecond, commit)
 			}
-			w.store(1, 1)
+			w.store(10, 1) // these must not count as ten messages of the backlog's size
 			w.sync(commit)
 		}
+	}
+}
+
+func TestSlowPublisherDoesNotInflateTheWindowAtAReplica(t *testing.T) {
+	const size, bytesPerSecond = 16 << 10, 2 << 20
+	w := newWorld()
+	w.createAt(rules.Latest, 1, replicatedOrigin)
+	m := w.createAt(rules.Latest, 2, plainMirror)
+	w.store(500, size)
+
+	for range 12 {
+		w.exchange()
+		w.store(4, size)
+		w.exchange()
+		commit := time.Duration(len(m.done)*size) * time.Second / bytesPerSecond
+		if commit == 0 || commit > roundTime/3 {
+			t.Fatalf("a commit takes %v", commit)
+		}
+		w.sync(commit)
 	}
 }
 

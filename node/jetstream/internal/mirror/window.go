@@ -3,6 +3,8 @@ package mirror
 import (
 	"time"
 
+	"weir/model/stream"
+	"weir/model/subject"
 	"weir/node/internal/budget"
 	"weir/spec/assert"
 )
@@ -19,6 +21,8 @@ const (
 	roundTime = time.Second
 	// besideBytesMax bounds throughput.beside. It is two queues of a publisher to a replicated stream.
 	besideBytesMax = 16 << 20
+	// sampleMessages is how many of an origin's new messages are looked at to estimate their size.
+	sampleMessages = 64
 	// windowsBytesMax bounds the windows of all followers of a server together.
 	windowsBytesMax = 64 << 20
 )
@@ -37,21 +41,27 @@ type round struct {
 
 	responses, messages, weight int
 	// open holds the responses that may not be applied yet, the oldest first. openSize is their sum.
-	open     []responseLoad
+	open     []openResponse
 	openSize responseLoad
 }
 
 // responseLoad is the number of messages in responses, and their weight.
 type responseLoad struct{ messages, weight int }
 
+// openResponse is a response whose messages are proposed. besideBefore is the result of lastBeside at that time.
+type openResponse struct {
+	responseLoad
+	besideBefore uint64
+}
+
 // add counts a response whose messages have been proposed.
-func (r *round) add(messages, weight int) {
+func (r *round) add(messages, weight int, besideBefore uint64) {
 	r.messages += messages
 	r.weight += weight
 	if r.through == 0 {
 		return // no response follows that would need room
 	}
-	r.open = append(r.open, responseLoad{messages, weight})
+	r.open = append(r.open, openResponse{responseLoad{messages, weight}, besideBefore})
 	r.openSize.messages += messages
 	r.openSize.weight += weight
 }
@@ -120,7 +130,7 @@ func (c *Copier) growWindow(f *follower, size int) int {
 // lastBeside returns the last sequence of the origin's replica on this server, or 0 if there is none. It also returns 0 if the copy has
 // more replicas than its origin, whose pace then says nothing about the routes that the copy needs.
 func (c *Copier) lastBeside(f *follower) uint64 {
-	if f.ended || f.config.External != nil {
+	if f.ended || f.config.External != nil || !c.env.Readable(f.origin) {
 		return 0
 	}
 	origin, into := c.env.Stream(f.origin), c.env.Stream(f.group)
@@ -130,13 +140,23 @@ func (c *Copier) lastBeside(f *follower) uint64 {
 	return origin.State().LastSeq
 }
 
-// storedBeside estimates the weight that the origin's replica on this server has stored during a round.
-func (c *Copier) storedBeside(f *follower, r *round) int {
-	if r.besideBefore == 0 || r.messages == 0 {
+// storedBeside estimates the weight that the origin's replica on this server has stored since lastBeside returned before.
+func (c *Copier) storedBeside(f *follower, before uint64) int {
+	last := c.lastBeside(f)
+	if before == 0 || last <= before {
 		return 0
 	}
-	stored := max(c.lastBeside(f), r.besideBefore) - r.besideBefore
-	return int(min(min(stored, windowsBytesMax)*uint64(r.weight/r.messages), windowsBytesMax))
+	stored := min(last-before, windowsBytesMax)
+
+	// The newest messages give the size, because those of a backlog may be much larger.
+	var sample responseLoad
+	c.env.Stream(f.origin).Scan(&subject.Patterns{}, last+1-min(stored, sampleMessages), sampleMessages, func(m stream.Meta) bool {
+		sample.messages++
+		sample.weight += m.Size + messageWeight
+		return true
+	})
+	average := sample.weight / max(sample.messages, 1)
+	return int(min(stored*uint64(average), windowsBytesMax))
 }
 
 // noteResponse adds a response to the follower's round. Call it before the follower takes over its lag.
@@ -176,7 +196,7 @@ func (c *Copier) finishRound(f *follower) {
 
 	arrived := max(int64(f.lag-r.lagBefore)+int64(r.messages), 0)
 	t.arrived = int(min(min(arrived, windowsBytesMax)*int64(r.weight/r.messages), windowsBytesMax))
-	t.beside = min(c.storedBeside(f, &r), besideBytesMax)
+	t.beside = min(c.storedBeside(f, r.besideBefore), besideBytesMax)
 	if r.began == 0 {
 		return
 	}
