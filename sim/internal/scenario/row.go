@@ -23,6 +23,9 @@ type Row struct {
 	// Epilogue makes it start after the verdict, when all other clients are gone, so that it may delete streams or crash servers.
 	// It reports its findings before it is done: ReadBack and Judge are not called.
 	Epilogue bool
+	// OwnServers says that an epilogue uses only servers that it starts itself. The run before it cannot affect it, so a request for the
+	// row without a profile gets plan.Healthy and no other row.
+	OwnServers bool
 	// AvoidsDamage lets an epilogue run although some streams are damaged. It asks World.Damaged which ones to leave out.
 	AvoidsDamage bool
 	// Excludes are the plans that it cannot be part of.

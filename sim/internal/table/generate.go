@@ -83,7 +83,8 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 // generateAlone returns the plan of the row that takes a seed over, or nil if none does.
 func generateAlone(seed uint64, options plan.Options) *plan.Plan {
 	for _, row := range Rows {
-		if !row.Alone {
+		needsNoRun := row.OwnServers && options.Scenario == row.Name && options.Profile == ""
+		if !row.Alone && !needsNoRun {
 			continue
 		}
 		p := plan.Healthy(seed, options.Nodes)

@@ -14,13 +14,15 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "fast-mirrors", PerMille: 15, Epilogue: true, Draw: draw, Start: start}
+var Row = scenario.Row{Name: "fast-mirrors", PerMille: 15, Epilogue: true, OwnServers: true, Draw: draw, Start: start}
 
 // The places of the copy. The origin is on the first server of the hub.
 const (
 	sameServer = iota
 	behindRoute
 	behindLeaf
+	// besideReplica gives the origin three replicas instead, and puts the copy on a server that does not lead it.
+	besideReplica
 )
 
 const (
@@ -33,7 +35,7 @@ const (
 
 func draw(d *scenario.Draw) {
 	r := d.Rand
-	d.Values["place"] = keyed.Pick[int64](r, sameServer, behindRoute, behindLeaf)
+	d.Values["place"] = keyed.Pick[int64](r, sameServer, behindRoute, behindLeaf, besideReplica)
 	d.Values["source"] = keyed.Pick[int64](r, 0, 1)
 	d.Values["burst_messages"] = keyed.Pick[int64](r, 8, 64)
 	d.Values["power_fails_micros"] = int64(r.Between(0, 2000))
@@ -87,7 +89,7 @@ func start(e *scenario.Env) scenario.Running {
 // setUp starts the servers, and returns when the copy has the first message of its origin.
 func (r *run) setUp(e *scenario.Env, source bool) {
 	config := sites.Config{Key: keyed.Key(e.Plan.Seed), HubServers: 1, EdgeServers: 1}
-	if r.place == behindRoute {
+	if r.place == behindRoute || r.place == besideReplica {
 		r.server = 1
 		config.HubServers = 3
 		config.Configure = func(server int, c *engine.Config) { c.Cluster.Tags = []string{fmt.Sprint("server", server)} }
@@ -107,6 +109,9 @@ func (r *run) setUp(e *scenario.Env, source bool) {
 
 	r.connect()
 	r.put(r.publisher, 0, "CREATE", "ORIGIN", `"max_msgs":-1`)
+	if r.place == besideReplica && r.originLeader() == "hub-2" {
+		r.server = 2
+	}
 	r.put(r.reader, r.server, "CREATE", "COPY", copies)
 	r.publish(1, 1)
 	r.expectHeld(1)
@@ -119,7 +124,10 @@ func (r *run) connect() {
 
 // put creates or updates a stream, in a cluster on the given server.
 func (r *run) put(c *sites.Client, server int, verb, name, fields string) {
-	if r.place == behindRoute {
+	switch {
+	case r.place == besideReplica && name == "ORIGIN":
+		fields += `,"num_replicas":3`
+	case r.place == besideReplica, r.place == behindRoute:
 		fields += fmt.Sprintf(`,"placement":{"tags":["server%d"]}`, server)
 	}
 	c.API("$JS.API.STREAM."+verb+"."+name, fmt.Sprintf(`{"name":%q,%s}`, name, fields), nil)
@@ -136,6 +144,12 @@ func (r *run) publish(messages, size int) {
 		})
 	}
 	r.Expect("the last PubAck", func() bool { return r.published == want })
+}
+
+func (r *run) originLeader() string {
+	var info struct{ Cluster struct{ Leader string } }
+	r.publisher.API("$JS.API.STREAM.INFO.ORIGIN", "", &info)
+	return info.Cluster.Leader
 }
 
 // held returns the number of messages in the copy.
