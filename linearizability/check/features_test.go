@@ -137,6 +137,25 @@ func TestAPipelinedQueueIsDecidedEitherWay(t *testing.T) {
 	}
 }
 
+func TestAQueueWithALimitTakesLinearTime(t *testing.T) {
+	const jobs = 3000
+	var records []history.Record
+	for seq := uint64(1); seq <= jobs; seq++ {
+		records = append(records, put("a", seq), ack(seq))
+	}
+	records = inTurn(append(records, put("a", jobs+1), put("a", jobs+2), put("a", jobs+3))...)
+	for i := 1; i < 2*jobs; i += 2 {
+		unanswered(i, records)
+	}
+
+	rules, budget := &check.Rules{AcksRemove: true, MaxMsgs: 2, Complete: true}, check.Options{Steps: 2000 * jobs}
+	for left, want := range map[uint64]check.Verdict{jobs + 2: check.Linearizable, jobs + 1: check.Violated} {
+		if result := check.Decide(records, readBack(records, left, jobs+3), rules, budget); result.Verdict != want {
+			t.Errorf("with job %d left: %v", left, result)
+		}
+	}
+}
+
 func TestDeliveriesDoNotMakeAHistoryUndecided(t *testing.T) {
 	records := inTurn(append([]history.Record{put("a", 1)}, slices.Repeat([]history.Record{deliver(0, 1)}, 100)...)...)
 	for _, budget := range []check.Options{{Steps: 1000}, {Bytes: 10_000}} {

@@ -212,9 +212,20 @@ func (s *State) countsUnknown(purge *history.Record, n int) bool {
 	return purge.Messages <= most-min(purge.Keep, most)
 }
 
+// recounted is up to how many messages beyond a limit each publish looks for those that are sure to be gone.
+const recounted = 256
+
 // displace removes the messages that allButLast selects, because enough newer ones are there. If those may have expired before the
 // operation, the messages may also stay.
 func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
+	if r.Kind == history.Publish && s.limits.StaysExpired && !hasWildcard(filter) {
+		// Jobs whose acks were not confirmed pile up. Earlier publishes have doubted all but the newest of those beyond the limit.
+		if t, from, to := s.candidates(filter, 0); to-from-int(keep) > recounted {
+			s.doubt([]*message{t.nth(to - int(keep) - 1)})
+			return
+		}
+	}
+
 	messages := s.allButLast(keep, filter, below)
 	if oneSubject := filter != "" && !hasWildcard(filter); !s.limits.ExpiresOutOfOrder || oneSubject && s.limits.SubjectsInOrder {
 		s.remove(messages...)
