@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 )
 
@@ -26,7 +27,10 @@ func (m *machine) time() event.Time {
 }
 
 // StepClock moves the wall clock of a server, whether it runs or not.
-func (w *World) StepClock(server int, by time.Duration) { w.machines[server].wallOffset += int64(by) }
+func (w *World) StepClock(server int, by time.Duration) {
+	w.trace.CountFault(plan.FaultClock) // The checker of histories goes by this count.
+	w.machines[server].wallOffset += int64(by)
+}
 
 // Now implements node.Clock.
 func (c *clock) Now() event.Time { return (*machine)(c).time() }
