@@ -94,6 +94,7 @@ func Run(p *plan.Plan, options Options) *Result {
 	defer r.load.EndTasks()
 	result := &Result{Plan: p, Trace: tr, Seen: &r.load.Observations}
 	result.Findings = r.guarded(options.Crash)
+	result.Findings = append(result.Findings, r.missedExpectations()...)
 	for i := range result.Findings {
 		result.Findings[i].Detail = numberServers(result.Findings[i].Detail)
 	}
@@ -151,6 +152,7 @@ func (r *run) phases() []verdict.Finding {
 	r.load.Prepare()
 	r.world.Start(r.load)
 	r.load.Start()
+	heal += r.awaitSetUp()
 	r.world.RunUntil(heal, r.interrupted)
 	r.world.Heal()
 	r.world.Retire(r.plan.Gone)

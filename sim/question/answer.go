@@ -4,10 +4,16 @@ import "time"
 
 // Answer is what the clients of a question have experienced in one run.
 type Answer struct {
-	// Began is the virtual time at which the question's clock stood at 0.
+	// Began is the virtual time at which the question's clock stood at 0. It is 0 during the set-up.
 	Began time.Duration
 	// Figures has the same measures in every run, for each entry of Clients. It is nil if the run failed before the streams were read back.
 	Figures [][]Figure
+	// Misses are the expectations that the figures do not meet.
+	Misses []Miss
+	// Aimed says that requests were timed to meet the faults, so the figures are possible but not typical.
+	Aimed bool
+	// Struck counts the faults that found a target, and Met those among them that met a request or the work on a message.
+	Struck, Met int
 	// Timeline is in no particular order.
 	Timeline []Moment
 	// Calls are the requests and deliveries of all clients, for the explorer.
@@ -23,6 +29,29 @@ type Call struct {
 	From, To     time.Duration
 	Failed       bool
 }
+
+// The names of the figures.
+const (
+	Acknowledged       = "acknowledged"
+	Answered           = "answered"
+	Received           = "received"
+	UsualLatency       = "usual latency"
+	LongestStall       = "longest stall"
+	SlowestMessage     = "slowest message"
+	Errors             = "errors"
+	Duplicates         = "duplicates"
+	Lost               = "lost"
+	StaleReads         = "stale reads"
+	GivenUp            = "given up"
+	StoredDespiteError = "stored despite an error"
+	RemovedByLimit     = "removed by a limit"
+	Overwritten        = "overwritten or expired"
+	DroppedUnwanted    = "dropped without a consumer"
+	OutOfOrder         = "out of order"
+	MissedByLimit      = "missed because of a limit"
+	MissedByMaxDeliver = "missed because of max_deliver"
+	StillWaiting       = "still waiting"
+)
 
 // Figure is one measure of a client. More is worse, unless it is Work.
 type Figure struct {

@@ -237,6 +237,8 @@ func (p *parser) read(mapping *yaml.Node, what string, settings []setting, inJet
 		key := cmp.Or(aliases[written], written)
 		at := slices.Index(keys, key)
 		switch {
+		case at < 0 && key == expectKey:
+			p.fail(line, `expect belongs to a client, as in "- {publish: ORDERS, expect: {duplicates: 0}}"`)
 		case at < 0 && slices.Contains(keysOf(p.settings()), key) && closest(key, keys) == "":
 			p.fail(line, "%s applies to the whole plan; move it to the top, without indentation", key)
 		case at < 0 && slices.Contains(inJetStream, key) && !slices.Contains(keys, synonyms[key]):
@@ -245,12 +247,22 @@ func (p *parser) read(mapping *yaml.Node, what string, settings []setting, inJet
 			p.fail(line, "%s has no key %q; %s", what, written, suggestKey(written, keys))
 		case from.has(key):
 			p.fail(line, "%s is already set in line %d; remove one of the two", key, from.keys[key])
+		case settings[at].nested != nil:
+			p.readNested(line, resolved(pair[1]), settings[at], what)
 		case settings[at].set != nil:
 			p.readValue(line, resolved(pair[1]), settings[at])
 		}
 		from.keys[key] = line
 	}
 	return from
+}
+
+func (p *parser) readNested(line int, n *yaml.Node, s setting, owner string) {
+	if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
+		p.fail(line, `%s needs keys and values, as in "%s: {%s: 10}"`, s.key, s.key, s.nested[0].key)
+		return
+	}
+	p.read(n, fmt.Sprintf("%q of %s", s.key, owner), s.nested, nil)
 }
 
 func (p *parser) readValue(line int, n *yaml.Node, s setting) {

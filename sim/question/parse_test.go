@@ -16,16 +16,18 @@ sync_time: 500us
 sync_interval: 2m
 read_lease: true
 streams:
-  - {name: A, replicas: 3, max_bytes: 2MB, retention: workqueue, max_age: 1h}
+  - {name: A, replicas: 3, max_bytes: 2MB, retention: workqueue, max_age: 36h}
 buckets:
   - {name: B, replicas: 5, history: 3, ttl: 10s}
 clients:
-  - {publish: A, server: leader, every: 20ms, retries: unlimited, size: 1KB, msg_id: true}
-  - {consume: A, count: 2, max_deliver: 3, max_ack_pending: unlimited}
+  - {publish: A, server: leader, every: 20ms, retries: unlimited, size: 1KB, msg_id: true, expect: {longest_stall: 8s, duplicates: 0}}
+  - {consume: A, count: 2, fetch: true, nak: 2.5%, max_deliver: 3, max_ack_pending: unlimited}
   - {get: B, keys: 4}
 faults:
   - {at: 0s, partition: [leader, follower], for: 4s}
   - {at: 3s, slow_disk: 2, by: 1.5s}
+  - {at: 4s, kill: leader, of: B}
+  - {at: 5s, kill_workers: A, count: 1, for: 1s}
 `
 
 func parse(t *testing.T, text string) *question.Question {
@@ -48,6 +50,14 @@ func TestFilesAreReadAsPeopleSaveThem(t *testing.T) {
 	for _, text := range []string{full, windows, string(wide), "---\n" + full + "---\n", respelled.Replace(full), strings.ReplaceAll(full, " ", "\u00a0")} {
 		if got := parse(t, text).String(); got != full {
 			t.Errorf("%q is read as\n%s", text, got)
+		}
+	}
+}
+
+func TestTimesMayHaveDays(t *testing.T) {
+	for text, hours := range map[string]time.Duration{"7d": 168, "7 d": 168, "1.5d": 36, "1d12h": 36} {
+		if got := parse(t, "streams: [{max_age: "+text+"}]").Streams[0].MaxAge; got != hours*time.Hour {
+			t.Errorf("%s is read as %v", text, got)
 		}
 	}
 }
@@ -114,6 +124,22 @@ func TestMistakesGetTheirLineAndARemedy(t *testing.T) {
 		{text: "streams: [{name: ORDERS}]\nclients: [{publish: orders}]", want: `did you mean "ORDERS"?`},
 		{text: "clients: [{publish: A, retry_wait: 1s}]", want: "no effect without retries"},
 		{text: "clients: [{consume: A}]", want: "nobody publishes to A"},
+		{text: "streams: [{max_age: 1d-1h}]", want: "write a time with its unit"},
+		{text: "expect: {lost: 0}", want: "expect belongs to a client"},
+		{text: "clients: [{publish: A, expect: 0}]", want: "expect needs keys and values"},
+		{text: "clients:\n- publish: A\n  expect:\n    stall: 1s", want: `line 4: "expect" of a publish client has no key "stall"; did you mean "longest_stall"?`},
+		{text: "clients: [{publish: A, expect: {latency: 1s}}]", want: `did you mean "usual_latency"?`},
+		{text: "clients: [{publish: A, expect: {stale_reads: 0}}]", want: "choose from acknowledged, "},
+		{text: "clients: [{publish: A, expect: {longest_stall: 8}}]", want: "write a time with its unit"},
+		{text: "clients: [{publish: A}, {consume: A, nak: 0.5}]", want: "a percentage from 0% to 100%"},
+		{text: "clients: [{publish: A}, {consume: A, nak: 100%}]", want: "set max_deliver"},
+		{text: "clients: [{publish: A}, {consume: A, nak: 99.9%}]", want: fmt.Sprint("may have up to ", question.RequestsMax)},
+		{text: "faults: [{kill: leader, of: ORDER}]", want: `did you mean "ORDERS"?`},
+		{text: "faults: [{kill: 1, of: ORDERS}]", want: `"of" has no effect`},
+		{text: "streams: [{name: A}, {name: B, replicas: 1}]\nfaults: [{kill: follower, of: B}]", want: "B, which has one replica"},
+		{text: "faults: [{kill: worker}]", want: "kill_workers: ORDERS"},
+		{text: "faults: [{kill_workers: ORDERS}]", want: "ORDERS has no workers"},
+		{text: "clients: [{publish: A}, {consume: A}]\nfaults: [{kill_workers: A, count: 2}]", want: "no consumer of A has 2 workers"},
 		{text: strings.Repeat("#", question.FileBytesMax+1), want: "up to 64 KB"},
 		{text: "streams:" + strings.Repeat("\n- {}", question.EntriesMax+1), want: "line 18: a plan may list up to 16 streams"},
 		{text: fmt.Sprintf("random_faults: %d\nfaults: [{kill: 1}]", question.FaultsMax), want: "including the random ones"},

@@ -15,6 +15,9 @@ import (
 // which all streams are served, so that its times are easy to find in the explorer.
 const Setup = 10 * time.Second
 
+// SetupTimeout ends a set-up that is stuck. On the slowest network and disks, each stream and consumer takes several seconds.
+const SetupTimeout = 10 * time.Minute
+
 // Plan returns the run of a seed. It holds the question as text, with the seed's random faults written out.
 func (q *Question) Plan(seed uint64) *plan.Plan {
 	p := &plan.Plan{

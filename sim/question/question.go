@@ -69,12 +69,21 @@ type Client struct {
 	// Work is the time that a worker needs for a message.
 	Work, AckWait                    time.Duration
 	Batch, MaxDeliver, MaxAckPending int
+	// Fetch asks for Fetch in place of Consume; see Fetches. NakPerMillion is the share of deliveries that get a NAK.
+	Fetch         bool
+	NakPerMillion int
+
+	// Expect has the worst acceptable values of figures, by their names. It does not change after Parse.
+	Expect map[string]int64
 
 	source
 }
 
 // Writes reports whether the client stores messages.
 func (c *Client) Writes() bool { return c.Kind == Publish || c.Kind == Put }
+
+// Fetches reports whether workers call Fetch of nats.go. The others call Consume, which refuses an expiry of less than a second.
+func (c *Client) Fetches() bool { return c.Fetch || c.Timeout < time.Second }
 
 // The kinds of faults.
 const (
@@ -88,6 +97,7 @@ const (
 	FullDisk    = "full_disk"
 	Wipe        = "wipe"
 	Disconnect  = "disconnect"
+	KillWorkers = "kill_workers"
 )
 
 // The words that stand for servers.
@@ -98,11 +108,15 @@ const (
 	Any      = "any"
 )
 
-// Fault is a fault of one or more servers.
+// Fault is a fault of one or more servers, or of workers.
 type Fault struct {
 	Kind string
 	// Targets are Leader, Follower, All, or numbers from 1.
 	Targets []string
+	// Stream is the stream or bucket whose roles or workers are meant, or "" for the first one.
+	Stream string
+	// Count is how many workers of each consumer KillWorkers strikes, or 0 for all.
+	Count int
 	// By is the delay that SlowDisk and SlowNetwork add.
 	At, For, By time.Duration
 
@@ -111,7 +125,14 @@ type Fault struct {
 
 // String describes the fault, as in "kill of leader at 2s".
 func (f Fault) String() string {
-	return fmt.Sprintf("%s of %s at %v", f.Kind, strings.Join(f.Targets, " and "), f.At)
+	text := f.Kind
+	if len(f.Targets) > 0 {
+		text += " of " + strings.Join(f.Targets, " and ")
+	}
+	if f.Stream != "" {
+		text += " of " + f.Stream
+	}
+	return fmt.Sprintf("%s at %v", text, f.At)
 }
 
 // source says where an entry of a list, and each of its keys, stands in the file.
@@ -127,6 +148,9 @@ func (s source) lineOf(key string) int { return cmp.Or(s.keys[key], s.line) }
 func (q *Question) StreamIndex(name string) int {
 	return slices.IndexFunc(q.Streams, func(s Stream) bool { return s.Name == name })
 }
+
+// StreamOf returns the position in Streams of the stream whose roles or workers a fault means, or -1.
+func (q *Question) StreamOf(f *Fault) int { return q.StreamIndex(cmp.Or(f.Stream, q.Streams[0].Name)) }
 
 // ClientName names the i-th entry of Clients, as in "publish ORDERS". Entries that would have the same name get letters.
 func (q *Question) ClientName(i int) string {
@@ -150,7 +174,7 @@ func (q *Question) Differences(i int) (settings []string) {
 		differs := func(other Client) bool {
 			return other.Kind == c.Kind && other.Stream == c.Stream && other.settings(q.Servers)[k].get() != s.get()
 		}
-		if slices.ContainsFunc(q.Clients, differs) {
+		if s.key != expectKey && slices.ContainsFunc(q.Clients, differs) {
 			settings = append(settings, s.key+": "+s.get())
 		}
 	}

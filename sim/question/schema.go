@@ -21,14 +21,15 @@ const (
 )
 
 const (
-	ms   = time.Millisecond
-	year = 365 * 24 * time.Hour
-	many = 1_000_000_000
+	ms      = time.Millisecond
+	year    = 365 * 24 * time.Hour
+	million = 1_000_000
+	many    = 1_000_000_000
 )
 
 var (
 	clientKinds = []string{Publish, Consume, Put, Get}
-	faultKinds  = []string{PowerCut, Kill, Restart, Pause, Partition, SlowDisk, SlowNetwork, FullDisk, Wipe, Disconnect}
+	faultKinds  = []string{PowerCut, Kill, Restart, Pause, Partition, SlowDisk, SlowNetwork, FullDisk, Wipe, Disconnect, KillWorkers}
 
 	noLimit = words[int]{{"unlimited", 0}, {"-1", 0}, {"0", 0}}
 	noAge   = words[time.Duration]{{"unlimited", 0}, {"0", 0}, {"0s", 0}}
@@ -88,9 +89,12 @@ func (c *Client) settings(servers int) []setting {
 		return append(all,
 			setting{"work", "0s", duration(&c.Work, 0, time.Minute, nil)},
 			setting{"batch", "1", number(&c.Batch, 1, 1000, nil)},
+			setting{"fetch", "false", boolean(&c.Fetch)},
+			setting{"nak", "0%", share(&c.NakPerMillion)},
 			setting{"ack_wait", "30s", duration(&c.AckWait, 100*ms, time.Hour, nil)},
 			setting{"max_deliver", "unlimited", number(&c.MaxDeliver, 1, many, noLimit)},
-			setting{"max_ack_pending", "1000", number(&c.MaxAckPending, 1, many, words[int]{{"unlimited", -1}, {"-1", -1}})})
+			setting{"max_ack_pending", "1000", number(&c.MaxAckPending, 1, many, words[int]{{"unlimited", -1}, {"-1", -1}})},
+			setting{expectKey, "", c.expectations()})
 	}
 
 	all = append(all,
@@ -105,13 +109,19 @@ func (c *Client) settings(servers int) []setting {
 	if c.Kind == Publish {
 		all = append(all, setting{"msg_id", "false", boolean(&c.MsgID)})
 	}
-	return all
+	return append(all, setting{expectKey, "", c.expectations()})
 }
 
 func (f *Fault) settings(servers int) []setting {
-	all := []setting{
-		{"at", "", duration(&f.At, 0, DurationMax, nil)},
-		{f.Kind, "", targets(&f.Targets, servers)},
+	all := []setting{{"at", "", duration(&f.At, 0, DurationMax, nil)}}
+	if f.Kind == KillWorkers {
+		all = append(all,
+			setting{f.Kind, "", name(&f.Stream)},
+			setting{"count", All, number(&f.Count, 1, ConnectionsMax, words[int]{{All, 0}})})
+	} else {
+		all = append(all,
+			setting{f.Kind, "", targets(&f.Targets, servers)},
+			setting{"of", "", name(&f.Stream)})
 	}
 	if f.Kind != Disconnect {
 		all = append(all, setting{"for", "", duration(&f.For, ms, DurationMax, nil)})
@@ -134,4 +144,5 @@ var synonyms = map[string]string{
 	"id": "msg_id", "ids": "msg_id", "dedup": "msg_id", "retry": "retries", "rate": "every", "interval": "every", "subjects": "keys", "at": "start",
 	"crash": Kill, "stop": Restart, "power_off": PowerCut, "power_failure": PowerCut, "isolate": Partition, "disk_full": FullDisk,
 	"hung_disk": SlowDisk, "duration": "for", "delay": "by", "latency": "by", "sync_time": "by",
+	"stall": "longest_stall", "assert": expectKey, "nack": "nak",
 }

@@ -115,11 +115,7 @@ func (p *parser) validateClient(i int) {
 	c := &p.Clients[i]
 	line, at := c.lineOf(c.Kind), p.StreamIndex(c.Stream)
 	if at < 0 {
-		var names []string
-		for _, s := range p.Streams {
-			names = append(names, s.Name)
-		}
-		p.fail(line, "the plan has no stream or bucket %q; %s", c.Stream, suggest(c.Stream, names))
+		p.unknownStream(line, c.Stream)
 		return
 	}
 
@@ -143,14 +139,25 @@ func (p *parser) validateClient(i int) {
 	if c.has("retry_wait") && c.Retries == 0 {
 		p.fail(c.lineOf("retry_wait"), "retry_wait has no effect without retries; set retries too")
 	}
+	if c.NakPerMillion == million && c.MaxDeliver == 0 {
+		p.fail(c.lineOf("nak"), "the workers would get every message again for ever; lower nak, or set max_deliver")
+	}
 	if c.Server == Follower {
-		p.needFollowers(c.lineOf("server"))
+		p.needFollowers(c.lineOf("server"), &p.Streams[0])
 	}
 }
 
-func (p *parser) needFollowers(line int) {
-	if first := &p.Streams[0]; first.Replicas == 1 {
-		p.fail(line, "roles are those of %s, which has one replica and so no follower; name the leader or a server's number", first.Name)
+func (p *parser) unknownStream(line int, name string) {
+	var names []string
+	for _, s := range p.Streams {
+		names = append(names, s.Name)
+	}
+	p.fail(line, "the plan has no stream or bucket %q; %s", name, suggest(name, names))
+}
+
+func (p *parser) needFollowers(line int, s *Stream) {
+	if s.Replicas == 1 {
+		p.fail(line, "roles are those of %s, which has one replica and so no follower; name the leader or a server's number", s.Name)
 	}
 }
 
@@ -163,8 +170,15 @@ func (p *parser) validateFault(f *Fault) {
 	}
 
 	line := f.lineOf(f.Kind)
-	if slices.Contains(f.Targets, Follower) {
-		p.needFollowers(line)
+	switch at := p.StreamOf(f); {
+	case at < 0:
+		p.unknownStream(cmp.Or(f.keys["of"], line), f.Stream)
+	case f.Kind == KillWorkers:
+		p.needWorkers(f)
+	case slices.Contains(f.Targets, Follower):
+		p.needFollowers(line, &p.Streams[at])
+	case f.has("of") && !slices.Contains(f.Targets, Leader):
+		p.fail(f.lineOf("of"), `"of" has no effect unless a target is leader or follower; remove it`)
 	}
 	if p.Servers == 1 && (f.Kind == Partition || f.Kind == SlowNetwork) {
 		p.fail(line, "%s affects the routes between servers, and a single server has none; add servers, or try pause", f.Kind)
@@ -172,6 +186,20 @@ func (p *parser) validateFault(f *Fault) {
 	fragile := slices.ContainsFunc(p.Streams, func(s Stream) bool { return s.Replicas < 3 })
 	if f.Kind == Wipe && (fragile || len(f.Targets) > 1 || f.Targets[0] == All) {
 		p.fail(line, "the simulator cannot play the operator who restores lost streams; wipe one server at a time, with 3 or more replicas of everything")
+	}
+}
+
+func (p *parser) needWorkers(f *Fault) {
+	most := 0
+	for _, c := range p.Clients {
+		if c.Kind == Consume && c.Stream == f.Stream {
+			most = max(most, c.Count)
+		}
+	}
+	if most == 0 {
+		p.fail(f.lineOf(f.Kind), `%s has no workers; name a stream that has a "consume" client`, f.Stream)
+	} else if f.Count > most {
+		p.fail(f.lineOf("count"), "no consumer of %s has %d workers; lower this count, or raise that of the workers", f.Stream, f.Count)
 	}
 }
 
@@ -199,6 +227,15 @@ func (p *parser) validateLoad() {
 	}
 }
 
+// deliveries estimates how many deliveries workers need for a number of messages, given their NAKs.
+func (c *Client) deliveries(messages int64) int64 {
+	if c.NakPerMillion == million && c.MaxDeliver == 0 {
+		return messages // refused with a better reason
+	}
+	untilAcked := messages * million / int64(max(million-c.NakPerMillion, 1))
+	return min(untilAcked, messages*int64(cmp.Or(c.MaxDeliver, million)))
+}
+
 // load returns how many requests an entry causes on healthy servers, including the deliveries of its messages, and the bytes of each.
 func (q *Question) load(c *Client) (requests, payload int64) {
 	interval := cmp.Or(c.Every, c.Timeout) // idle workers pull again after each timeout
@@ -210,7 +247,7 @@ func (q *Question) load(c *Client) (requests, payload int64) {
 		switch {
 		case other.Stream != c.Stream:
 		case c.Kind == Publish && other.Kind == Consume:
-			requests += sent
+			requests += other.deliveries(sent)
 		case c.Kind == Get:
 			payload = max(payload, int64(other.Size))
 		}

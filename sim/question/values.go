@@ -1,6 +1,7 @@
 package question
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -20,6 +21,8 @@ type value struct {
 	get func() string
 	// list says that the file may give several values, each of which is passed to set.
 	list bool
+	// nested are the keys of a value that is a mapping. Such a value has no set.
+	nested []setting
 }
 
 // words are the texts that stand for values outside the range of a setting.
@@ -68,23 +71,56 @@ func ranged[T ~int | ~int64](n notation, field *T, least, most int64, special wo
 	return value{set: set, get: get}
 }
 
-func number(field *int, least, most int64, special words[int]) value {
-	parse := func(text string) (int64, error) { return strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64) }
-	format := func(n int64) string { return strconv.FormatInt(n, 10) }
-	return ranged(notation{"a whole number", parse, format}, field, least, most, special)
+var wholeNumbers = notation{
+	noun:   "a whole number",
+	parse:  func(text string) (int64, error) { return strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64) },
+	format: func(n int64) string { return strconv.FormatInt(n, 10) },
 }
 
-// spaceBeforeUnit finds the space in "20 ms".
-var spaceBeforeUnit = regexp.MustCompile(` +(\pL)`)
+func number(field *int, least, most int64, special words[int]) value {
+	return ranged(wholeNumbers, field, least, most, special)
+}
+
+var (
+	times = notation{
+		noun:   "a time with its unit (us, ms, s, m, h or d),",
+		parse:  parseTime,
+		format: func(n int64) string { return shortenTime.Replace(time.Duration(n).String()) },
+	}
+	shortenTime = strings.NewReplacer("h0m0s", "h", "m0s", "m", "µ", "u")
+
+	// spaceBeforeUnit finds the space in "20 ms", and leadingDays divides "1d12h".
+	spaceBeforeUnit = regexp.MustCompile(` +(\pL)`)
+	leadingDays     = regexp.MustCompile(`^(\d{1,4}(?:\.\d+)?)d(\d.*)?$`)
+)
+
+func parseTime(text string) (nanos int64, err error) {
+	days, rest := "0", spaceBeforeUnit.ReplaceAllString(text, "$1")
+	if parts := leadingDays.FindStringSubmatch(rest); parts != nil {
+		days, rest = parts[1], cmp.Or(parts[2], "0")
+	}
+	asHours, daysErr := time.ParseDuration(days + "h")
+	d, restErr := time.ParseDuration(rest)
+	return int64(24*asHours + d), errors.Join(daysErr, restErr)
+}
 
 func duration(field *time.Duration, least, most time.Duration, special words[time.Duration]) value {
+	return ranged(times, field, int64(least), int64(most), special)
+}
+
+// share is a percentage, which is kept in millionths. The sign is required, because 0.5 could also mean a half.
+func share(field *int) value {
+	const percent = million / 100
 	parse := func(text string) (int64, error) {
-		d, err := time.ParseDuration(spaceBeforeUnit.ReplaceAllString(text, "$1"))
-		return int64(d), err
+		digits, signed := strings.CutSuffix(text, "%")
+		n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
+		if valid := n == 0 || signed && n >= 1.0/percent && n <= 100; !valid {
+			return 0, strconv.ErrSyntax
+		}
+		return int64(math.Round(n * percent)), err
 	}
-	shorten := strings.NewReplacer("h0m0s", "h", "m0s", "m", "µ", "u")
-	format := func(n int64) string { return shorten.Replace(time.Duration(n).String()) }
-	return ranged(notation{"a time with its unit (us, ms, s, m or h),", parse, format}, field, int64(least), int64(most), special)
+	format := func(n int64) string { return strconv.FormatFloat(float64(n)/percent, 'f', -1, 64) + "%" }
+	return ranged(notation{"a percentage", parse, format}, field, 0, million, nil)
 }
 
 // sizeSyntax matches a size in upper case. As in the configuration of a server, a KB has 1024 bytes.
@@ -166,6 +202,10 @@ func targets(field *[]string, servers int) value {
 			return errors.New(`name the target here, and give times their own keys, as in "{slow_disk: leader, by: 200ms, for: 5s}"`)
 		}
 
+		if strings.HasPrefix(strings.ToLower(text), "worker") {
+			return errors.New(`this fault strikes servers; for workers, write "kill_workers: ORDERS" with the name of their stream`)
+		}
+
 		var target string
 		if err := server(&target, servers, All).set(text); err != nil {
 			return err
@@ -190,7 +230,7 @@ func targets(field *[]string, servers int) value {
 func closest(word string, choices []string) string {
 	plain := strings.ToLower(strings.NewReplacer(" ", "_", "-", "_").Replace(word))
 	for _, c := range choices {
-		if strings.EqualFold(c, plain) || c == synonyms[plain] {
+		if strings.EqualFold(c, plain) || c == synonyms[plain] || c == "usual_"+plain {
 			return c
 		}
 	}

@@ -71,7 +71,7 @@ func (c *client) pull(p *scenario.Pull, each, done func(*message)) {
 		}
 	})
 	c.publishOnly(&wire.Msg{Subject: []byte(r.Subject), Reply: []byte(r.Reply), Payload: r.Body})
-	l.world.After(l.world.Now()+p.ExpiresNanos+c.patience(pullGrace), uint64(c.index), timerCall|k.token)
+	l.world.After(l.world.Now()+p.ExpiresNanos+answerMax, uint64(c.index), timerCall|k.token)
 }
 
 // delivered records a delivery and answers it.

@@ -10,8 +10,6 @@ const (
 	connectTimeout = 2 * second
 	reconnectWait  = 2 * second
 	pingsOut       = 2
-	// pullGrace is how long a client waits for the end of a pull request that has expired.
-	pullGrace = second
 )
 
 // library makes a client keep and replace its connection as nats.go does. Other clients give a connection up at its first timeout, which
@@ -22,9 +20,13 @@ type library struct {
 	servers    []int
 	failed     int
 	unanswered int // pings
+	inbox      *pullInbox
 }
 
-func (s sideClients) ConnectLibrary(options scenario.Library) scenario.Client {
+// libraryClient implements scenario.LibraryClient.
+type libraryClient struct{ sideClient }
+
+func (s sideClients) ConnectLibrary(options scenario.Library) scenario.LibraryClient {
 	l := s.load
 	lib := &library{Library: options, servers: []int{options.Server}}
 	r := l.world.Key().Rand("server pool", uint64(len(l.clients)))
@@ -36,7 +38,17 @@ func (s sideClients) ConnectLibrary(options scenario.Library) scenario.Client {
 			lib.servers[last], lib.servers[other] = lib.servers[other], lib.servers[last]
 		}
 	}
-	return l.add(&client{library: lib}, s.reach)
+	return libraryClient{l.add(&client{library: lib}, s.reach)}
+}
+
+func (c libraryClient) Kill() {
+	c.waiting, c.library.inbox = nil, nil
+	c.dismiss()
+}
+
+func (c libraryClient) Restart() {
+	c.dismissed, c.library.failed = false, 0
+	c.dial()
 }
 
 // redialDelay returns the pause before the next attempt. There is one only after all other servers have been tried.
@@ -62,6 +74,7 @@ func (c *client) notePong() {
 		first = int64(w.Key().Below(uint64(first), "first ping", uint64(c.index)))
 	}
 	c.pingAt(w.Now() + first)
+	c.subscribeInbox()
 	lib.Changed(true)
 }
 

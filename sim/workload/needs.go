@@ -121,7 +121,7 @@ type needs struct {
 // noteNeeds looks up what a request needs that its client sends now.
 func (l *Workload) noteNeeds(k *call, body []byte) {
 	c, checker := k.client, l.world.Invariants
-	n := &needs{target: targetOf(k.subject), link: c.link, early: !l.ready}
+	n := &needs{target: targetOf(k.subject), link: c.link, early: l.settingUp()}
 	k.needs = n
 	k.readOptions(body)
 	l.noteRewind(k)

@@ -65,6 +65,12 @@ func (l *Workload) start(row *scenario.Row) {
 	}
 }
 
+// settingUp reports whether the streams and consumers of the plan are still being created. A user's plan creates them in its scenario.
+func (l *Workload) settingUp() bool {
+	answer, ofUser := l.Answer.(*question.Answer)
+	return !l.ready || ofUser && answer.Began == 0
+}
+
 // Dismiss disconnects all clients for good.
 func (l *Workload) Dismiss() {
 	for _, c := range l.clients {

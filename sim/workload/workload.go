@@ -393,7 +393,9 @@ func (l *Workload) Timer(owner, token uint64) {
 	case timerNext:
 		c.next()
 	case timerDial:
-		c.dial()
+		if c.down { // a client that was restarted has dialled already
+			c.dial()
+		}
 	case timerHandshake:
 		if !c.connected && c.dials == token&^timerMask {
 			c.hangUp()

@@ -19,7 +19,11 @@ type answers struct {
 	// seeds are those that have figures.
 	seeds   []uint64
 	figures [][][]question.Figure // by seed and client
+	aimed   []bool                // by seed
 	notes   map[string][]uint64   // the seeds of each
+	misses  map[string][]uint64   // the seeds of each expectation
+	// struck and met are the sums of those in the answers.
+	struck, met int
 }
 
 // add takes the answer of a seed, which is nil if the run ended before its clients began.
@@ -30,11 +34,17 @@ func (a *answers) add(seed uint64, answer *question.Answer) {
 		notes = append(notes, "the run failed before its end, so the figures leave it out")
 	} else {
 		a.seeds, a.figures = append(a.seeds, seed), append(a.figures, answer.Figures)
+		a.aimed = append(a.aimed, answer.Aimed)
 	}
 
 	a.runs++
+	a.struck += answer.Struck
+	a.met += answer.Met
 	if a.notes == nil {
-		a.notes = map[string][]uint64{}
+		a.notes, a.misses = map[string][]uint64{}, map[string][]uint64{}
+	}
+	for _, miss := range answer.Misses {
+		a.misses[miss.Expectation] = append(a.misses[miss.Expectation], seed)
 	}
 	for _, note := range notes {
 		a.notes[note] = append(a.notes[note], seed)
@@ -51,10 +61,14 @@ func (a *answers) print(w io.Writer, q *question.Question, total *summary) {
 		a.printFigures(w, q)
 	}
 	fmt.Fprintln(w)
+	a.printMisses(w)
 	a.printNotes(w)
 
 	faults := strings.Join(strings.Fields(strings.Join(countLines(total.faults), " ")), " ")
 	fmt.Fprintf(w, "Injected faults: %s\n", cmp.Or(faults, "none"))
+	if a.struck > 0 {
+		fmt.Fprintf(w, "Faults that met a request: %d of %d\n", a.met, a.struck)
+	}
 	printSearched(w, total)
 }
 
@@ -84,17 +98,26 @@ func (a *answers) printFigures(w io.Writer, q *question.Question) {
 }
 
 // spreadOf returns the median and the worst value of a figure. seed is the first with the worst value, or "" if all seeds have 0.
+// The median leaves out the seeds that have timed their requests, unless there are no others.
 func (a *answers) spreadOf(client, figure int) (median, worst int64, seed string) {
-	var values []int64
-	for _, run := range a.figures {
+	var values, typical []int64
+	for i, run := range a.figures {
 		values = append(values, run[client][figure].Value)
+		if !a.aimed[i] {
+			typical = append(typical, values[i])
+		}
 	}
-	bestFirst := slices.Sorted(slices.Values(values))
-	if a.figures[0][client][figure].Work {
-		slices.Reverse(bestFirst)
+	if len(typical) == 0 {
+		typical = slices.Clone(values)
 	}
 
-	median, worst = bestFirst[len(values)/2], bestFirst[len(values)-1]
+	slices.Sort(typical)
+	worst = slices.Max(values)
+	if a.figures[0][client][figure].Work {
+		slices.Reverse(typical)
+		worst = slices.Min(values)
+	}
+	median = typical[len(typical)/2]
 	if slices.Max(values) > 0 {
 		seed = strconv.FormatUint(a.seeds[slices.Index(values, worst)], 10)
 	}
@@ -106,6 +129,17 @@ func figureText(f question.Figure, value int64) string {
 		return question.Rounded(time.Duration(value)).String()
 	}
 	return strconv.FormatInt(value, 10)
+}
+
+// printMisses lists the expectations that a sweep has missed. Those of a single run are in its timeline.
+func (a *answers) printMisses(w io.Writer) {
+	if a.runs == 1 {
+		return
+	}
+	for _, expectation := range slices.Sorted(maps.Keys(a.misses)) {
+		seeds := a.misses[expectation]
+		fmt.Fprintf(w, "Missed in %d of %d runs (first with seed %d): %s.\n", len(seeds), a.runs, seeds[0], expectation)
+	}
 }
 
 // notesShown bounds the notes, of which random faults can cause different ones in every seed. The most frequent come first.

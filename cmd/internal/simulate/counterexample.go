@@ -20,6 +20,10 @@ const momentsMax = 30
 
 // keep shrinks a failing plan, prints the result as a counterexample, and saves it with its visualizations.
 func keep(o *Options, out *outcome, stdout io.Writer) {
+	if out.missed() {
+		fmt.Fprintln(stdout, "the run is not shrunk, because the expectations apply only to the whole plan")
+		return
+	}
 	fmt.Fprintf(stdout, "shrinking seed %d, which takes up to %d runs\n", out.seed, ShrinkRuns)
 	class := out.result.Class()
 	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, classOf)

@@ -273,7 +273,8 @@ func sweep(o *Options, stdout io.Writer) int {
 			passed++
 		} else {
 			failed++
-			if first == nil {
+			// A violation matters more than a missed expectation.
+			if first == nil || first.missed() && !out.missed() {
 				first = &out
 			}
 			if o.Plant != "" {
@@ -285,7 +286,7 @@ func sweep(o *Options, stdout io.Writer) int {
 				return false
 			}
 			// The seeds of a question mostly fail alike, and its table has the worst.
-			repeats := o.question != nil && failed > 1 && out.result.Class() == first.result.Class()
+			repeats := o.question != nil && first != &out && (out.missed() || out.result.Class() == first.result.Class())
 			if !repeats {
 				fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
 			}
@@ -311,7 +312,9 @@ func sweep(o *Options, stdout io.Writer) int {
 		fmt.Fprintln(stdout, "not caught")
 		return 1
 	}
-	if first != nil && first.result.Class() != "" {
+	if first != nil && first.missed() {
+		printMiss(stdout, first)
+	} else if first != nil && first.result.Class() != "" {
 		keep(o, first, stdout)
 	}
 	if o.question != nil {

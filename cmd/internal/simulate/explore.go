@@ -4,7 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"path"
+	"slices"
+	"strings"
 
 	"weir/linearizability/historyfile"
 	"weir/sim"
@@ -42,7 +46,7 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 		seed = failed.seed
 	}
 	result, recorded := runPlan(o, o.planOf(seed))
-	if err := writeRun(o, result, recorded); err != nil {
+	if err := writeRun(o, result, recorded, stdout); err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout, "wrote the run of seed %d; use --seed to choose another seed\n", seed)
@@ -50,7 +54,7 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 }
 
 // writeRun writes the files that are asked for.
-func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (err error) {
+func writeRun(o *Options, result *sim.Result, recorded *recording.Recording, stdout io.Writer) (err error) {
 	if o.Trace != "" {
 		err = writeTrace(o.Trace, result)
 	}
@@ -58,7 +62,7 @@ func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (er
 		err = errors.Join(err, os.WriteFile(o.WritePlan, result.Plan.Encode(), 0o644))
 	}
 	if o.Save != "" {
-		err = errors.Join(err, saveHistories(o.Save, result))
+		err = errors.Join(err, saveHistories(o.Save, result, stdout))
 	}
 	if o.HTML != "" {
 		err = errors.Join(err, os.WriteFile(o.HTML, explorer.HTML(recorded), 0o644))
@@ -66,12 +70,24 @@ func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (er
 	return err
 }
 
-func saveHistories(name string, result *sim.Result) error {
+// saveHistories writes the histories of a run. It says if there are none, and what it leaves out of a user's plan.
+func saveHistories(name string, result *sim.Result, stdout io.Writer) error {
 	file, err := os.Create(name)
 	if err != nil {
 		return err
 	}
-	return errors.Join(historyfile.Write(file, verdict.Files(result.Plan, result.Seen)), file.Close())
+
+	histories := verdict.Files(result.Plan, result.Seen)
+	if len(histories) == 0 {
+		fmt.Fprintf(stdout, "weir sim: %s is empty, because --save writes only the histories that Porcupine searches\n", name)
+	}
+	for _, s := range result.Seen.Recorded {
+		if n := sumOf(s.LeftOut); n > 0 && answerOf(result) != nil {
+			reasons := strings.Join(slices.Sorted(maps.Keys(s.LeftOut)), ", ")
+			fmt.Fprintf(stdout, "weir sim: --save leaves out %s to %s (%s)\n", counted(n, "request"), path.Base(s.Name), reasons)
+		}
+	}
+	return errors.Join(historyfile.Write(file, histories), file.Close())
 }
 
 func writeTrace(name string, result *sim.Result) error {

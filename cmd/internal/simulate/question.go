@@ -11,6 +11,7 @@ import (
 
 	"weir/sim"
 	"weir/sim/question"
+	"weir/sim/verdict"
 )
 
 // loadQuestion reads the file of --plan. It prints every mistake, and reports whether there was none.
@@ -87,8 +88,8 @@ func foldRepeats(moments []question.Moment) (folded []question.Moment) {
 }
 
 // printTimeline prints the faults, leaders and stalls of a run of a question, and its violations.
-func printTimeline(w io.Writer, r *sim.Result) {
-	moments := slices.Clone(answerOf(r).Timeline)
+func printTimeline(w io.Writer, answer *question.Answer, findings []verdict.Finding) {
+	moments := slices.Clone(answer.Timeline)
 	slices.SortStableFunc(moments, func(a, b question.Moment) int { return cmp.Compare(a.At, b.At) })
 	moments = foldRepeats(moments)
 	all := len(moments)
@@ -107,7 +108,7 @@ func printTimeline(w io.Writer, r *sim.Result) {
 	if omitted := all - len(moments); omitted > 0 {
 		fmt.Fprintf(w, "  (%s left out; --html shows the whole run)\n", counted(omitted, "line"))
 	}
-	for _, f := range r.Findings {
+	for _, f := range findings {
 		fmt.Fprintf(w, "  %9s  %-*s  %s: %s\n", "", width, "VIOLATION", f.Class, f.Detail)
 	}
 }
@@ -115,12 +116,22 @@ func printTimeline(w io.Writer, r *sim.Result) {
 // printRunOfQuestion prints the timeline and the figures of one run.
 func printRunOfQuestion(w io.Writer, r *sim.Result) {
 	fmt.Fprintf(w, "Timeline of seed %d:\n", r.Plan.Seed)
-	printTimeline(w, r)
+	printTimeline(w, answerOf(r), r.Findings)
 	fmt.Fprintln(w)
 
 	var a answers
 	a.add(r.Plan.Seed, answerOf(r))
 	a.print(w, question.Of(r.Plan), summarize(r))
+}
+
+// missed reports whether a seed has failed only because of the plan's expectations.
+func (r *outcome) missed() bool { return r.result.Class() == question.ExpectationMissed }
+
+// printMiss prints the timeline of a seed that has missed an expectation.
+func printMiss(w io.Writer, out *outcome) {
+	fmt.Fprintf(w, "\nTimeline of seed %d:\n", out.seed)
+	printTimeline(w, out.answer, out.result.Findings)
+	fmt.Fprintln(w)
 }
 
 // keepQuestion prints the shrunk run of a question, and saves its plan beside the other files of the counterexample.
@@ -131,7 +142,7 @@ func keepQuestion(w io.Writer, r *sim.Result, base string) {
 		fmt.Fprint(w, "    ", line)
 	}
 	fmt.Fprintln(w)
-	printTimeline(w, r)
+	printTimeline(w, answerOf(r), r.Findings)
 	fmt.Fprintln(w)
 
 	if base == "" {

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"weir/sim"
+	"weir/sim/explorer/recording"
+	"weir/sim/question"
 	"weir/spec/gate"
 )
 
@@ -46,6 +49,16 @@ func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 	expectOutput(t, example("orders"), 0, `longest stall +[\d.]+s `, `lost +0 +0\n.*lost +0 +0\n`, "faults: partition 2, power failure 2\n")
 	expectOutput(t, example("pings"), 0, `\(a\).*stall +5\d(\.\d)?s .*\(b\).*stall +1\d(\.\d)?s `, "2 linearizable by Porcupine")
 
+	workers := example("workers")
+	workers.Seeds = 1
+	expectOutput(t, workers, 0, `slowest message +[56](\.\d+)?s\n`, "killed workers 1\nFaults that met a request: 1 of 1\n")
+
+	expectOutput(t, example("payments"), 1, `seed 1 failed: expectation-missed.*Timeline of seed 1.*will be stored 2 times.*kill of server`,
+		`duplicates +0 +1 `, `Missed in 1 of 2 runs [^\n]*: publish PAY expects duplicates to be at most 0`, "met a request: 1 of 2")
+	withIDs := example("payments-with-ids")
+	withIDs.Replay = "1"
+	expectOutput(t, withIDs, 0, `errors +1\n +duplicates +0\n`)
+
 	retries := example("retries")
 	retries.Twice = true
 	expectOutput(t, retries, 0, `\(a\).*duplicates +[1-9].*\(b\).*duplicates +0 +0\n`)
@@ -53,6 +66,36 @@ func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 	expectOutput(t, example("sync-interval"), 1, "Counterexample.*messages: 1}.*will be lost.*power_cut", `lost +[1-9]`, "0 passed, 2 failed\n$")
 	expectOutput(t, Options{Plan: filepath.Join(dir, "acknowledged-lost-0.yaml"), Replay: "0"}, 1, `lost +1\n`)
 	expectOutput(t, Options{Replay: filepath.Join(dir, "acknowledged-lost-0.json")}, 1, `lost +1\n`)
+}
+
+func TestAimedSeedsCountOnlyForTheWorstValue(t *testing.T) {
+	var a answers
+	for seed, value := range []int64{1, 70, 2, 90, 3, 80} {
+		a.add(uint64(seed), &question.Answer{Aimed: value > 3, Figures: [][]question.Figure{{{Value: value}}}})
+	}
+	if median, worst, seed := a.spreadOf(0, 0); median != 2 || worst != 90 || seed != "3" {
+		t.Errorf("the median is %d, and the worst value is %d in seed %s", median, worst, seed)
+	}
+}
+
+const losingPlan = "servers: 1\nduration: 2s\nsync_interval: 1h\nfaults: [{power_cut: 1, for: 100ms}]\n"
+
+func TestSaveSaysWhatItLeavesOut(t *testing.T) {
+	expectOutput(t, Options{Plan: planFile(t, losingPlan), Replay: "0", Save: planFile(t, "")}, 1, "is empty", `leaves out \d+ requests to ORDERS`)
+}
+
+func TestExplorerOpensAFailedPlanAtItsFaults(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+	const passing = "servers: 1\nduration: 2s\nfaults: [{pause: 1, for: 500ms}]\n"
+	for text, want := range map[string]bool{losingPlan: true, passing: false, passing + "clients: [{put: B, expect: {acknowledged: 20}}]": true} {
+		q, err := question.Parse([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if recorded, _ := recording.Run(q.Plan(0), sim.Options{}); recorded.OpensAtFaults != want {
+			t.Errorf("OpensAtFaults is not %t for\n%s", want, text)
+		}
+	}
 }
 
 func TestAnswerNamesReplicasAndClientsAndFoldsRepeatedErrors(t *testing.T) {
@@ -71,6 +114,7 @@ func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	const (
 		onFollower = "clients: [{publish: A, server: follower}]\n"
+		twoLeaders = "clients: [{publish: A}, {put: B}]\n"
 		blackout   = "faults: [{at: 2s, power_cut: all, for: 1s}]\n"
 	)
 	for _, c := range []struct {
@@ -97,6 +141,20 @@ func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
 		{
 			name: "a lost value is a stale read", code: 1, want: `stale reads +[1-9]`,
 			plan: blackout + "sync_interval: 1h\nclients: [{put: B, messages: 1}, {get: B}]",
+		},
+		{name: "of", plan: twoLeaders + "faults: [{pause: leader, of: B, for: 3s}]", want: `pause of server.*leads B.*"of: A"`},
+		{name: "a fault after the last request", plan: "servers: 1\nclients: [{put: B, every: 1m}]\nfaults: [{kill: 1}]", want: "met a request: 1 of 1"},
+		{
+			name: "a miss is still searched", code: 1, want: "expectation-missed.*1 linearizable",
+			plan: "servers: 1\nclients: [{publish: A, expect: {acknowledged: 101}}]",
+		},
+		{
+			name: "NAKs use up max_deliver", want: `received +5\n.*duplicates +10\n.*max_deliver +5\n`,
+			plan: "servers: 1\nclients: [{publish: A, messages: 5}, {consume: A, nak: 100%, max_deliver: 3}]",
+		},
+		{
+			name: "a killed worker comes back without its job", want: `dies while it works on message 1 .*received +2\n.*max_deliver +1\n`,
+			plan: "servers: 1\nclients: [{publish: A, messages: 2}, {consume: A, work: 2s, max_deliver: 1}]\nfaults: [{kill_workers: A, for: 1s}]",
 		},
 		{
 			name: "slow workers get duplicates", want: `received +1\n.*duplicates +[1-9]`,

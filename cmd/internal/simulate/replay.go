@@ -33,7 +33,7 @@ func replay(o *Options, stdout io.Writer) int {
 	}
 
 	result, recorded := runPlan(o, p)
-	if err := writeRun(o, result, recorded); err != nil {
+	if err := writeRun(o, result, recorded, stdout); err != nil {
 		fmt.Fprintf(stdout, "weir sim: %v\n", err)
 		return 2
 	}

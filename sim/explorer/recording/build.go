@@ -66,6 +66,8 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	b.calls(result.Seen)
 	if answer, ok := result.Seen.Answer.(*question.Answer); ok {
 		b.callsOfQuestion(answer)
+		failedAtEnd := len(out.Findings) > 0 && (out.Findings[0].At == 0 || out.Findings[0].At == out.End)
+		out.OpensAtFaults = failedAtEnd && answer.Figures != nil && answer.Struck > 0
 	}
 	if p.RunsOn && len(result.Findings) > 0 {
 		out.Harm = b.harm(result)

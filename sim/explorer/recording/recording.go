@@ -39,6 +39,8 @@ type Recording struct {
 	Logs     Logs       `json:"logs"`
 	Calls    Calls      `json:"calls"`
 
+	// OpensAtFaults is set for a user's plan that has failed only in its final count, where there is nothing to see.
+	OpensAtFaults bool `json:"opensAtFaults,omitempty"`
 	// Renumbered is nil if all terms are the real ones.
 	Renumbered *Renumbering `json:"renumbered,omitempty"`
 }

@@ -119,6 +119,7 @@ class Page {
     const { run, view } = this, finding = run.findings.find(f => f.at);
     if (!finding) return;
     if (run.harm) return this.showHarm();
+    if (run.opensAtFaults && run.faults.length) return this.showFaults();
     let i = run.eventAt(finding.at);
     while (i > 0 && run.lane[i] < 0) i--;
     const chain = run.causes(i), began = chain.length >= TELLING || run.code[i] === CODE.boot ? run.at[chain[0]] : this.background(i);
@@ -140,6 +141,14 @@ class Page {
     this.detail();
     view.time = seen;
     this.draw();
+  }
+
+  // showFaults shows all faults, and chooses the first.
+  showFaults() {
+    const { faults } = this.run, began = faults[0].at, ended = Math.max(...faults.map(f => f.end));
+    const edge = Math.max((ended - began) * 0.2, 20 * MS);
+    this.view.look(began - edge, ended + edge);
+    this.go(faults[0].event, false);
   }
 
   // background is when the newest fault, crash or change of a leader began before an event, if that is not long ago.

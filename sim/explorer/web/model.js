@@ -33,7 +33,8 @@ function firstFrom(list, x) {
 class Run {
   constructor(raw) {
     Object.assign(this, { plan: raw.plan, hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
-      lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered });
+      lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered,
+      opensAtFaults: raw.opensAtFaults });
     // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
     if (this.findings.length && !this.findings.some(f => f.at)) this.findings[0].at = this.end;
     const e = raw.events, m = raw.messages;

@@ -116,7 +116,7 @@ type Clients interface {
 	Connect(user string) Client
 	ConnectTo(server int, user string) Client
 	// ConnectLibrary adds an anonymous client that keeps and replaces its connection as nats.go does. It cannot Flush.
-	ConnectLibrary(Library) Client
+	ConnectLibrary(Library) LibraryClient
 	// Admin returns the client that has created the streams. Scenarios share it. Without faults, it fails the run if it is not served.
 	Admin() Client
 	// At runs f at a virtual time in nanoseconds, or at once if that has passed.
@@ -133,6 +133,20 @@ type Library struct {
 	PingInterval int64
 	// Changed is called when a connection is established or lost.
 	Changed func(connected bool)
+}
+
+// LibraryClient is a client that behaves as nats.go does. It has at most one inbox for pull requests.
+type LibraryClient interface {
+	Client
+
+	// OpenInbox subscribes to a new inbox, on this connection and all later ones, until CloseInbox or Kill.
+	OpenInbox(each func(*Answer))
+	CloseInbox()
+	// SendPull sends a pull request whose answers go to the open inbox. It ignores Inbox and Each.
+	SendPull(Pull)
+	// Kill closes the connection, and forgets what waits to be sent. The client connects again only after Restart.
+	Kill()
+	Restart()
 }
 
 // EachStep calls step for each of PacedSteps in a new task, and then calls done.

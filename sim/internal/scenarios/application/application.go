@@ -42,9 +42,9 @@ type run struct {
 	// struck has the faults that found a target, and handoffs has the deliveries that the servers have recorded.
 	struck   []period
 	handoffs map[attempt]handoff
-	// sending counts the publishers, writers and readers that have not finished.
-	sending int
-	done    bool
+	// sending counts the publishers, writers and readers that have not finished, and calling those that wait for an answer.
+	sending, calling int
+	done             bool
 }
 
 func start(e *scenario.Env) scenario.Running {
@@ -61,7 +61,7 @@ func start(e *scenario.Env) scenario.Running {
 		g := &group{Client: c, index: i, stream: r.streams[r.q.StreamIndex(c.Stream)]}
 		r.groups = append(r.groups, g)
 		if c.Kind == question.Consume {
-			g.consumer = &consumer{name: "workers" + strconv.Itoa(i+1), received: map[*message]bool{}, latest: map[*client]int{}, wantedSince: never}
+			g.consumer = newConsumer("workers" + strconv.Itoa(i+1))
 			g.stream.consumers = append(g.stream.consumers, g)
 			setup = append(setup, func(done func()) {
 				r.create("CONSUMER.CREATE."+c.Stream+"."+g.consumer.name, c.ConsumerConfig(g.consumer.name), done)
@@ -69,6 +69,7 @@ func start(e *scenario.Env) scenario.Running {
 		}
 	}
 
+	r.answer.Aimed = r.aims()
 	r.watchStores()
 	r.watchHandoffs()
 	scenario.InTurn(setup, r.awaitService)
@@ -86,7 +87,7 @@ func (r *run) create(api string, body []byte, done func()) {
 		switch {
 		case json.Unmarshal(a.Payload, &result) == nil && result.Error == nil:
 			done()
-		case r.World.Now() > int64(2*time.Minute):
+		case r.World.Now() > int64(question.SetupTimeout):
 			r.Wrong("invalid-plan", "the servers answer %s with %s", api, a.Payload)
 		default:
 			r.Admin().Later(func() { r.create(api, body, done) })
@@ -142,6 +143,21 @@ func (r *run) awaitEnd() {
 func (r *run) now() time.Duration              { return time.Duration(r.World.Now()) - r.answer.Began }
 func (r *run) at(t time.Duration, f func())    { r.At(int64(r.answer.Began+t), f) }
 func (r *run) after(d time.Duration, f func()) { r.at(r.now()+d, f) }
+
+// timer calls a function later, unless the timer is stopped or set again, or the run ends.
+type timer struct{ generation int }
+
+func (t *timer) stop() { t.generation++ }
+
+func (t *timer) set(r *run, d time.Duration, f func()) {
+	t.stop()
+	generation := t.generation
+	r.after(d, func() {
+		if t.generation == generation && !r.done {
+			f()
+		}
+	})
+}
 
 // tell adds a line to the timeline.
 func (r *run) tell(at time.Duration, who, format string, args ...any) *question.Moment {

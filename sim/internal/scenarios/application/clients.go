@@ -37,45 +37,54 @@ type group struct {
 
 // client is one connection of a group.
 type client struct {
-	scenario.Client
+	scenario.LibraryClient
 	r    *run
 	g    *group
 	name string
 	// lastError is that of the last request, or "".
 	lastError string
+	// puller is nil unless the client is a worker that runs.
+	puller puller
 }
 
 func (r *run) connect(g *group, n int) {
 	c := &client{r: r, g: g, name: r.q.ConnectionName(g.index, n)}
 	r.clients = append(r.clients, c)
 	draws := r.World.Key().Rand("client "+g.Kind+g.Stream, uint64(g.index), uint64(n))
-	server := draws.Below(r.q.Servers)
+	server := r.firstServer(draws)
 	if g.Server != question.Any {
-		if found := r.resolve(g.Server, nil, draws); len(found) > 0 {
+		if found := r.resolve(r.streams[0], g.Server, nil, draws); len(found) > 0 {
 			server = found[0]
 		} else {
 			r.note("%s found no %s, and connected to any server", c.name, g.Server)
 		}
 	}
 
-	c.Client = r.ConnectLibrary(scenario.Library{Server: server, PingInterval: int64(g.PingInterval), Changed: func(connected bool) {
+	c.LibraryClient = r.ConnectLibrary(scenario.Library{Server: server, PingInterval: int64(g.PingInterval), Changed: func(connected bool) {
 		c.lastError = ""
 		if !r.done {
 			what := map[bool]string{true: "connects to", false: "loses its connection to"}[connected]
 			r.tell(max(r.now(), 0), c.name, "%s server %d", what, c.Server()+1).Routine = true
 		}
+		if c.puller != nil {
+			c.puller.connectionChanged(connected)
+		}
 	}})
 	if g.consumer != nil {
 		g.consumer.idleSince = g.Start
-		r.at(g.Start, (&worker{client: c}).pull)
+		w := &worker{client: c, draws: draws}
+		g.consumer.workers = append(g.consumer.workers, w)
+		r.at(g.Start, w.launch)
 		return
 	}
 
 	// Without an offset, faults at round times would always meet the same step of a request.
 	spread := min(g.Every, 100*time.Millisecond, r.q.Duration-g.Start)
 	s := &sender{client: c, due: g.Start + time.Duration(draws.Below(int(spread))), waitingSince: never}
+	estimate := r.q.SyncTime + 2*(r.q.Latency+r.q.ClientLatency)
+	s.latencies = [2]time.Duration{estimate, estimate}
 	r.sending++
-	r.at(s.due, s.next)
+	r.at(s.aim(), s.next)
 }
 
 // failed counts an error that the application sees. The timeline shows the first of a series.
@@ -117,6 +126,9 @@ type sender struct {
 	due  time.Duration
 	// waitingSince is when it sent the first request after its last success.
 	waitingSince time.Duration
+	// latencies are those of its last two successes. aimedAt is the time of the last fault for which it has timed a request.
+	latencies [2]time.Duration
+	aimedAt   time.Duration
 }
 
 // operation is a request, and what to do with its answer. take returns the error that the application sees, or "".
@@ -139,11 +151,14 @@ func (s *sender) next() {
 
 func (s *sender) attempt(op operation, retries int) {
 	r, g, began := s.r, s.g, s.r.now()
+	r.calling++
 	s.request(op, func(cause string) {
+		r.calling--
 		s.noteCall(began, fmt.Sprintf("%s %d: %s", g.Kind, s.sent, cmp.Or(cause, "done")), cause != "")
 		if cause == "" {
 			r.noteStall(g, s.name, s.waitingSince, true)
 			g.latencies = append(g.latencies, r.now()-began)
+			s.latencies = [2]time.Duration{s.latencies[1], r.now() - began}
 			s.waitingSince, s.lastError = never, ""
 			s.scheduleNext()
 			return
@@ -164,12 +179,15 @@ func (s *sender) attempt(op operation, retries int) {
 
 // scheduleNext keeps the pace, but does not make up for the requests that a stall has prevented.
 func (s *sender) scheduleNext() {
+	// A fault after the last regular request gets one more request to meet.
+	extraSent := s.due >= s.r.q.Duration
 	s.due = max(s.due+s.g.Every, s.r.now())
-	if s.due >= s.r.q.Duration || s.sent == s.g.Messages {
+	at := s.aim()
+	if at >= s.r.q.Duration || extraSent || s.sent == s.g.Messages {
 		s.stop()
 		return
 	}
-	s.r.at(s.due, s.next)
+	s.r.at(at, s.next)
 }
 
 func (s *sender) stop() {

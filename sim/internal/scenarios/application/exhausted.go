@@ -20,15 +20,63 @@ type period struct{ from, to time.Duration }
 
 func (p period) contains(t time.Duration) bool { return p.from <= t && t <= p.to }
 
-// pullRequest is what the checker knows about one pull request of a worker.
+// pullRequest is what the checker knows about one pull request of a worker. The requests by which Consume refills its batch count as
+// parts of the one that is open.
 type pullRequest struct {
 	period
+	// missing counts the messages that have not arrived. term is that of the leader at the beginning.
+	missing int
+	term    uint64
 	// smooth says that the whole batch arrived, with no change of the leader.
 	smooth bool
-	// abandoned says that the worker stopped waiting for the answer.
-	abandoned bool
+	// abandoned says that the worker stopped waiting for the answer, and killed that a fault made it stop.
+	abandoned, killed bool
 	// charged counts the lost deliveries that the request has explained.
 	charged int
+}
+
+// beginRequest notes that the worker asks for more messages.
+func (w *worker) beginRequest(batch int) {
+	if w.request == nil {
+		w.request = &pullRequest{period: period{w.r.now(), never}, term: w.leaderTerm()}
+		w.g.consumer.pulls = append(w.g.consumer.pulls, w.request)
+	}
+	w.request.missing += batch
+}
+
+// advanceRequest counts a delivery or a status towards the worker's open request.
+func (w *worker) advanceRequest(a arrival) {
+	p := w.request
+	if p == nil || a.status == statusHeartbeat {
+		return
+	}
+	if a.message != nil && p.missing > 1 {
+		p.missing--
+		return
+	}
+
+	p.to, w.request = w.r.now(), nil
+	p.smooth = a.message != nil && w.leaderTerm() == p.term
+	if refillOpen := a.message == nil && !w.g.Fetches() && p.missing > a.unserved; refillOpen {
+		w.beginRequest(p.missing - a.unserved)
+	}
+}
+
+// abandonRequest notes that the worker no longer waits for its open request, if it has one.
+func (w *worker) abandonRequest() {
+	if p := w.request; p != nil {
+		p.to, p.abandoned = w.r.now(), true
+		w.request = nil
+	}
+}
+
+// orphanRequest notes that the worker dies. Its open request can be served until the leader learns of that.
+func (w *worker) orphanRequest() {
+	if p := w.request; p != nil {
+		w.abandonRequest()
+		p.killed = true
+		p.to += 10 * (w.r.q.SyncTime + w.r.q.Latency + w.r.q.ClientLatency)
+	}
 }
 
 // attempt identifies the first, second or a later delivery of a message. The timestamp is needed because a lost sequence is used again.
@@ -55,9 +103,13 @@ func (r *run) watchHandoffs() {
 	}
 }
 
-// exhaustedByFaults reports whether faults explain the loss of all deliveries of a message. Call it once for each message, oldest first.
+// exhaustedByFaults reports whether a message has had all its deliveries, and faults explain the loss of those that did not arrive. Call it
+// once for each message, oldest first.
 func (r *run) exhaustedByFaults(g *group, consumerID uint64, m *message) bool {
 	for n := 1; n <= g.MaxDeliver; n++ {
+		if g.consumer.arrived[delivery{m, uint64(n)}] {
+			continue
+		}
 		h, recorded := r.handoffs[attempt{r.groupOf(g.stream), consumerID, m.seq, uint64(n), g.stream.stored[m.seq].timestamp}]
 		if !recorded || !r.chargeLostDelivery(g, h.at) {
 			return false
@@ -89,7 +141,7 @@ func (r *run) disturbances(p *pullRequest) (n int) {
 	}
 	upset := !p.smooth && r.underFault(p.period)
 	tooSlow := p.abandoned && r.slowCluster()
-	if upset || tooSlow {
+	if upset || tooSlow || p.killed {
 		n++
 	}
 	return n

@@ -31,12 +31,12 @@ type serverState struct {
 }
 
 // resolve returns the servers that a target means at this moment. A role is never one of the taken servers, or one that a fault holds.
-func (r *run) resolve(target string, taken []int, draws *keyed.Rand) (servers []int) {
+func (r *run) resolve(of *stream, target string, taken []int, draws *keyed.Rand) (servers []int) {
 	if number, err := strconv.Atoi(target); err == nil {
 		return []int{number - 1}
 	}
 
-	stream := r.streams[0].StreamName()
+	stream := of.StreamName()
 	leader, term := r.World.Invariants.StreamLeader(stream)
 	for i, s := range r.servers {
 		free := s.struckUntil <= max(r.now(), 0) && !slices.Contains(taken, i) && r.World.Invariants.Replica(i, stream) != nil
@@ -57,23 +57,28 @@ func (r *run) resolve(target string, taken []int, draws *keyed.Rand) (servers []
 	return []int{keyed.Pick(draws, servers...)}
 }
 
+func (r *run) missTarget(f *question.Fault, why string) {
+	r.note("the %v found no target: %s", f, why)
+	r.tell(r.now(), "fault", "%s finds no target: %s", f.Kind, why)
+}
+
+func (r *run) targetDraws(f *question.Fault) *keyed.Rand {
+	return r.World.Key().Rand("targets", uint64(f.At))
+}
+
 // targets returns the servers that a fault can strike now, and reports each target that it cannot.
 func (r *run) targets(f *question.Fault) (servers []int) {
-	miss := func(why string) {
-		r.note("the %v found no target: %s", f, why)
-		r.tell(r.now(), "fault", "%s finds no target: %s", f.Kind, why)
-	}
-
+	of := r.streams[r.q.StreamOf(f)]
 	// Numbers sort before roles, so that a role means another server.
-	draws := r.World.Key().Rand("targets", uint64(f.At))
+	draws := r.targetDraws(f)
 	for _, target := range slices.Sorted(slices.Values(f.Targets)) {
-		found := r.resolve(target, servers, draws)
+		found := r.resolve(of, target, servers, draws)
 		if len(found) == 0 {
-			miss(fmt.Sprintf("%s had no %s that was free of faults", r.streams[0].Name, target))
+			r.missTarget(f, fmt.Sprintf("%s had no %s that was free of faults", of.Name, target))
 		}
 		for _, server := range found {
 			if why := r.immunity(f.Kind, server); why != "" {
-				miss(why)
+				r.missTarget(f, why)
 			} else {
 				servers = append(servers, server)
 			}
@@ -101,16 +106,10 @@ func (r *run) immunity(kind string, server int) string {
 	return ""
 }
 
-func (r *run) strike(f *question.Fault) {
-	servers := r.targets(f)
-	if len(servers) == 0 {
-		return
-	}
-
-	text := f.Kind + " of " + serverNames(servers)
+// announce records a fault that has found its victims, and returns how long it lasts.
+func (r *run) announce(f *question.Fault, text string, metRequest bool) (lasts time.Duration) {
 	r.tell(r.now(), "fault", "%s", text)
 	r.Trace.Add(trace.Fault, 0, 0, []byte(text))
-	lasts := time.Duration(0)
 	if f.Kind != question.Disconnect {
 		lasts = max(cmp.Or(f.For, r.q.Duration-f.At).Truncate(time.Millisecond), time.Millisecond) // as in a plan.Fault
 		r.after(lasts, func() {
@@ -119,6 +118,72 @@ func (r *run) strike(f *question.Fault) {
 		})
 	}
 
+	r.answer.Struck++
+	if metRequest {
+		r.answer.Met++
+	}
+	return lasts
+}
+
+// markLeaders notes whose leaders a fault with the target "leader" is about to strike.
+func (r *run) markLeaders(f *question.Fault, servers []int) {
+	for i, s := range r.streams {
+		leader, term := r.World.Invariants.StreamLeader(s.StreamName())
+		struck := term > 0 && slices.Contains(servers, leader)
+		// If the fault has missed the stream that it means, another note says so.
+		s.leaderTried = s.leaderTried || struck || i == r.q.StreamOf(f)
+	}
+}
+
+// noteSparedLeaders warns of streams that look immune only because their leaders were on other servers.
+func (r *run) noteSparedLeaders() {
+	anyTried := slices.ContainsFunc(r.streams, func(s *stream) bool { return s.leaderTried })
+	for _, s := range r.streams {
+		if anyTried && !s.leaderTried {
+			r.note(`the target "leader" never struck the leader of %s; add a fault with "of: %s"`, s.Name, s.Name)
+		}
+	}
+}
+
+// killWorkers prefers the workers that hold a message, because the death of an idle one shows little.
+func (r *run) killWorkers(f *question.Fault) {
+	var victims []*worker
+	for _, g := range r.streams[r.q.StreamOf(f)].consumers {
+		running := slices.DeleteFunc(slices.Clone(g.consumer.workers), func(w *worker) bool { return w.puller == nil })
+		slices.SortStableFunc(running, func(a, b *worker) int { return len(b.queue) - len(a.queue) })
+		victims = append(victims, running[:min(len(running), cmp.Or(f.Count, g.Count))]...)
+	}
+	if len(victims) == 0 {
+		r.missTarget(f, "no worker was running")
+		return
+	}
+
+	var names []string
+	for _, w := range victims {
+		names = append(names, w.name)
+	}
+	r.Trace.CountFault("killed workers")
+	busy := slices.ContainsFunc(victims, func(w *worker) bool { return len(w.queue) > 0 })
+	lasts := r.announce(f, "kill of "+strings.Join(names, ", "), busy)
+	for _, w := range victims {
+		w.kill(lasts)
+	}
+}
+
+func (r *run) strike(f *question.Fault) {
+	if f.Kind == question.KillWorkers {
+		r.killWorkers(f)
+		return
+	}
+	servers := r.targets(f)
+	if slices.Contains(f.Targets, question.Leader) {
+		r.markLeaders(f, servers)
+	}
+	if len(servers) == 0 {
+		return
+	}
+
+	lasts := r.announce(f, f.Kind+" of "+serverNames(servers), r.underWay())
 	r.struck = append(r.struck, period{r.now(), r.now() + lasts})
 	if r.mayLoseData(f.Kind) {
 		r.World.Invariants.Waive(excuse.InvariantsAfterBlackout)

@@ -9,7 +9,7 @@ import (
 	"weir/sim/question"
 )
 
-// lossesTold is how many lost messages of a group the timeline names.
+// lossesTold is how many lost messages, and how many duplicates, of a group the timeline names.
 const lossesTold = 3
 
 // judge fills in the figures of the answer, and reports lost messages.
@@ -24,10 +24,13 @@ func (r *run) judge() {
 		case g.consumer != nil:
 			r.answer.Figures = append(r.answer.Figures, r.judgeWorkers(g))
 		default:
-			r.answer.Figures = append(r.answer.Figures, append(g.requestFigures("answered"), count("stale reads", g.oldReads), rare("given up", g.givenUp)))
+			figures := append(g.requestFigures(question.Answered), count(question.StaleReads, g.oldReads), rare(question.GivenUp, g.givenUp))
+			r.answer.Figures = append(r.answer.Figures, figures)
 		}
+		r.answer.Misses = append(r.answer.Misses, r.q.Misses(g.index, r.answer.Figures[g.index])...)
 	}
 
+	r.noteSparedLeaders()
 	refused := slices.ContainsFunc(r.groups, func(g *group) bool { return g.errors > 0 })
 	if r.Trace.Tally.Faults[plan.FaultNoSpace] > 0 && !refused {
 		r.note("no client noticed the full disk; a log has several MB allocated ahead, so also try a larger size")
@@ -52,7 +55,7 @@ func (g *group) requestFigures(successes string) []question.Figure {
 	}
 	return []question.Figure{
 		{Name: successes, Value: int64(len(g.latencies)), Work: true},
-		span("usual latency", usual), span("longest stall", g.stall), count("errors", g.errors),
+		span(question.UsualLatency, usual), span(question.LongestStall, g.stall), count(question.Errors, g.errors),
 	}
 }
 
@@ -61,7 +64,7 @@ func (s *stream) unwanted() bool { return s.Retention == "interest" && len(s.con
 
 // consumed reports whether the retention of the stream may have removed a message, because all consumers are done with it.
 func (s *stream) consumed(m *message) bool {
-	missed := func(g *group) bool { return !g.consumer.received[m] }
+	missed := func(g *group) bool { return g.consumer.needs(m) }
 	return s.Retention != "limits" && len(s.consumers) > 0 && !slices.ContainsFunc(s.consumers, missed)
 }
 
@@ -77,6 +80,9 @@ func (r *run) judgeWriters(g *group) []question.Figure {
 	for _, m := range r.messages {
 		if m.from.g != g {
 			continue
+		}
+		if m.copies > 1 && g.duplicates < lossesTold {
+			r.tell(m.sent, m.from.name, "sends message %d, which will be stored %d times", m.number, m.copies)
 		}
 		g.duplicates += max(m.copies-1, 0)
 		switch {
@@ -97,14 +103,14 @@ func (r *run) judgeWriters(g *group) []question.Figure {
 			s.Name, len(lost), len(g.latencies), r.q.ClientName(g.index), lost[0].seq)
 	}
 
-	removal := "removed by a limit"
+	removal := question.RemovedByLimit
 	if s.Bucket {
-		removal = "overwritten or expired"
+		removal = question.Overwritten
 	} else if s.unwanted() {
-		removal = "dropped without a consumer"
+		removal = question.DroppedUnwanted
 	}
-	return append(g.requestFigures("acknowledged"), count("duplicates", g.duplicates), count("lost", len(lost)),
-		rare("given up", g.givenUp), rare("stored despite an error", unconfirmed), rare(removal, removed))
+	return append(g.requestFigures(question.Acknowledged), count(question.Duplicates, g.duplicates), count(question.Lost, len(lost)),
+		rare(question.GivenUp, g.givenUp), rare(question.StoredDespiteError, unconfirmed), rare(removal, removed))
 }
 
 func (r *run) judgeWorkers(g *group) []question.Figure {
@@ -115,7 +121,7 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 	var lost, skipped, removed, waiting, exhausted int
 	for _, m := range r.messages {
 		switch {
-		case m.from.g.stream != s || m.seq == 0 || c.received[m]:
+		case m.from.g.stream != s || m.seq == 0 || !c.needs(m):
 		case s.lost(m):
 			lost++
 		case !m.present:
@@ -131,16 +137,16 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 
 	name := r.q.ClientName(g.index)
 	if skipped > 0 {
-		r.Wrong("never-delivered", "%s holds %d acknowledged messages that %q has not received and will not receive", s.Name, skipped, name)
+		r.Wrong("never-delivered", "%s holds %d acknowledged messages that %q still needs and will not receive", s.Name, skipped, name)
 	}
 	if unfinished {
 		r.note("%s had not finished %v after the end, so its figures are incomplete", name, drainTime)
 	}
 	return []question.Figure{
-		{Name: "received", Value: int64(len(c.received)), Work: true},
-		span("slowest message", c.slowest), span("longest stall", g.stall), count("errors", g.errors),
-		count("duplicates", g.duplicates), count("lost", lost+skipped),
-		rare("out of order", c.overtaken), rare("missed because of a limit", removed), rare("missed because of max_deliver", exhausted),
-		rare("still waiting", waiting),
+		{Name: question.Received, Value: int64(len(c.jobs)), Work: true},
+		span(question.SlowestMessage, c.slowest), span(question.LongestStall, g.stall), count(question.Errors, g.errors),
+		count(question.Duplicates, g.duplicates), count(question.Lost, lost+skipped),
+		rare(question.OutOfOrder, c.overtaken), rare(question.MissedByLimit, removed), rare(question.MissedByMaxDeliver, exhausted),
+		rare(question.StillWaiting, waiting),
 	}
 }

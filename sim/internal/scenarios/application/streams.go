@@ -19,6 +19,8 @@ type stream struct {
 	*question.Stream
 	consumers []*group
 	term      uint64 // of the last leader on the timeline
+	// leaderTried says that a fault with the target "leader" has meant this stream, or has happened to strike its leader.
+	leaderTried bool
 	// newest has the last acknowledged message of each key.
 	newest map[int]*message
 	// stored has what the servers have put at each sequence. A read-back alone cannot tell a message that was lost from one that was removed.

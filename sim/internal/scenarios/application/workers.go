@@ -4,20 +4,21 @@ import (
 	"fmt"
 	"time"
 
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 )
-
-// pullRetryWait is how long a worker waits after a pull request has ended with an error.
-const pullRetryWait = 100 * time.Millisecond
 
 // withheldMax is for how long pull requests may expire empty, without a fault, while their consumer has a message to deliver.
 const withheldMax = 30 * time.Second
 
 // consumer is what the workers of a group share.
 type consumer struct {
-	name     string
-	received map[*message]bool
-	pulls    []*pullRequest
+	name    string
+	workers []*worker
+	jobs    map[*message]jobState
+	arrived map[delivery]bool
+	pulls   []*pullRequest
 	// busy counts the workers that process a message. idleSince is when one last finished a new message.
 	busy      int
 	idleSince time.Duration
@@ -25,62 +26,89 @@ type consumer struct {
 	wantedSince time.Duration
 	// withheldSince is when the present series of empty pull requests began, or 0; see withheldMax.
 	withheldSince time.Duration
-	// slowest is the longest time from the first attempt to publish a message to its first delivery.
+	// slowest is the longest time from the first attempt to publish a message to a delivery that was needed.
 	slowest time.Duration
 	// latest has the highest number that has arrived from each publisher, and overtaken counts the messages that came after a higher one.
 	latest    map[*client]int
 	overtaken int
 }
 
-// worker pulls a batch, processes and acknowledges its messages one by one, and pulls again.
+func newConsumer(name string) *consumer {
+	return &consumer{name: name, jobs: map[*message]jobState{}, arrived: map[delivery]bool{}, latest: map[*client]int{}, wantedSince: never}
+}
+
+// jobState is how far the workers of a consumer have got with a message.
+type jobState uint8
+
+const (
+	unseen jobState = iota
+	taken
+	// dropped means that its worker has sent a NAK or was killed.
+	dropped
+	finished
+)
+
+// delivery is the first, second or a later delivery of a message.
+type delivery struct {
+	message *message
+	number  uint64
+}
+
+// needs reports whether the workers depend on a further delivery of a message.
+func (c *consumer) needs(m *message) bool { return c.jobs[m] == unseen || c.jobs[m] == dropped }
+
+func (c *consumer) drop(m *message) {
+	if c.jobs[m] == taken {
+		c.jobs[m] = dropped
+	}
+}
+
+// worker processes and answers messages one by one. Its puller asks for them.
 type worker struct {
 	*client
-	pulling  bool
+	draws *keyed.Rand
+	// queue is what has arrived and is not yet handled. It begins with the message that is being processed.
+	queue                []arrival
+	workTimer, pullTimer timer
+	// request is nil unless the worker waits for messages.
+	request  *pullRequest
 	pulledAt time.Duration
-	queue    []delivery
 }
 
-type delivery struct {
-	reply string
-	first bool
-}
-
-func (w *worker) pull() {
-	const expired = 408
-	if w.r.done || w.pulling || len(w.queue) > 0 {
-		return
-	}
-
-	w.pulling, w.pulledAt = true, w.r.now()
-	p := scenario.Pull{
-		Consumer: w.g.Stream + "." + w.g.consumer.name, Inbox: "_W.pull", Batch: w.g.Batch, ExpiresNanos: int64(w.g.Timeout), Each: w.receive,
-	}
-	request, term := &pullRequest{period: period{w.pulledAt, never}}, w.leaderTerm()
-	w.g.consumer.pulls = append(w.g.consumer.pulls, request)
-	w.Pull(p, func(last *scenario.Answer) {
-		request.to, request.abandoned = w.r.now(), last == nil
-		request.smooth = last != nil && last.Status == 0 && w.leaderTerm() == term
-
-		wait := time.Duration(0)
-		switch {
-		case w.r.done:
-		case last == nil && w.Connection() == 0:
-			w.failed("disconnected")
-		case last == nil:
-			w.failed("timeout")
-		case last.Status != 0 && last.Status != expired:
-			w.failed(statusText(last))
-			wait = pullRetryWait
-		default:
-			w.lastError = ""
-			if last.Status == expired {
-				w.checkExpired()
-			}
+// launch starts the worker's program, which first waits for its connection.
+func (w *worker) launch() {
+	w.WhenReady(func() {
+		w.puller = &consumeCall{worker: w}
+		if w.g.Fetches() {
+			w.puller = &fetchLoop{worker: w}
 		}
-		w.r.after(wait, func() {
-			w.pulling = false
-			w.pull()
-		})
+		w.puller.start()
+	})
+}
+
+// kill ends the worker's program for a time. The messages that it holds get no answer.
+func (w *worker) kill(lasts time.Duration) {
+	r, c := w.r, w.g.consumer
+	if len(w.queue) > 0 {
+		m := w.queue[0].message
+		r.tell(r.now(), w.name, "dies while it works on message %d of %s", m.number, m.from.name)
+		c.busy--
+		c.idleSince = r.now()
+	}
+	for _, a := range w.queue {
+		c.drop(a.message)
+	}
+	// Nobody pulls meanwhile, so the servers withhold nothing.
+	c.withheldSince = 0
+
+	w.queue, w.puller = nil, nil
+	w.workTimer.stop()
+	w.pullTimer.stop()
+	w.orphanRequest()
+	w.Kill()
+	r.after(lasts, func() {
+		w.Restart()
+		w.launch()
 	})
 }
 
@@ -105,65 +133,97 @@ func (w *worker) leaderTerm() uint64 {
 	return term
 }
 
-func (w *worker) receive(a *scenario.Answer) {
-	r, c := w.r, w.g.consumer
-	m := r.messageOf(a.Payload)
-	if m == nil || m.from.g.stream != w.g.stream {
-		r.Wrong("unknown-message", "%s got %.40q, which nobody has published to that stream", w.name, a.Payload)
+// receive takes all that reaches the worker's inbox.
+func (w *worker) receive(answer *scenario.Answer) {
+	var a arrival
+	switch m := w.r.messageOf(answer.Payload); {
+	case answer.Status != 0:
+		a = statusOf(answer)
+	case m == nil || m.from.g.stream != w.g.stream:
+		w.r.Wrong("unknown-message", "%s got %.40q, which nobody has published to that stream", w.name, answer.Payload)
 		return
+	default:
+		a = w.noteDelivery(m, answer.Reply)
 	}
-
-	w.noteCall(w.pulledAt, fmt.Sprintf("gets message %d of %s", m.number, m.from.name), false)
-	c.withheldSince = 0
-	first := !c.received[m]
-	if first {
-		w.noteFirstDelivery(m)
-	} else {
-		w.g.duplicates++
-	}
-	if r.done {
+	w.advanceRequest(a)
+	if w.r.done {
 		return // an ack would change the stream while it is read back
 	}
-	w.queue = append(w.queue, delivery{string(a.Reply), first})
+	if a.status == statusExpired {
+		w.lastError = ""
+		w.checkExpired()
+	}
+
+	w.puller.arrived(a)
+	w.queue = append(w.queue, a)
 	if len(w.queue) == 1 {
-		c.busy++
 		w.process()
 	}
 }
 
-func (w *worker) noteFirstDelivery(m *message) {
+func (w *worker) noteDelivery(m *message, reply []byte) arrival {
 	r, c := w.r, w.g.consumer
-	if c.busy == 0 || w.g.Work == 0 {
-		r.noteStall(w.g, r.q.ClientName(w.g.index), max(c.idleSince, min(c.wantedSince, m.due)), true)
+	w.noteCall(w.pulledAt, fmt.Sprintf("gets message %d of %s", m.number, m.from.name), false)
+	w.lastError, c.withheldSince = "", 0
+	if d, ok := response.ParseDelivery(reply); ok {
+		c.arrived[delivery{m, d.Count}] = true
 	}
-	c.received[m], c.wantedSince, c.idleSince = true, never, r.now()
-	c.slowest = max(c.slowest, r.now()-m.sent)
 
-	if m.number < c.latest[m.from] {
+	if c.jobs[m] != unseen {
+		w.g.duplicates++
+	} else if m.number < c.latest[m.from] {
 		c.overtaken++
 	}
 	c.latest[m.from] = max(c.latest[m.from], m.number)
+
+	needed := c.needs(m)
+	if needed {
+		if c.busy == 0 || w.g.Work == 0 {
+			r.noteStall(w.g, r.q.ClientName(w.g.index), max(c.idleSince, min(c.wantedSince, m.due)), true)
+		}
+		c.jobs[m], c.wantedSince, c.idleSince = taken, never, r.now()
+		c.slowest = max(c.slowest, r.now()-m.sent)
+	}
+	return arrival{message: m, reply: string(reply), needed: needed}
 }
 
+// process handles the statuses at the head of the queue, and begins to work on the next message.
 func (w *worker) process() {
-	w.r.after(w.g.Work, func() {
-		if w.r.done {
-			return
-		}
-		c, d := w.g.consumer, w.queue[0]
-		w.queue = w.queue[1:]
-		w.Publish(scenario.Request{Subject: d.reply, Body: []byte("+ACK")})
-		if d.first {
-			c.idleSince = w.r.now()
-		}
+	for len(w.queue) > 0 && w.queue[0].message == nil {
+		w.dequeue()
+	}
+	if len(w.queue) == 0 {
+		return
+	}
 
-		if len(w.queue) > 0 {
-			w.process()
-			return
-		}
-		c.busy--
-		w.pull()
+	w.g.consumer.busy++
+	w.workTimer.set(w.r, w.g.Work, func() {
+		w.g.consumer.busy--
+		w.answer(w.queue[0])
+		w.dequeue()
+		w.process()
 	})
+}
+
+func (w *worker) dequeue() {
+	a := w.queue[0]
+	w.queue = w.queue[1:]
+	w.puller.handled(a)
+}
+
+// answer sends an ack or a NAK, and waits for no confirmation.
+func (w *worker) answer(a arrival) {
+	c := w.g.consumer
+	if a.needed {
+		c.idleSince = w.r.now()
+	}
+	if w.draws.Below(1_000_000) < w.g.NakPerMillion {
+		c.drop(a.message)
+		w.Publish(scenario.Request{Subject: a.reply, Body: []byte("-NAK")})
+		return
+	}
+	c.jobs[a.message] = finished
+	w.Publish(scenario.Request{Subject: a.reply, Body: []byte("+ACK")})
 }
 
 // noteStarved records a stall of workers that no new message has ended.

@@ -3,6 +3,7 @@ package application_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"weir/sim"
@@ -14,45 +15,69 @@ import (
 // wrappedClients put a deliberate bug between the scenario and each of its connections.
 type wrappedClients struct {
 	scenario.Clients
-	wrap func(scenario.Client) scenario.Client
+	wrap func(scenario.LibraryClient) scenario.LibraryClient
 }
 
-func (w wrappedClients) ConnectLibrary(l scenario.Library) scenario.Client {
+func (w wrappedClients) ConnectLibrary(l scenario.Library) scenario.LibraryClient {
 	return w.wrap(w.Clients.ConnectLibrary(l))
 }
 
 // starvedClient sends no pull requests, and reports that they have expired. Its worker sees a consumer that is stuck.
-type starvedClient struct{ scenario.Client }
+type starvedClient struct {
+	scenario.LibraryClient
+	show func(*scenario.Answer)
+}
 
-func (c starvedClient) Pull(_ scenario.Pull, done func(*scenario.Answer)) {
-	c.Later(func() { done(&scenario.Answer{Status: 408}) })
+func (c *starvedClient) OpenInbox(show func(*scenario.Answer)) { c.show = show }
+
+func (c *starvedClient) SendPull(scenario.Pull) {
+	c.Later(func() {
+		c.show(&scenario.Answer{Status: 408, Header: []byte("NATS/1.0 408\r\nNats-Pending-Messages: 1\r\n\r\n")})
+	})
+}
+
+// ackingClient sends an ack in place of a NAK. Its worker sees a consumer that forgets to deliver again.
+type ackingClient struct{ scenario.LibraryClient }
+
+func (c ackingClient) Publish(r scenario.Request) {
+	r.Body = []byte("+ACK")
+	c.LibraryClient.Publish(r)
 }
 
 // hidingClient acknowledges some deliveries without showing them. Its worker sees a consumer that skips messages.
 type hidingClient struct {
-	scenario.Client
+	scenario.LibraryClient
 	hidden     []int // positions among the deliveries, from 1
 	deliveries int
+	last       scenario.Pull
 }
 
-func hide(positions ...int) func(scenario.Client) scenario.Client {
-	return func(c scenario.Client) scenario.Client { return &hidingClient{Client: c, hidden: positions} }
+func hide(positions ...int) func(scenario.LibraryClient) scenario.LibraryClient {
+	return func(c scenario.LibraryClient) scenario.LibraryClient {
+		return &hidingClient{LibraryClient: c, hidden: positions}
+	}
 }
 
-func (c *hidingClient) Pull(p scenario.Pull, done func(*scenario.Answer)) {
-	show := p.Each
-	p.Each = func(a *scenario.Answer) {
-		c.deliveries++
-		if slices.Contains(c.hidden, c.deliveries) {
-			c.Publish(scenario.Request{Subject: string(a.Reply), Body: []byte("+ACK")})
+func (c *hidingClient) SendPull(p scenario.Pull) {
+	c.last = p
+	c.LibraryClient.SendPull(p)
+}
+
+func (c *hidingClient) OpenInbox(show func(*scenario.Answer)) {
+	c.LibraryClient.OpenInbox(func(a *scenario.Answer) {
+		if a.Status == 0 {
+			c.deliveries++
+		}
+		if a.Status != 0 || !slices.Contains(c.hidden, c.deliveries) {
+			show(a)
 			return
 		}
-		show(a)
-	}
-	c.Client.Pull(p, done)
+		c.Publish(scenario.Request{Subject: string(a.Reply), Body: []byte("+ACK")})
+		c.SendPull(c.last)
+	})
 }
 
-func run(t *testing.T, text string, wrap func(scenario.Client) scenario.Client) *sim.Result {
+func run(t *testing.T, text string, wrap func(scenario.LibraryClient) scenario.LibraryClient) *sim.Result {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("simulates servers with logs of production size")
@@ -88,7 +113,7 @@ faults: [{at: 2500ms, pause: 1, for: 100ms}]`
 		{"at the fault", "1", []int{4}, ""},
 		{"without max_deliver", "unlimited", []int{4}, "never-delivered"},
 		{"with a delivery left", "2", []int{4}, "never-delivered"},
-		{"before the fault", "1", []int{3}, "never-delivered"},
+		{"before the fault", "1", []int{2}, "never-delivered"},
 		{"long after the fault", "1", []int{29}, "never-delivered"},
 		{"more than the worker had asked for", "1", []int{4, 5}, "never-delivered"},
 	} {
@@ -123,6 +148,38 @@ clients: [{publish: A, count: 2}, {consume: A, count: 3, server: follower, timeo
 	}
 }
 
+func TestAMessageMustComeAgainAfterANak(t *testing.T) {
+	const plan = `
+servers: 1
+duration: 1s
+streams: [{name: A, retention: %s}]
+clients: [{publish: A}, {consume: A, nak: 50%%, max_deliver: 2}]`
+
+	acking := func(c scenario.LibraryClient) scenario.LibraryClient { return ackingClient{c} }
+	for retention, want := range map[string]string{"limits": "never-delivered", "workqueue": "acknowledged-lost"} {
+		if r := run(t, fmt.Sprintf(plan, retention), acking); r.Class() != want {
+			t.Errorf("with the retention %s, the findings are %v, want the class %q", retention, r.Findings, want)
+		}
+	}
+}
+
+func TestEveryFigureCanBeExpected(t *testing.T) {
+	const plan = "servers: 1\nduration: 1s\nclients: [{publish: A, %s}, {consume: A, %s}, {put: B, %s}, {get: B, %s}]"
+
+	var exact []any
+	for _, figures := range run(t, fmt.Sprintf(plan, "", "", "", ""), hide()).Seen.Answer.(*question.Answer).Figures {
+		bounds := ""
+		for _, f := range figures {
+			unit := map[bool]string{true: "ns"}[f.Time]
+			bounds += fmt.Sprintf("%s: %d%s, ", strings.ReplaceAll(f.Name, " ", "_"), f.Value, unit)
+		}
+		exact = append(exact, "expect: {"+bounds+"}")
+	}
+	if r := run(t, fmt.Sprintf(plan, exact...), hide()); r.Class() != "" {
+		t.Error(r.Findings)
+	}
+}
+
 func TestAStuckConsumerFailsTheRunButASlowWorkerDoesNot(t *testing.T) {
 	const plan = `
 servers: 1
@@ -132,7 +189,7 @@ clients: [{publish: A}, {consume: A, count: 2, work: 1m, ack_wait: 2m, max_ack_p
 	if r := run(t, plan, hide()); r.Class() != "" {
 		t.Errorf("with a slow worker, the findings are %v", r.Findings)
 	}
-	starve := func(c scenario.Client) scenario.Client { return starvedClient{c} }
+	starve := func(c scenario.LibraryClient) scenario.LibraryClient { return &starvedClient{LibraryClient: c} }
 	if r := run(t, plan, starve); r.Class() != "never-delivered" {
 		t.Errorf("with a stuck consumer, the findings are %v", r.Findings)
 	}
