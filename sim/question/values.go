@@ -108,18 +108,24 @@ func duration(field *time.Duration, least, most time.Duration, special words[tim
 	return ranged(times, field, int64(least), int64(most), special)
 }
 
-// share is a percentage, which is kept in millionths. The sign is required, because 0.5 could also mean a half.
+// percentSyntax requires the percent sign, because 0.5 could also mean a half.
+var percentSyntax = regexp.MustCompile(`^(?:0|(\d+)(?:\.(\d{1,4}))? ?%)$`)
+
+// share is a percentage, which is kept in millionths.
 func share(field *int) value {
 	const percent = million / 100
 	parse := func(text string) (int64, error) {
-		digits, signed := strings.CutSuffix(text, "%")
-		n, err := strconv.ParseFloat(strings.TrimSpace(digits), 64)
-		if valid := n == 0 || signed && n >= 1.0/percent && n <= 100; !valid {
+		parts := percentSyntax.FindStringSubmatch(text)
+		if parts == nil {
 			return 0, strconv.ErrSyntax
 		}
-		return int64(math.Round(n * percent)), err
+		decimals := (parts[2] + "0000")[:4]
+		return strconv.ParseInt(parts[1]+decimals, 10, 64)
 	}
-	format := func(n int64) string { return strconv.FormatFloat(float64(n)/percent, 'f', -1, 64) + "%" }
+	format := func(n int64) string {
+		decimals := strings.TrimRight(fmt.Sprintf(".%04d", n%percent), ".0")
+		return fmt.Sprintf("%d%s%%", n/percent, decimals)
+	}
 	return ranged(notation{"a percentage", parse, format}, field, 0, million, nil)
 }
 

@@ -38,14 +38,14 @@ func newConsumer(name string) *consumer {
 }
 
 // jobState is how far the workers of a consumer have got with a message.
-type jobState uint8
+type jobState string
 
 const (
-	unseen jobState = iota
-	taken
+	unseen jobState = ""
+	taken  jobState = "taken"
 	// dropped means that its worker has sent a NAK or was killed.
-	dropped
-	finished
+	dropped  jobState = "dropped"
+	finished jobState = "finished"
 )
 
 // delivery is the first, second or a later delivery of a message.
