@@ -69,7 +69,9 @@ func TestStepDownWaitsForTheNamedSuccessor(t *testing.T) {
 			successor := f.bystander()
 			f.stopAtQuorumCheck()
 			isResponse := f.drops
-			f.drops = func(from, to int, frame *peerwire.Frame) bool { return from == successor && isResponse(from, to, frame) }
+			f.drops = func(from, to int, frame *peerwire.Frame) bool {
+				return from == successor && isResponse(from, to, frame)
+			}
 			f.askToStepDown(successor)
 			f.run(c.silentTicks)
 
