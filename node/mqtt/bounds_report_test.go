@@ -64,40 +64,19 @@ func TestDepartedDevicesLoseNothingToASlowSync(t *testing.T) {
 	}
 }
 
-// The server has stopped reading from these devices, so it cannot tell whether they have hung up.
-func TestLargeBacklogsBeforeConnackKeepOnlyTheBudget(t *testing.T) {
-	const memory, size, beyond = 64 << 20, 900_000, 2
-	fitting := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 1
+// These devices do not wait for CONNACK either, but they stay connected, so the budget of departed devices is not for them.
+func TestConnectedDevicesLoseNothingToAShortOutage(t *testing.T) {
+	const memory, size = 64 << 20, 900_000
+	devices := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 3
 	s := storyOn(t, 3, func(c *engine.Config) { c.MemoryBytes = memory })
 	s.play("first connect", "wait 2s")
 	s.named["L"] = s.leader()
 	s.named["G"] = s.servers[slices.IndexFunc(s.servers, func(other *server) bool { return other != s.leader() })]
-	s.play("w connect", "w sub meter")
-
-	// The second outage finds the budget free again.
-	for outage := range 2 {
-		s.play("isolate G")
-		refused := 0
-		for i := range fitting + beyond {
-			device := fmt.Sprintf("d%d%d", outage, i)
-			refused += strings.Count(s.play("&"+device+" connect at=G", fmt.Sprintf("%s pub meter x%d", device, size)), "CONNACK")
-		}
-		delivered := strings.Count(s.play("rejoin G", "wait 2s"), "w < PUBLISH")
-		if delivered != fitting || refused != beyond {
-			t.Errorf("outage %d: %d messages are delivered and %d devices refused, want %d and %d", outage, delivered, refused, fitting, beyond)
-		}
-	}
-}
-
-func TestLargeBacklogsLoseNothingToASlowSync(t *testing.T) {
-	const memory, size = 64 << 20, 900_000
-	devices := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 3
-	s := storyOn(t, 1, func(c *engine.Config) { c.MemoryBytes = memory })
-	s.play("w connect", "w sub meter", "stall L")
+	s.play("w connect", "w sub meter", "isolate G")
 	for i := range devices {
-		s.play(fmt.Sprintf("&d%d connect", i), fmt.Sprintf("d%d pub meter x%d", i, size))
+		s.play(fmt.Sprintf("&d%d connect at=G", i), fmt.Sprintf("d%d pub meter x%d", i, size))
 	}
-	if got := strings.Count(s.play("unstall L", "wait 2s"), "w < PUBLISH"); got != devices {
+	if got := strings.Count(s.play("rejoin G", "wait 2s"), "w < PUBLISH"); got != devices {
 		t.Errorf("%d messages are delivered, want %d", got, devices)
 	}
 }

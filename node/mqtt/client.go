@@ -53,7 +53,7 @@ type client struct {
 	backlogBytes int
 	malformed    *mqttwire.Failure
 	hangUp       wire.Reason
-	// departedBytes is the size of the backlog that the client has left behind, or may have; see chargeDeparted and chargeUnread.
+	// departedBytes is the size of the backlog that the client has left behind; see chargeDeparted.
 	departedBytes int
 	// blocked and resumable are set while it is in link.blocked and Service.resumable.
 	blocked, resumable bool
@@ -91,7 +91,6 @@ func (c *client) receive(packets []mqttwire.Packet) {
 	// Until CONNACK a small backlog does not stop the reader, which has to notice if the client gives up; see abandoned.
 	if c.phase == open || c.backlogBytes > earlyBytes {
 		c.session.Session().Read(event.Paused)
-		c.chargeUnread()
 	}
 }
 

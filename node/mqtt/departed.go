@@ -82,23 +82,7 @@ func (c *client) chargeDeparted() {
 	c.backlogBytes = 0
 }
 
-// chargeUnread is chargeDeparted for a client whose backlog has stopped its reader before CONNACK, so that a hang-up would go unnoticed.
-// The client may still be there, so it is refused rather than left to believe that its messages were taken.
-func (c *client) chargeUnread() {
-	l := c.link
-	if c.phase >= open || c.departedBytes > 0 {
-		return
-	}
-	if l.works() || l.departedBytes < l.bytesMax() {
-		c.departedBytes = c.backlogBytes
-		l.departedBytes += c.departedBytes
-		return
-	}
-	c.service.Step.Reached(limits.MQTTDeparted, l.account.Name())
-	c.unavailable(l.problem)
-}
-
-// refundDeparted undoes either charge once the backlog is gone.
+// refundDeparted undoes chargeDeparted once the backlog is gone.
 func (c *client) refundDeparted() {
 	if c.departedBytes > 0 {
 		c.link.departedBytes -= c.departedBytes
