@@ -27,8 +27,7 @@ func (f *failover) loseMajority() (end func()) {
 
 func TestPullsInAnOutage(t *testing.T) {
 	const unserved = " Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0"
-	failed := []string{"503"}
-	ended := []string{"408 Request Timeout" + unserved}
+	ended := []string{"409 Batch Completed" + unserved, "408 Request Timeout Nats-Pending-Messages: 0 Nats-Pending-Bytes: 0"}
 	for _, c := range []struct {
 		name string
 		// before and during are the bodies of pull requests. then is done when the outage has lasted.
@@ -39,30 +38,26 @@ func TestPullsInAnOutage(t *testing.T) {
 		wantDuring, wantAfter []string
 		wantDelivered         int
 	}{
-		{name: "waiting", before: pullWithHeartbeats, wantDuring: failed, wantAfter: ended},
-		{name: "new", during: pullWithHeartbeats, lasts: 5 * time.Second, wantDuring: failed, wantAfter: ended},
-		{name: "new, served in time", during: pullWithHeartbeats, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
+		{name: "waiting", before: pullWithHeartbeats, lasts: 4 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
+		{name: "new", during: pullWithHeartbeats, lasts: 5 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
 		{name: "without heartbeats", before: "2", during: "2", lasts: 5 * time.Second, wantDuring: []string{"409 Leadership Change", "503"}},
 		{
 			name: "no_wait", during: `{"no_wait":true,"expires":60000000000,"idle_heartbeat":5000000000}`, lasts: 5 * time.Second,
-			wantDuring: failed,
+			wantDuring: []string{"503"},
 		},
-		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 19 * time.Second, wantDuring: failed, wantAfter: ended},
-		{name: "just lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second, wantDuring: failed},
-		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 23 * time.Second, wantDuring: failed, wantAfter: ended},
+		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 19 * time.Second, wantAfter: ended},
+		{name: "just lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second},
+		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 19 * time.Second, wantAfter: ended},
 		{
 			name: "replaced", before: pullWithHeartbeats, lasts: 19 * time.Second, then: func(f *failover) { f.pull(pullWithHeartbeats) },
-			wantDuring: failed, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2,
+			wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2,
 		},
 		{
 			name: "followed by a request for info", before: pullWithHeartbeats, lasts: 19 * time.Second,
-			then:       func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
-			wantDuring: failed, wantAfter: []string{"409 Batch Completed" + unserved},
+			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
+			wantAfter: []string{"409 Batch Completed" + unserved},
 		},
-		{
-			name: "unsubscribed", during: pullWithHeartbeats,
-			then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") },
-		},
+		{name: "unsubscribed", before: pullWithHeartbeats, then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFailover(t, 3, "")
@@ -93,6 +88,7 @@ func TestSuspendedPullForAMissingConsumerGetsNoResponders(t *testing.T) {
 	f := newFailover(t, 3, "")
 	end := f.loseMajority()
 	f.pub("$JS.API.CONSUMER.MSG.NEXT.S.gone", "in.pull", pullWithHeartbeats)
+	f.runFor(5 * time.Second)
 	f.expectReceived()
 	end()
 	f.expectReceived("503")

@@ -150,14 +150,9 @@ func (r *outageReader) delivered() int {
 	return int(consumer.CachedInfo().Delivered.Consumer)
 }
 
-func (r *outageReader) oldPullSubscription() *nats.Subscription {
+func (r *outageReader) oldPull() {
 	sub, err := r.oldAPI().PullSubscribe(outageKeys+">", r.durable)
 	r.must(err)
-	return sub
-}
-
-func (r *outageReader) oldPull() {
-	sub := r.oldPullSubscription()
 	r.repeat(func() error {
 		batch, err := sub.Fetch(10)
 		for _, m := range batch {

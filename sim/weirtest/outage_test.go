@@ -61,9 +61,6 @@ var (
 	unnoticed       = outageCell{wait: wakeBound}
 	missesHeartbeat = outageCell{wait: wakeBound, errs: []error{jetstream.ErrNoHeartbeat}, mustFail: true}
 	timesOut        = outageCell{wait: wakeBound, errs: []error{nats.ErrTimeout}}
-	// A silent outage of two seconds is over before the server knows of it.
-	mayBeTold = outageCell{wait: wakeBound, errs: []error{nats.ErrNoResponders}}
-	isTold    = outageCell{wait: wakeBound, errs: mayBeTold.errs, mustFail: true}
 
 	fetchErrors   = []error{jetstream.ErrConsumerLeadershipChanged, nats.ErrNoResponders}
 	oldPullErrors = []error{nats.ErrConsumerLeadershipChanged, nats.ErrNoResponders}
@@ -75,10 +72,7 @@ var outageTable = []struct {
 	start func(*outageReader)
 	cells [len(outageLengths)]outageCell
 }{
-	{
-		name: "Consume", start: (*outageReader).consume,
-		cells: [...]outageCell{mayBeTold, isTold, {wait: wakeBound, errs: slices.Concat(isTold.errs, missesHeartbeat.errs), mustFail: true}},
-	},
+	{name: "Consume", start: (*outageReader).consume, cells: [...]outageCell{unnoticed, unnoticed, missesHeartbeat}},
 	{name: "Messages", start: func(r *outageReader) { r.messages() }, cells: [...]outageCell{unnoticed, unnoticed, missesHeartbeat}},
 	{
 		// Each call of Next starts the timer for heartbeats again, so only a status can make this worker pull again.
@@ -86,7 +80,7 @@ var outageTable = []struct {
 		cells: [...]outageCell{timesOut, timesOut, timesOut},
 	},
 	{name: "Messages with a health check", start: (*outageReader).pollAndCheckHealth, cells: [...]outageCell{timesOut, timesOut, timesOut}},
-	{name: "Fetch", start: func(r *outageReader) { r.fetch() }, cells: [...]outageCell{mayBeTold, isTold, isTold}},
+	{name: "Fetch", start: func(r *outageReader) { r.fetch() }, cells: [...]outageCell{unnoticed, unnoticed, missesHeartbeat}},
 	{
 		name: "Fetch without heartbeats", start: func(r *outageReader) { r.fetch(jetstream.FetchMaxWait(9 * time.Second)) },
 		cells: [...]outageCell{
@@ -260,13 +254,11 @@ func holdThroughOutage(t *testing.T, c *weirtest.Cluster, kind outageKind, lengt
 }
 
 // The outage ends after the request has expired, but before the library has missed two heartbeats.
-func TestOrderedFetchThatExpiresInAnOutageFails(t *testing.T) {
+func TestFetchThatExpiresInAnOutageFails(t *testing.T) {
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
 		o := newOutageRun(t, c, outageKinds[0])
 		r := o.addReader()
-		consumer, err := r.js.OrderedConsumer(t.Context(), outageStream, jetstream.OrderedConsumerConfig{})
-		r.must(err)
-		batch, err := consumer.Fetch(1)
+		batch, err := r.consumer().Fetch(1)
 		r.must(err)
 		time.Sleep(jetstream.DefaultExpires - 4*time.Second)
 		o.kind.begin(c, o.home)

@@ -13,16 +13,17 @@ import (
 
 // An outage is a time without a leader that outlasts an election. Requests fail during an outage, but no error makes every library's
 // worker ask again. Consume of nats.go does nothing after "no responders", and consume of nats.js does nothing after a 409. Both wait until
-// they have missed two heartbeats, which takes 30 seconds or more, however short the outage is.
+// they have missed two heartbeats, which takes 30 seconds or more, however short the outage is. And "no responders" ends the
+// workers of nats.py for good.
 //
-// So a pull request with heartbeats is suspended: it stays on this server until a leader is back. It may belong to a fetch, which must not
-// take the outage for an empty queue, so it still fails when other requests do. Its error is "no responders", which ends every fetch, but
-// leaves a worker counting on the request. After the outage, a timeout makes that worker ask for the missing messages again. A request that
-// has failed gets no messages, because some libraries stay subscribed when a fetch has ended.
+// So a pull request with heartbeats is suspended instead: it stays on this server without an answer, and goes on when a leader is back. The
+// missing heartbeats tell its client of the outage. A request without heartbeats still fails, because its client would take the silence
+// for an empty queue.
 //
 // A request that has missed two heartbeats has lapsed. It gets no more messages, because its client may have written it off. But the client
 // may also still count on it: nats.go looks for heartbeats only once it has handled the messages in its buffer. A library that writes a
-// request off unsubscribes or pulls again, and the request is then dropped silently. Otherwise the request gets its timeout too.
+// request off unsubscribes or pulls again, and the request is then dropped silently. Otherwise the request ends after the outage, with a
+// status that makes the library ask for the missing messages again.
 
 const (
 	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
@@ -129,7 +130,6 @@ func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o.pulls.put(o.newest, k)
 	o.bytes += k.cost()
 	r.kept.requestBytes += k.cost()
-	o.sweepAt = 0 // the request may be due to fail
 
 	// The request may have replaced an earlier one before this server knew of the outage.
 	o.notePull(&k.Message)
@@ -195,8 +195,7 @@ func (r *Relay) tickOutages() {
 	}
 }
 
-// reviewSuspended drops the suspended requests that their clients have written off. It lets the others go on if the group has a leader,
-// and fails those that have waited long enough.
+// reviewSuspended drops the suspended requests that their clients have written off, and lets the others go on if the group has a leader.
 func (r *Relay) reviewSuspended(group ident.Group) {
 	o, l, now := r.outages[group], r.queues[group], r.env.Now()
 	if o == nil {
@@ -208,25 +207,20 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 	}
 	o.sweepAt = now + outageSweepNanos
 
-	var due, failing []*keptRequest
+	var due []*keptRequest
 	workers := o.workers
 	remaining := map[worker]lastAsked{}
 	for _, number := range o.pulls.numbers() {
 		k := o.pulls.byNumber[number]
 		w := workerOf(&k.Message)
 		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < writeOffNanos
-		failsAt := r.failsAt(group, k)
 		switch {
 		case r.writtenOff(group, k, workers[w]):
 			o.bytes -= r.releaseRequest(&o.pulls, number)
-		case now >= failsAt:
-			failing = append(failing, k)
-			remaining[w] = workers[w]
 		case served && !justLapsed:
 			o.bytes -= k.cost()
 			due = append(due, r.takeRequest(&o.pulls, number))
 		default:
-			o.sweepAt = min(o.sweepAt, failsAt)
 			remaining[w] = workers[w]
 		}
 	}
@@ -237,37 +231,9 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 
 	// A leader that was only out of reach still has the first attempts.
 	r.withdrawEndedPulls(group, l)
-	for _, k := range failing {
-		r.failSuspended(k)
-	}
 	for _, k := range due {
 		r.continueSuspended(group, k, workers[workerOf(&k.Message)], o.term == r.env.LeaderTerm(group))
 	}
-}
-
-// failsAt returns when a suspended request gets its error, or math.MaxInt64 if it gets none any more.
-func (r *Relay) failsAt(group ident.Group, k *keptRequest) int64 {
-	switch {
-	case k.failed:
-		return math.MaxInt64
-	case r.env.Ordered(group, k.Subject):
-		return math.MaxInt64 // nats.go would give the consumer up, and pause between its attempts to create another
-	case r.env.Now() >= k.lapsesAt:
-		return k.lapsesAt + 2*int64(lapseMargin) // an earlier status could keep the client from replacing it
-	case k.repeated && r.env.Down(group):
-		return 0 // it has lost its leader, and no other can be elected
-	}
-	// Some fetches ignore missed heartbeats, and their timeout may follow right after the second.
-	return min(k.Until, k.lapsesAt-int64(lapseMargin))
-}
-
-// failSuspended sends the error to a request, which stays suspended.
-func (r *Relay) failSuspended(k *keptRequest) {
-	k.failed = true
-	if now := r.env.Now(); now < k.lapsesAt {
-		k.heard(now) // any status restarts the timers of the libraries
-	}
-	r.env.SendStatus(&k.Message, noResponders)
 }
 
 // writtenOff reports whether a client no longer counts on a suspended request.
@@ -283,26 +249,23 @@ func (r *Relay) writtenOff(group ident.Group, k *keptRequest, asked lastAsked) b
 	return asked.pullAt >= k.lapsesAt
 }
 
-// continueSuspended sends the rest of a request to the leader, or ends the request if it has failed, expired or lapsed.
+// continueSuspended sends the rest of a request to the leader, or ends the request if it has expired or lapsed.
 func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, asked lastAsked, sameTerm bool) {
 	now := r.env.Now()
 	rest, owed := k.remainder(now, sameTerm, r.env.ClusterVersion())
-	if owed && !k.failed && now < k.lapsesAt {
+	if owed && now < k.lapsesAt {
 		r.Send(now, group, &rest)
 		return
 	}
 
-	// If consume of nats.js has asked for the consumer's info, it has written the request off, and will ask for a whole batch by itself. A
-	// timeout would make it pull once more.
-	mayPullByItself := asked.infoAt >= k.lapsesAt
+	// A timeout would claim an empty queue that no leader has seen. This status is an error to a fetch, and Consume of nats.go counts it like
+	// a timeout.
+	r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
 
-	// Workers count this status like a timeout, but only those of nats.go pull again. To a fetch it is an error, whereas a timeout alone
-	// would claim an empty queue that no leader has seen.
-	if mayPullByItself || !k.failed {
-		r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
+	// consume of nats.js counts that status too, but pulls again only after a timeout. If it has asked for the consumer's info, it has written
+	// the request off, and will ask for a whole batch by itself.
+	if asked.infoAt < k.lapsesAt {
 		k.owed = jsapi.PullRequest{} // nothing may be counted twice
-	}
-	if !mayPullByItself {
 		r.env.SendStatus(&k.Message, k.timeoutStatus())
 	}
 }
@@ -316,7 +279,7 @@ func (r *Relay) forgetSuspended(group ident.Group) {
 	delete(r.outages, group)
 	for _, number := range o.pulls.numbers() {
 		k := r.takeRequest(&o.pulls, number)
-		if !k.failed && !r.writtenOff(group, k, o.workers[workerOf(&k.Message)]) {
+		if !r.writtenOff(group, k, o.workers[workerOf(&k.Message)]) {
 			r.env.SendStatus(&k.Message, noResponders)
 		}
 	}
@@ -324,8 +287,3 @@ func (r *Relay) forgetSuspended(group ident.Group) {
 
 // Connected implements relayEnv.
 func (fw *Forwarder) Connected(conn ident.Conn) bool { return fw.Readers.connected(conn) }
-
-// Ordered implements relayEnv.
-func (fw *Forwarder) Ordered(group ident.Group, subject []byte) bool {
-	return fw.Readers.byName[group][string(consumerOf(subject, pullPrefix))] != nil
-}

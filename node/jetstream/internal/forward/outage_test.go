@@ -19,7 +19,6 @@ func (s *stranded) Down(ident.Group) bool                 { return true }
 func (s *stranded) LeaderTerm(ident.Group) uint64         { return 1 }
 func (s *stranded) HasInterest(*Message) bool             { return true }
 func (s *stranded) Connected(ident.Conn) bool             { return !s.disconnected }
-func (s *stranded) Ordered(ident.Group, []byte) bool      { return false }
 func (s *stranded) NotKept(*Message)                      { s.notKept++ }
 func (s *stranded) Refuse(ident.Group, *Message, refusal) { s.refusals++ }
 
@@ -71,8 +70,10 @@ func TestPullsBeyondTheBoundAreNotSuspended(t *testing.T) {
 }
 
 func TestSuspendedPullsOfADeletedStreamGetNoResponders(t *testing.T) {
-	s := strand(2, 0)
-	s.pull(defaultHeartbeats, nil) // unlike the others, it has not failed yet
+	s := strand(3, 0)
+	if s.noResponders != 0 {
+		t.Fatal(`the outage alone causes "no responders", which ends the workers of some libraries`)
+	}
 	s.relay.Forget(group)
 	if s.noResponders != 3 || s.relay.Bytes() != 0 || s.relay.NeedsTicks() {
 		t.Errorf("%d of 3 requests get the status, and %d bytes stay", s.noResponders, s.relay.Bytes())

@@ -164,8 +164,6 @@ type failoverEnv interface {
 	HasInterest(m *Message) bool
 	// Connected reports whether a connection of this server is still open.
 	Connected(conn ident.Conn) bool
-	// Ordered reports whether the subject of a pull request names an ordered consumer that this server follows.
-	Ordered(group ident.Group, subject []byte) bool
 	// ResumePuller must precede a pull request of a connection of this server. If the request is for an ordered consumer, it tells the leader
 	// where the client is, unless that leader knows it, and returns the reader.
 	ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader

@@ -20,8 +20,6 @@ type keptRequest struct {
 	buffer []byte
 
 	isPull bool
-	// failed says that a suspended pull request has got its error (outage.go).
-	failed bool
 	// owed is the pull request, less the messages and bytes that its client has got.
 	owed jsapi.PullRequest
 	// expiresAt is the monotonic time at which the client stops waiting, or 0 for never.

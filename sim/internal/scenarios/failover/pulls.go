@@ -101,17 +101,11 @@ func (p *pull) receive(m *sites.Message) {
 
 // completesOutageStatus reports whether m is the second of the two statuses that end a request with heartbeats after an outage.
 func (p *pull) completesOutageStatus(m *sites.Message) bool {
+	hasFirst := p.Heartbeat > 0 && p.status != nil && hasStatus(p.status, "409 Batch Completed")
+	countsNothing := hasStatus(m, "408 Request Timeout") && response.Field(m.Header, "Nats-Pending-Messages") == "0"
 	// Under random faults any request may fail, because the scenario does not see every outage that they cause.
 	mayFail := p.client.excused(p.sentAt) || p.client.HasFaults()
-	if p.Heartbeat == 0 || p.status == nil || !mayFail {
-		return false
-	}
-	timeout := hasStatus(m, "408 Request Timeout")
-	pending := response.Field(m.Header, "Nats-Pending-Messages")
-	if hasStatus(p.status, "503") {
-		return (timeout || hasStatus(m, "409 Batch Completed")) && pending == strconv.Itoa(p.Batch-p.messages)
-	}
-	return hasStatus(p.status, "409 Batch Completed") && timeout && pending == "0"
+	return hasFirst && countsNothing && mayFail
 }
 
 func hasStatus(m *sites.Message, status string) bool {
