@@ -95,6 +95,24 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 	}
 }
 
+func TestALimitStillHoldsAfterManyMessagesThatMayHaveExpired(t *testing.T) {
+	const last = 300
+	var records []history.Record
+	for seq := uint64(1); seq <= last; seq++ {
+		records = append(records, put("a", seq))
+	}
+	records = inTurn(records...)
+
+	for _, rules := range []*check.Rules{{Vanishes: true, MaxMsgsPerSubject: 2}, {Vanishes: true, MaxMsgs: 2}} {
+		if found := check.Check(records, readBack(records, last-2, last), rules); len(found) > 0 {
+			t.Errorf("%+v: a TTL may have made room: %v", rules, details(found))
+		}
+		if len(check.Check(records, readBack(records, last-2, last-1, last), rules)) == 0 {
+			t.Errorf("%+v: three messages pass", rules)
+		}
+	}
+}
+
 func TestTheViolationAfterAnOmissionIsNamed(t *testing.T) {
 	records := unanswered(1, inTurn(put("a", 2), put("c", 0), info(2, 2, 9)))
 	found := check.Check(records, readBack(records, 2), &check.Rules{})

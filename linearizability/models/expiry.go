@@ -107,7 +107,8 @@ func (s *State) expireFor(r *history.Record) bool {
 			}
 			// Otherwise Step forgets the removal, unless the operation changes something itself. No answer follows those of the read-back,
 			// and to remember them would make the search try their orders.
-			s.changed = s.limits.StaysExpired && (r.ID != 0 || s.limits.SubjectsInOrder)
+			inReadBack := r.ID == 0
+			s.changed = s.limits.StaysExpired && (!inReadBack || s.limits.SubjectsInOrder)
 			continue
 		}
 
@@ -212,18 +213,12 @@ func (s *State) countsUnknown(purge *history.Record, n int) bool {
 	return purge.Messages <= most-min(purge.Keep, most)
 }
 
-// recounted is up to how many messages beyond a limit each publish looks for those that are sure to be gone.
-const recounted = 256
-
 // displace removes the messages that allButLast selects, because enough newer ones are there. If those may have expired before the
 // operation, the messages may also stay.
 func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
-	if r.Kind == history.Publish && s.limits.StaysExpired && !hasWildcard(filter) {
-		// Jobs whose acks were not confirmed pile up. Earlier publishes have doubted all but the newest of those beyond the limit.
-		if t, from, to := s.candidates(filter, 0); to-from-int(keep) > recounted {
-			s.doubt([]*message{t.nth(to - int(keep) - 1)})
-			return
-		}
+	if top := s.topOfPile(r, keep, filter); top != nil && !s.staysAbove(r, top.seq, filter) {
+		s.doubt([]*message{top}) // Earlier publishes have doubted the rest of the pile.
+		return
 	}
 
 	messages := s.allButLast(keep, filter, below)
@@ -239,6 +234,37 @@ func (s *State) displace(r *history.Record, keep uint64, filter string, below ui
 	s.doubt(messages)
 }
 
+// recounted is up to how many messages beyond a limit each publish looks for those that are sure to be gone.
+const recounted = 256
+
+// topOfPile returns the newest message beyond a limit if a publish finds too many there to recount them, and otherwise nil. Messages that
+// may be gone pile up, such as jobs whose acks were not confirmed.
+func (s *State) topOfPile(r *history.Record, keep uint64, filter string) *message {
+	if r.Kind != history.Publish || !s.limits.StaysExpired || hasWildcard(filter) {
+		return nil
+	}
+	if t, from, to := s.candidates(filter, 0); to-from-int(keep) > recounted {
+		return t.nth(to - int(keep) - 1)
+	}
+	return nil
+}
+
+// stays reports whether a message cannot be gone during an operation. A publish keeps its own message, except that a stream with interest
+// retention does not even store one that nobody wants.
+func (s *State) stays(r *history.Record, m *message) bool {
+	return m.Record == r && !s.acksRemove() || !s.mayBeGone(m, r.Return)
+}
+
+// staysAbove reports whether all messages of a filter above a sequence stay.
+func (s *State) staysAbove(r *history.Record, seq uint64, filter string) bool {
+	for m := range s.above(seq, filter) {
+		if !s.stays(r, m) {
+			return false
+		}
+	}
+	return true
+}
+
 // doubt notes that a limit may or may not have removed messages.
 func (s *State) doubt(messages []*message) {
 	for _, m := range messages {
@@ -252,8 +278,7 @@ func (s *State) doubt(messages []*message) {
 // outnumbered returns those of the messages that are followed by at least keep others which cannot be gone during an operation.
 func (s *State) outnumbered(r *history.Record, messages []*message, keep uint64) []*message {
 	for ; keep > 0 && len(messages) > 0; messages = messages[:len(messages)-1] {
-		// A stream with interest retention does not even store a new message that nobody wants.
-		if m := messages[len(messages)-1]; m.Record == r && !s.acksRemove() || !s.mayBeGone(m, r.Return) {
+		if s.stays(r, messages[len(messages)-1]) {
 			keep--
 		}
 	}
