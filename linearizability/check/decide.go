@@ -72,7 +72,25 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	records = ofStream(records, rules.Name)
 	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
 
-	// Of a history that is too long or too hard with its deliveries, the rest may still be decided.
+	setsLimit := func(r history.Record) bool { return r.Limits != nil && r.Limits.MaxMsgs > 0 }
+	if rules.Discard != "" || !slices.ContainsFunc(records, setsLimit) {
+		return decideWithinBudget(records, final, rules, options)
+	}
+
+	// With DiscardNew, an update leaves the messages that exceed its limit. The policy is not known, so either may explain the history.
+	result := decideWithinBudget(records, final, rules, options)
+	if result.Verdict == Violated {
+		refusing := *rules
+		refusing.Discard = models.DiscardNew
+		if other := decideWithinBudget(records, final, &refusing, options); other.Verdict != Violated {
+			return other
+		}
+	}
+	return result
+}
+
+// decideWithinBudget leaves out the deliveries of a history that is too long or too hard with them, because the rest may still be decided.
+func decideWithinBudget(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
 	result := Result{Verdict: Undecided}
 	dispensable := func(r history.Record) bool { return ofConsumer(r) && (r.Kind != history.Ack || !rules.AcksRemove) }
 	if !rules.Complete || !slices.ContainsFunc(records, dispensable) {

@@ -48,6 +48,7 @@ func TestEachFeatureHasARightAndAWrongHistory(t *testing.T) {
 	purge, rollup := history.Record{Kind: history.Purge, Messages: 1}, b3
 	rollup.Rollup = true
 	shrink := history.Record{Kind: history.Update, Limits: &history.Limits{MaxMsgsPerSubject: 1}}
+	keepOne := history.Record{Kind: history.Update, Limits: &history.Limits{MaxMsgs: 1}}
 	queue := check.Rules{AcksRemove: true}
 
 	afterOpenBatch := func(read history.Record) []history.Record {
@@ -94,6 +95,9 @@ func TestEachFeatureHasARightAndAWrongHistory(t *testing.T) {
 		},
 		"a rollup without a policy does either": {
 			rules: check.Rules{MaxMsgs: 2}, right: inTurn(a1, b2, rollup, info(3, 3, 1)), wrong: inTurn(a1, b2, rollup, missing(1), get("a", 1)),
+		},
+		"an update without a policy does either": {
+			right: inTurn(a1, a2, a3, keepOne, info(1, 3, 3)), wrong: inTurn(a1, a2, a3, keepOne, info(2, 3, 2)),
 		},
 		"a full stream refuses": {
 			rules: check.Rules{MaxMsgs: 2, Discard: models.DiscardNew}, right: inTurn(a1, b2, rollup, info(1, 3, 2)), wrong: inTurn(a1, b2, b3),
@@ -162,6 +166,20 @@ func TestDeliveriesDoNotMakeAHistoryUndecided(t *testing.T) {
 		result := check.Decide(records, nil, &check.Rules{Complete: true}, budget)
 		if result.Verdict != check.Linearizable || !slices.Contains(result.Unchecked, check.DeliveriesUnchecked) {
 			t.Errorf("%+v: %v %v", budget, result, result.Unchecked)
+		}
+	}
+}
+
+func TestALossThatATTLExcusesWithoutATimeIsNamed(t *testing.T) {
+	records, rules := inTurn(lease(1, 1000)), &check.Rules{Complete: true}
+	if notes := check.Decide(records, readBack(records), rules, check.Options{}).Unchecked; len(notes) != 1 || !strings.Contains(notes[0], "TTL") {
+		t.Errorf("without a time: %q", notes)
+	}
+
+	for by, want := range map[int64]check.Verdict{500: check.Violated, 2000: check.Linearizable} {
+		rules.ReadBackBy = by
+		if result := check.Decide(records, readBack(records), rules, check.Options{}); result.Verdict != want || result.Unchecked != nil {
+			t.Errorf("read back by %d: %v %q", by, result, result.Unchecked)
 		}
 	}
 }

@@ -168,9 +168,8 @@ func drawOracleHistory(t *rapid.T) (*oracleClient, *check.Rules) {
 	steps := []func(){c.publish, c.publish, c.consume, c.get, c.info, c.publish, c.publishBatch, c.remove}
 	if pick(t, false, true) {
 		steps = append(steps, c.update)
-	} else {
-		r.Discard = pick(t, r.Discard, "")
 	}
+	r.Discard = pick(t, r.Discard, "")
 	for range pick(t, 24, 12, 6) {
 		c.now += 3e8
 		c.stream.Clock = c.now

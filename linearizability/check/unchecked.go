@@ -15,9 +15,14 @@ func uncheckedLosses(records []history.Record, final *history.Final, rules *Rule
 		return nil
 	}
 
-	if rules.MaxAge > 0 && final != nil && rules.ReadBackBy == 0 {
+	undated := final != nil && rules.ReadBackBy == 0
+	if undated && rules.MaxAge > 0 {
 		notes = append(notes, `the final state was not checked for the loss of its oldest messages, because it has no "return" time, `+
 			"so max_age may have removed them all")
+	}
+	expires := func(r history.Record) bool { return r.TTL != 0 && r.TTL != history.Never }
+	if undated && slices.ContainsFunc(records, expires) {
+		notes = append(notes, `the final state was not checked for the loss of messages with a TTL, because it has no "return" time`)
 	}
 	sizeless := func(r history.Record) bool { return r.Bytes <= 0 && (r.Stored() || optionalPublish(&r)) }
 	if rules.MaxBytes > 0 && slices.ContainsFunc(records, sizeless) {

@@ -5,7 +5,8 @@ import "weir/linearizability/history"
 // This file is the specification of a stream: what one server with one copy of the data, which takes one request at a time, may answer.
 // It shares no code with the server. expiry.go adds the messages that leave without a request, and deliveries.go adds consumers.
 
-// Discard says what a stream does at MaxMsgs. The zero value allows what either policy does.
+// Discard says what a stream does at MaxMsgs. The zero value allows what either policy does with a publish, and applies an update as
+// DiscardOld does.
 type Discard string
 
 // The policies.
