@@ -23,6 +23,7 @@ import (
 	"weir/sim/internal/scenarios/overload"
 	"weir/sim/internal/scenarios/queuegroups"
 	"weir/sim/internal/scenarios/reload"
+	"weir/sim/internal/scenarios/rivals"
 	"weir/sim/internal/scenarios/silence"
 	"weir/sim/internal/scenarios/slowread"
 	"weir/sim/internal/scenarios/stuck"
@@ -87,6 +88,8 @@ var Rows = []*scenario.Row{
 	&features.CheckedReadsRow,
 	&fastcopy.Row,
 	&lists.Row,
+	&rivals.Row,
+	&rivals.CutOffRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
