@@ -104,7 +104,9 @@ func counterOptions(e *scenario.Env) string {
 // count adds to one counter, or moves an amount between two, and then reads one.
 func (v *rival) count(c *contest) {
 	keys, amount := c.keys(), v.story.unique()
-	addition := func(key string, n int) write { return write{key: key, fields: []string{fmt.Sprintf("Nats-Incr: %+d", n)}} }
+	addition := func(key string, n int) write {
+		return write{key: key, fields: []string{fmt.Sprintf("Nats-Incr: %+d", n)}}
+	}
 
 	if v.rand.Chance(300) {
 		v.commit([]write{addition(keys[0], -amount), addition(keys[1], amount)})
