@@ -115,7 +115,7 @@ type operationLine struct {
 	ExpectSubject *uint64 `json:"expect_subject,omitempty"`
 	Rollup        bool    `json:"rollup,omitempty"`
 	RollupAll     bool    `json:"rollup_all,omitempty"`
-	At            uint64  `json:"at,omitempty"`
+	At            *uint64 `json:"at,omitempty"`
 	Keep          uint64  `json:"keep,omitempty"`
 	Bytes         int64   `json:"bytes,omitempty"`
 	ClockError    int64   `json:"clock_error,omitempty"`

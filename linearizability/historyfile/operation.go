@@ -35,7 +35,7 @@ func (r *reader) addOperation(s *Stream, text []byte) error {
 		outcome, line.Seq = history.OK, new(uint64(0))
 	}
 
-	if err := cmp.Or(line.checkFields(kind, outcome, s.Partial), line.checkValues(kind, outcome, s.Partial)); err != nil {
+	if err := cmp.Or(line.checkFields(kind, outcome, s), line.checkValues(kind, outcome, s.Partial)); err != nil {
 		return err
 	}
 	if other := r.lineOf[s][line.ID]; other != 0 {
@@ -67,7 +67,8 @@ func kindNamed(name string) (history.Kind, error) {
 }
 
 // checkFields finds a field that is missing, or that no checker would look at.
-func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, partial bool) error {
+func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, s *Stream) error {
+	partial := s.Partial
 	ok, rejected := outcome == history.OK, outcome == history.Rejected
 	publish, info, purge := kind == history.Publish, kind == history.Info, kind == history.Purge
 	hasSeq := publish || showsMessage(kind)
@@ -81,8 +82,10 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 		{"call", l.Call != nil, true, true},
 		{"return", l.Return != nil, outcome != history.Unknown, true},
 		{"subject", l.Subject != "", !partial && (publish || kind == history.GetLast), !info},
-		{"at", l.At != 0, !partial && ok && (kind == history.GetSeq || kind == history.DeleteMsg), !publish && !info},
+		{"at", l.At != nil, ok && kind == history.Watch, true}, // It is 0 for the first message.
+		{"at", valueOr(l.At, 0) != 0, !partial && ok && (kind == history.GetSeq || kind == history.DeleteMsg), !publish && !info},
 		{"consumer", l.Consumer != "", !partial && ofConsumer, ofConsumer},
+		{"attempt", l.Attempt != 0, s.Pull && found && kind == history.Deliver, true},
 		{"expect_last", l.ExpectLast != nil, false, publish},
 		{"expect_subject", l.ExpectSubject != nil, false, publish},
 		{"rollup", l.Rollup, false, publish},
@@ -97,7 +100,7 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 		{"ttl", l.TTL != 0, false, publish},
 		{"batch", l.Batch != 0, l.BatchSeq != 0 || l.Commit, publish},
 		{"batch_seq", l.BatchSeq != 0, l.Batch != 0, publish},
-		{"incr", l.Incr != nil, l.Total != nil, publish},
+		{"incr", l.Incr != nil, publish && l.Total != nil, publish},
 		{"total", l.Total != nil, false, publish},
 		{"max_msgs", l.MaxMsgs != 0, false, kind == history.Update},
 		{"max_msgs_per_subject", l.MaxMsgsPerSubject != 0, false, kind == history.Update},
@@ -133,7 +136,7 @@ func (l *operationLine) checkValues(kind history.Kind, outcome history.Outcome, 
 func (l *operationLine) operation(kind history.Kind, outcome history.Outcome) *witness.Op {
 	r := history.Record{
 		ID: l.ID, Client: l.Client, Kind: kind, Outcome: outcome, Call: *l.Call, Return: history.Never, RollupAll: l.RollupAll,
-		Subject: l.Subject, MsgID: l.MsgID, Rollup: l.Rollup, At: l.At, Keep: l.Keep, Bytes: l.Bytes, ClockError: l.ClockError,
+		Subject: l.Subject, MsgID: l.MsgID, Rollup: l.Rollup, At: valueOr(l.At, 0), Keep: l.Keep, Bytes: l.Bytes, ClockError: l.ClockError,
 		ExpectLast:    history.Expected{Set: l.ExpectLast != nil, Seq: valueOr(l.ExpectLast, 0)},
 		ExpectSubject: history.Expected{Set: l.ExpectSubject != nil, Seq: valueOr(l.ExpectSubject, 0)},
 	}

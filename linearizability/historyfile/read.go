@@ -109,6 +109,12 @@ func (r *reader) addStream(text []byte) error {
 	if !slices.Contains([]models.Discard{"", models.DiscardOld, models.DiscardNew}, discard) {
 		return fmt.Errorf(`"discard" is %q, but must be old or new`, discard)
 	}
+	if line.AckWait != 0 && !line.Pull {
+		return errors.New(`"ack_wait" is checked only for pull consumers; add "pull":true, or leave it out`)
+	}
+	if line.AcksRemove && cmp.Or(line.Retention, WorkQueue) != WorkQueue {
+		return fmt.Errorf(`"acks_remove" describes a work queue, but "retention" is %q; leave it out`, line.Retention)
+	}
 
 	// As in a stream's configuration, -1 is no limit, and max_age shortens the default window.
 	rules := check.Rules{

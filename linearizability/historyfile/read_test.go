@@ -24,7 +24,7 @@ const everyField = `{"kind":"stream","stream":"S","max_msgs":9,"max_msgs_per_sub
 {"kind":"stream","stream":"W","duplicate_window":0,"acks_remove":true,"discard":"new"}
 {"kind":"publish","stream":"W","id":1,"client":0,"call":0,"return":1,"subject":"a","rollup_all":true,"ttl":-1,"batch":4,"batch_seq":1,"commit":true,"incr":-2,"outcome":"ok","seq":1,"total":0}
 {"kind":"consumer","stream":"W","consumer":"C","call":2,"return":3,"subject":"*","last_per_subject":true}
-{"kind":"watch","stream":"W","id":2,"client":0,"call":2,"return":4,"subject":"a","at":1,"consumer":"C","outcome":"ok","seq":2,"value":1,"messages":0}
+{"kind":"watch","stream":"W","id":2,"client":0,"call":2,"return":4,"subject":"a","at":0,"consumer":"C","outcome":"ok","seq":2,"value":1,"messages":0}
 {"kind":"update","stream":"W","id":3,"client":0,"call":5,"max_msgs":3,"max_msgs_per_subject":2,"outcome":"unknown"}
 `
 
@@ -65,12 +65,28 @@ func TestAWrongLineIsNamedWithItsCause(t *testing.T) {
 		"\xff\xfe{\x00":                     "UTF-16",
 		with("5", "7"):                      `before "call"`,
 
-		with(`get-last","stream":"S","id":1`, `watch","stream":"S","id":2,"consumer":"C"`): `"C" is not declared`,
+		with(`get-last","stream":"S","id":1`, `watch","stream":"S","id":2,"consumer":"C","at":0`): `"C" is not declared`,
+		with(`get-last"`, `watch","consumer":"C"`):                                                `"at" is missing`,
+		with(`:0`, `:0,"total":1`):                                                                `"total" does not belong`,
+		`{"kind":"stream","stream":"T","ack_wait":5}`:                                             `add "pull":true`,
+		`{"kind":"stream","stream":"T","retention":"interest","acks_remove":true}`:                "describes a work queue",
 	} {
 		_, err := Read(strings.NewReader(declaration + get + "\n\n" + line))
 		if err == nil || !strings.HasPrefix(err.Error(), "line 4: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", line, err, want)
 		}
+	}
+}
+
+func TestOnlyPullConsumersNeedDeliveryCounts(t *testing.T) {
+	const delivery = `{"kind":"deliver","stream":"S","id":1,"call":5,"return":6,"consumer":"C","outcome":"ok","seq":1,"value":1}`
+	if _, err := Read(strings.NewReader(declaration + delivery)); err != nil {
+		t.Error(err)
+	}
+
+	const pulled = `{"kind":"stream","stream":"S","pull":true}` + "\n"
+	if _, err := Read(strings.NewReader(pulled + delivery)); err == nil || !strings.Contains(err.Error(), `"attempt" is missing`) {
+		t.Error(err)
 	}
 }
 

@@ -55,9 +55,10 @@ func (s *Stream) operationLine(op *witness.Op) operationLine {
 		head: head{op.Kind.String(), s.Rules.Name}, ID: op.ID, Client: op.Client, Server: op.Server, Outcome: outcomes[op.Outcome],
 		Call: &op.Call, Return: when(op.Outcome != history.Unknown, op.Return),
 		ExpectLast: when(op.ExpectLast.Set, op.ExpectLast.Seq), ExpectSubject: when(op.ExpectSubject.Set, op.ExpectSubject.Seq),
-		Subject: op.Subject, MsgID: op.MsgID, Rollup: op.Rollup, At: op.At, Keep: op.Keep, Bytes: op.Bytes, ClockError: op.ClockError,
+		Subject: op.Subject, MsgID: op.MsgID, Rollup: op.Rollup, Keep: op.Keep, Bytes: op.Bytes, ClockError: op.ClockError,
 		Consumer: op.Consumer, Duplicate: op.Duplicate, Code: op.Code, Attempt: op.Attempt, TTL: op.TTL, RollupAll: op.RollupAll,
 	}
+	line.At = when(op.At != 0 || op.Kind == history.Watch, op.At)
 	if op.TTL == history.Never {
 		line.TTL = -1
 	}
