@@ -115,6 +115,14 @@ func TestEachFeatureHasARightAndAWrongHistory(t *testing.T) {
 	}
 }
 
+func TestHalfABatchIsNamed(t *testing.T) {
+	records := with(inTurn(put("a", 1), info(1, 1, 1)), 0, func(r *history.Record) { r.Batch = &history.Member{ID: 7, Seq: 1} })
+	found := check.Check(records, nil, &check.Rules{Complete: true})
+	if len(found) != 1 || !strings.Contains(found[0].Detail, "batch 7 is stored up to member 1") {
+		t.Error(details(found))
+	}
+}
+
 func TestAPipelinedQueueIsDecidedEitherWay(t *testing.T) {
 	const jobs, acksAtOnce = 2000, 100
 	var records []history.Record

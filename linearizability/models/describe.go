@@ -95,6 +95,8 @@ func (s *State) String() string {
 // DescribeFor is like String, and adds the part of the state that an operation asks about. The result is plain text.
 func (s *State) DescribeFor(r *history.Record) string {
 	switch {
+	case s.batch.Seq > 0 && !s.keepsBatchWhole(r):
+		return fmt.Sprintf("%v; batch %d is stored up to member %d, without its commit", s, s.batch.ID, s.batch.Seq)
 	case r.Kind == history.Watch && r.Via != nil:
 		return fmt.Sprintf("%v; skipped: %v; initial values left: %d", s, s.skippedBy(r), s.initialValuesLeft(r))
 	case r.Delivers():
