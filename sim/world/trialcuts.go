@@ -53,6 +53,9 @@ func newTrials() trials {
 	return trials{promises: trialcut.Promised(nil), seen: map[moment]uint64{}, next: map[moment]uint64{}}
 }
 
+// SkipTrialCuts sets whether trials are left out. Later trials still check what the servers have promised meanwhile.
+func (w *World) SkipTrialCuts(skip bool) { w.skipTrials = skip }
+
 // trialDue counts a moment, and reports whether it gets a trial.
 func (m *machine) trialDue(at moment) bool {
 	t := &m.trials
@@ -65,7 +68,7 @@ func (m *machine) trialDue(at moment) bool {
 	// The first moment only draws the first gap, which may be empty. Otherwise every run would try the same moments of its bootstrap.
 	gap := m.w.key.Below(at.spacing()*max(n, 1), string(at), uint64(m.Index), n)
 	t.next[at] = n + max(gap, 1)
-	return (n > 0 || gap == 0) && m.canKeepPromises()
+	return (n > 0 || gap == 0) && !m.w.skipTrials && m.canKeepPromises()
 }
 
 // canKeepPromises reports whether the machine's disk has kept all that was synced. A disk that fails or is full has to do so too.

@@ -113,6 +113,7 @@ type World struct {
 	healed   bool
 
 	production bool // see AsInProduction
+	skipTrials bool // see SkipTrialCuts
 
 	faults      []plan.Fault // by number: those of the plan, then those of Inject
 	suspensions []int        // faults that wait for a busy leader, by number

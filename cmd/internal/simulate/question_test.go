@@ -138,6 +138,7 @@ func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
 		{name: "a kill loses nothing unsynced", plan: "sync_interval: 1h\nfaults: [{kill: all, for: 1s}]", want: `lost +0\n`},
 		{name: "a blackout loses nothing", plan: blackout, want: `lost +0\n`},
 		{name: "a missing fsync is noticed", plan: blackout + "servers: 1", plant: "skips-fsync", want: "VIOLATION", code: 1},
+		{name: "trial power cuts follow the set-up", plan: "servers: 1", plant: "skips-fsync", want: "not-durable", code: 1},
 		{
 			name: "a lost value is a stale read", code: 1, want: `stale reads +[1-9]`,
 			plan: blackout + "sync_interval: 1h\nclients: [{put: B, messages: 1}, {get: B}]",

@@ -12,6 +12,9 @@ import (
 // request, and an unsafe retry would look safe. Odd seeds therefore send a request early, so that it is under way when the next fault
 // strikes. The faults keep their times, and the other requests keep their pace.
 
+// extraBytesShare is a connection's share of the payloads that a run may add in order to meet its faults.
+const extraBytesShare = question.PayloadBytesMax / question.ConnectionsMax
+
 // aims reports whether the run times requests to meet its faults.
 func (r *run) aims() bool { return r.Plan.Seed%2 == 1 && len(r.q.Faults) > 0 }
 

@@ -20,7 +20,7 @@ import (
 // Row is the scenario.
 var Row = scenario.Row{
 	Name: plan.Application, Alone: true,
-	Prepare: func(e *scenario.Env) { e.World.AsInProduction() },
+	Prepare: prepare,
 	Start:   start,
 }
 
@@ -45,6 +45,12 @@ type run struct {
 	// sending counts the publishers, writers and readers that have not finished, and calling those that wait for an answer.
 	sending, calling int
 	done             bool
+}
+
+func prepare(e *scenario.Env) {
+	e.World.AsInProduction()
+	// Each trial copies a log of production size, and most would fall into the set-up, which generated seeds try as well.
+	e.World.SkipTrialCuts(true)
 }
 
 func start(e *scenario.Env) scenario.Running {
@@ -107,6 +113,7 @@ func (r *run) awaitService() {
 	r.at(-timeToConnect, func() {
 		// The streams and consumers of a real application are older than any sync_interval.
 		r.World.SyncLogs()
+		r.World.SkipTrialCuts(false)
 		for _, g := range r.groups {
 			for n := range g.Count {
 				r.connect(g, n)

@@ -33,6 +33,8 @@ type group struct {
 	stall                                 time.Duration
 	latencies                             []time.Duration // of the requests that succeeded
 	errors, givenUp, duplicates, oldReads int
+	// endedStalled says that the last request of a sender has failed, so nobody knows how long its stall would have lasted.
+	endedStalled bool
 }
 
 // client is one connection of a group.
@@ -129,6 +131,8 @@ type sender struct {
 	// latencies are those of its last two successes. aimedAt is the time of the last fault for which it has timed a request.
 	latencies [2]time.Duration
 	aimedAt   time.Duration
+	// extraBytes counts the payloads that it has sent beyond its regular requests.
+	extraBytes int
 }
 
 // operation is a request, and what to do with its answer. take returns the error that the application sees, or "".
@@ -179,11 +183,13 @@ func (s *sender) attempt(op operation, retries int) {
 
 // scheduleNext keeps the pace, but does not make up for the requests that a stall has prevented.
 func (s *sender) scheduleNext() {
-	// A fault after the last regular request gets one more request to meet.
-	extraSent := s.due >= s.r.q.Duration
+	// Each fault after the last regular request gets one more request to meet.
+	if s.due >= s.r.q.Duration {
+		s.extraBytes += s.g.Size
+	}
 	s.due = max(s.due+s.g.Every, s.r.now())
 	at := s.aim()
-	if at >= s.r.q.Duration || extraSent || s.sent == s.g.Messages {
+	if at >= s.r.q.Duration || s.extraBytes >= extraBytesShare || s.sent == s.g.Messages {
 		s.stop()
 		return
 	}
@@ -195,6 +201,7 @@ func (s *sender) stop() {
 		s.r.note("%s had no time for all its %d messages; raise duration", s.r.q.ClientName(s.g.index), s.g.Messages)
 	}
 	if s.waitingSince != never {
+		s.g.endedStalled = true
 		s.r.noteStall(s.g, s.name, s.waitingSince, false)
 		for _, g := range s.g.stream.consumers {
 			s.r.noteStarved(g)

@@ -76,6 +76,10 @@ func (r *run) targets(f *question.Fault) (servers []int) {
 		if len(found) == 0 {
 			r.missTarget(f, fmt.Sprintf("%s had no %s that was free of faults", of.Name, target))
 		}
+		if f.Kind == question.Disconnect && slices.ContainsFunc(found, r.hasClients) {
+			// "all" has found its target if any server has clients.
+			found = slices.DeleteFunc(found, func(server int) bool { return !r.hasClients(server) })
+		}
 		for _, server := range found {
 			if why := r.immunity(f.Kind, server); why != "" {
 				r.missTarget(f, why)
@@ -86,6 +90,10 @@ func (r *run) targets(f *question.Fault) (servers []int) {
 	}
 	slices.Sort(servers)
 	return servers
+}
+
+func (r *run) hasClients(server int) bool {
+	return slices.ContainsFunc(r.clients, func(c *client) bool { return c.Connection() != 0 && c.Server() == server })
 }
 
 // immunity returns why a kind of fault cannot strike a server now, or "".
@@ -100,7 +108,7 @@ func (r *run) immunity(kind string, server int) string {
 		return "a server was already paused"
 	case kind == question.Wipe && !w.Expendable(server):
 		return "the other servers could not have replaced the disk"
-	case kind == question.Disconnect && !slices.ContainsFunc(r.clients, func(c *client) bool { return c.Connection() != 0 && c.Server() == server }):
+	case kind == question.Disconnect && !r.hasClients(server):
 		return "a server had no clients"
 	}
 	return ""
@@ -166,6 +174,9 @@ func (r *run) killWorkers(f *question.Fault) {
 	busy := slices.ContainsFunc(victims, func(w *worker) bool { return len(w.queue) > 0 })
 	lasts := r.announce(f, "kill of "+strings.Join(names, ", "), busy)
 	for _, w := range victims {
+		if w.g.Work == 0 {
+			r.note(`%s needs no time for a message, so its workers never die with one; set "work"`, r.q.ClientName(w.g.index))
+		}
 		w.kill(lasts)
 	}
 }

@@ -28,6 +28,7 @@ func (r *run) judge() {
 			r.answer.Figures = append(r.answer.Figures, figures)
 		}
 		r.answer.Misses = append(r.answer.Misses, r.q.Misses(g.index, r.answer.Figures[g.index])...)
+		r.missOpenStall(g)
 	}
 
 	r.noteSparedLeaders()
@@ -113,6 +114,17 @@ func (r *run) judgeWriters(g *group) []question.Figure {
 		rare(question.GivenUp, g.givenUp), rare(question.StoredDespiteError, unconfirmed), rare(removal, removed))
 }
 
+// missOpenStall reports an expected stall that the figure meets only because a client has stopped trying.
+func (r *run) missOpenStall(g *group) {
+	limit, expected := g.Expect[question.LongestStall]
+	if !expected || !g.endedStalled || int64(g.stall) > limit {
+		return
+	}
+	expectation := r.q.ClientName(g.index) + " expects every stall to end"
+	detail := expectation + ", but its last request has failed; raise duration or retries to measure longest_stall"
+	r.answer.Misses = append(r.answer.Misses, question.Miss{Expectation: expectation, Detail: detail})
+}
+
 func (r *run) judgeWorkers(g *group) []question.Figure {
 	s, c := g.stream, g.consumer
 	state, _ := r.World.Invariants.Consumer(r.groupOf(s), c.name)
@@ -128,6 +140,7 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 			removed++
 		case unfinished && (state == nil || state.Owes(m.seq)):
 			waiting++
+			r.noteStillWaiting(g, m)
 		case state != nil && r.exhaustedByFaults(g, state.ID(), m):
 			exhausted++
 		default:

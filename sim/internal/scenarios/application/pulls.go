@@ -47,6 +47,12 @@ func statusOf(a *scenario.Answer) arrival {
 	return arrival{status: a.Status, text: statusText(a), unserved: unserved}
 }
 
+// refusesService reports whether a status says that the servers cannot serve the consumer now.
+func (a arrival) refusesService() bool {
+	interrupted := strings.HasPrefix(a.text, jsapi.StatusLeadershipChange) || strings.HasPrefix(a.text, jsapi.StatusServerShutdown)
+	return a.status >= 500 || interrupted
+}
+
 // sendPull asks for messages, and for heartbeats unless their interval is 0.
 func (w *worker) sendPull(batch int, heartbeat time.Duration) {
 	if w.r.done {

@@ -9,7 +9,7 @@ import (
 	"weir/sim/internal/scenario"
 )
 
-// withheldMax is for how long pull requests may expire empty, without a fault, while their consumer has a message to deliver.
+// withheldMax is for how long pull requests may end empty, without a fault, while their consumer has a message to deliver.
 const withheldMax = 30 * time.Second
 
 // consumer is what the workers of a group share.
@@ -112,8 +112,16 @@ func (w *worker) kill(lasts time.Duration) {
 	})
 }
 
-// checkExpired fails the run if the consumer is stuck. Its messages would otherwise count as still waiting, like those of slow workers.
-func (w *worker) checkExpired() {
+// checkRefusal fails the run if no fault can explain a refusal. The checker of answers cannot judge the overlapping requests of Consume.
+func (w *worker) checkRefusal(a arrival) {
+	if len(w.r.struck) == 0 && !w.r.slowCluster() {
+		w.r.Wrong("unserved", "a pull request of %s was answered with %q before any fault of a server", w.name, a.text)
+	}
+	w.checkWithheld()
+}
+
+// checkWithheld fails the run if the consumer is stuck. Its messages would otherwise count as still waiting, like those of slow workers.
+func (w *worker) checkWithheld() {
 	r, c := w.r, w.g.consumer
 	state, _ := r.World.Invariants.Consumer(r.groupOf(w.g.stream), c.name)
 	switch {
@@ -122,7 +130,7 @@ func (w *worker) checkExpired() {
 	case c.withheldSince == 0 || r.underFault(period{c.withheldSince, r.now()}):
 		c.withheldSince = r.now()
 	case r.now()-c.withheldSince >= withheldMax:
-		r.Wrong("never-delivered", "%s has messages for %q, but its pull requests have expired empty for %v without a fault",
+		r.Wrong("never-delivered", "%s has messages for %q, but its pull requests have ended empty for %v without a fault",
 			w.g.Stream, r.q.ClientName(w.g.index), withheldMax)
 		c.withheldSince = 0
 	}
@@ -151,7 +159,9 @@ func (w *worker) receive(answer *scenario.Answer) {
 	}
 	if a.status == statusExpired {
 		w.lastError = ""
-		w.checkExpired()
+		w.checkWithheld()
+	} else if a.refusesService() {
+		w.checkRefusal(a)
 	}
 
 	w.puller.arrived(a)
@@ -231,6 +241,15 @@ func (r *run) noteStarved(g *group) {
 	if c := g.consumer; c.busy == 0 && c.wantedSince != never {
 		r.noteStall(g, r.q.ClientName(g.index), max(c.idleSince, c.wantedSince), false)
 		c.wantedSince = never
+	}
+}
+
+// noteStillWaiting counts the time for which a message has waited in vain. The longest wait of all would otherwise meet any expectation.
+func (r *run) noteStillWaiting(g *group, m *message) {
+	c, end := g.consumer, r.q.Duration+drainTime
+	c.slowest = max(c.slowest, end-m.sent)
+	if c.busy == 0 {
+		g.stall = max(g.stall, end-max(c.idleSince, m.due))
 	}
 }
 

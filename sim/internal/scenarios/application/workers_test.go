@@ -36,6 +36,13 @@ func (c *starvedClient) SendPull(scenario.Pull) {
 	})
 }
 
+// refusedClient sends no pull requests, and reports that nobody serves them.
+type refusedClient struct{ starvedClient }
+
+func (c *refusedClient) SendPull(scenario.Pull) {
+	c.Later(func() { c.show(&scenario.Answer{Status: 503, Header: []byte("NATS/1.0 503\r\n\r\n")}) })
+}
+
 // ackingClient sends an ack in place of a NAK. Its worker sees a consumer that forgets to deliver again.
 type ackingClient struct{ scenario.LibraryClient }
 
@@ -79,6 +86,11 @@ func (c *hidingClient) OpenInbox(show func(*scenario.Answer)) {
 
 func run(t *testing.T, text string, wrap func(scenario.LibraryClient) scenario.LibraryClient) *sim.Result {
 	t.Helper()
+	return runSeed(t, text, 0, func(c scenario.Clients) scenario.Clients { return wrappedClients{c, wrap} })
+}
+
+func runSeed(t *testing.T, text string, seed uint64, wrap func(scenario.Clients) scenario.Clients) *sim.Result {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("simulates servers with logs of production size")
 	}
@@ -91,10 +103,10 @@ func run(t *testing.T, text string, wrap func(scenario.LibraryClient) scenario.L
 	defer func() { application.Row.Start = start }()
 	application.Row.Start = func(e *scenario.Env) scenario.Running {
 		wrapped := *e
-		wrapped.Clients = wrappedClients{e.Clients, wrap}
+		wrapped.Clients = wrap(e.Clients)
 		return start(&wrapped)
 	}
-	return sim.Run(q.Plan(0), sim.Options{})
+	return sim.Run(q.Plan(seed), sim.Options{})
 }
 
 func TestAMessageThatNoWorkerGetsFailsTheRunUnlessAFaultTookItsDeliveries(t *testing.T) {
@@ -192,5 +204,32 @@ clients: [{publish: A}, {consume: A, count: 2, work: 1m, ack_wait: 2m, max_ack_p
 	starve := func(c scenario.LibraryClient) scenario.LibraryClient { return &starvedClient{LibraryClient: c} }
 	if r := run(t, plan, starve); r.Class() != "never-delivered" {
 		t.Errorf("with a stuck consumer, the findings are %v", r.Findings)
+	}
+}
+
+func TestRefusedPullRequestsNeedAFault(t *testing.T) {
+	const plan = "servers: 1\nduration: 2s\nclients: [{publish: A}, {consume: A, batch: 10, start: 1s}]\n"
+
+	refuse := func(c scenario.LibraryClient) scenario.LibraryClient {
+		return &refusedClient{starvedClient{LibraryClient: c}}
+	}
+	for faults, want := range map[string]string{"": "unserved", "faults: [{at: 0s, pause: 1, for: 1ms}]": "never-delivered"} {
+		if r := run(t, plan+faults, refuse); r.Class() != want {
+			t.Errorf("with %q, the findings are %v, want the class %q", faults, r.Findings, want)
+		}
+	}
+}
+
+func TestAJobThatIsStillWaitingMissesExpectedTimes(t *testing.T) {
+	const plan = `
+servers: 1
+duration: 3s
+clients: [{publish: A, messages: 2}, {consume: A, work: 2s, ack_wait: %s, expect: {slowest_message: 10s, longest_stall: 10s}}]
+faults: [{kill_workers: A, for: 1s}]`
+
+	for ackWait, want := range map[string]int{"5s": 0, "5m": 2} {
+		if misses := answerOf(run(t, fmt.Sprintf(plan, ackWait), hide())).Misses; len(misses) != want {
+			t.Errorf("with an ack_wait of %s, the misses are %v, want %d", ackWait, misses, want)
+		}
 	}
 }
