@@ -129,8 +129,10 @@ func (p *pullModel) hear(w *waiter, a arrival) bool {
 	}
 	w.heardAt = a.at
 
-	// While an action takes effect, the consumer may be ahead of the model or behind it.
-	if a.isHeartbeat() && p.calm {
+	// While an action takes effect, the consumer may be ahead of the model or behind it. And a delivery to a client of the leader can
+	// overtake a heartbeat that goes through another server.
+	mayBeOvertaken := a.at < p.deliveredAt+prompt/2
+	if a.isHeartbeat() && p.calm && !mayBeOvertaken {
 		p.expectEqual(w.purpose, a, describeHeartbeat(p.deliveries, p.cursor))
 	}
 	return a.isHeartbeat()

@@ -33,6 +33,8 @@ type pullModel struct {
 
 	// calm is set from the last delivery of a beat until the next beat.
 	calm bool
+	// deliveredAt is when the latest deliveries had all arrived.
+	deliveredAt time.Duration
 }
 
 // waiter is a pull request.
@@ -131,7 +133,13 @@ func (p *pullModel) nextSize() int {
 
 // serve expects all deliveries that are possible now, and then the end of the requests that do not wait.
 func (p *pullModel) serve() {
-	defer func() { p.calm = true }()
+	deliveries := p.deliveries
+	defer func() {
+		p.calm = true
+		if p.deliveries > deliveries {
+			p.deliveredAt = p.Now()
+		}
+	}()
 
 	// Beside a request with max_bytes, the requests may get a backlog in runs. The first message still goes by turn.
 	inRuns := p.policy == "none" && p.backlog() > 1 && slices.ContainsFunc(p.waiting, func(w *waiter) bool { return w.bounded })
