@@ -46,7 +46,7 @@ func eachCheck(t *testing.T, checks []check, run func(t *testing.T, c check, v V
 	}
 }
 
-func TestOneServer(t *testing.T)    { testWeir(t, 1, checks()) }
+func TestOneServer(t *testing.T) { testWeir(t, 1, checks()) }
 func TestThreeServers(t *testing.T) {
 	gate.Only(t, "simulates a cluster for each check")
 	testWeir(t, 3, sessionChecks())
