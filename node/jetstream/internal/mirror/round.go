@@ -44,6 +44,9 @@ func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore b
 		if f == nil {
 			return // the follower has given the round up
 		}
+		if q.follows == 0 && f.round.through != 0 {
+			return // the request was repeated during a slow read, and the other attempt has begun the round
+		}
 		if q.follows == 0 && hasMore {
 			q.window = c.openWindow(f)
 		}

@@ -259,3 +259,29 @@ func TestPublisherBesideACopyCountsOnlyUpToABound(t *testing.T) {
 		}
 	}
 }
+
+func TestRequestThatIsRepeatedDuringItsReadBeginsOneRound(t *testing.T) {
+	w := newWorld()
+	w.createAt(rules.Latest, 1, plainOrigin)
+	m := w.createAt(rules.Latest, 1, plainMirror)
+	w.store(8, BytesMax/2+1)
+	w.sync(time.Millisecond)
+
+	w.cold = true
+	w.exchange()
+	w.step.Mono += requestNanos
+	w.exchange()
+	if len(w.unread) != 2 {
+		t.Fatalf("%d reads are open, want those of a request and of its repetition", len(w.unread))
+	}
+	reads := w.unread
+	w.cold, w.unread = false, nil
+	for _, read := range reads {
+		read()
+	}
+
+	w.settle()
+	if len(m.stored) != 8 {
+		t.Errorf("the mirror has %d of 8 messages", len(m.stored))
+	}
+}
