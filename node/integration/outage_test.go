@@ -46,7 +46,11 @@ func TestPullsInAnOutage(t *testing.T) {
 			wantDuring: []string{"503"},
 		},
 		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 19 * time.Second, wantAfter: ended},
-		{name: "just lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second},
+		{name: "just lapsed", before: `{"batch":2,"expires":60000000000,"idle_heartbeat":15000000000}`, lasts: 31 * time.Second},
+		{
+			name: "lapsed, with short heartbeats", before: `{"batch":2,"expires":60000000000,"idle_heartbeat":1000000000}`, lasts: 5 * time.Second,
+			wantAfter: ended,
+		},
 		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 19 * time.Second, wantAfter: ended},
 		{
 			name: "replaced", before: pullWithHeartbeats, lasts: 19 * time.Second, then: func(f *failover) { f.pull(pullWithHeartbeats) },

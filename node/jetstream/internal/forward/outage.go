@@ -28,9 +28,9 @@ import (
 const (
 	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
 	lapseMargin = 250 * time.Millisecond
-	// writeOffNanos is the time that a client gets to show that it has written a lapsed request off. It lets an application sleep for
-	// ten seconds after the error. A status during that sleep makes Messages of nats.go ask for two batches, and drop one.
-	writeOffNanos = int64(10_500e6)
+	// These bound writeOffTime.
+	shortestWriteOff = 1500 * time.Millisecond
+	longestWriteOff  = 10500 * time.Millisecond
 	// outageSweepNanos is the time between two searches for suspended requests that nobody waits for.
 	outageSweepNanos = int64(1e9)
 )
@@ -72,6 +72,13 @@ func outlastsOutages(subject []byte, pull *jsapi.PullRequest) bool {
 func (m *Message) heard(now int64) {
 	silence := 2*m.heartbeat - min(lapseMargin, m.heartbeat/2)
 	m.lapsesAt = now + min(int64(silence), math.MaxInt64-now)
+}
+
+// writeOffTime returns the time that a client gets to show that it has written a lapsed request off. An application may sleep after the
+// error, and a status during that sleep makes Messages of nats.go ask for two batches, and drop one. But a client that still counts on the
+// request waits as long, so the time is one of the heartbeat intervals that the client has chosen.
+func (m *Message) writeOffTime() time.Duration {
+	return min(max(m.heartbeat, shortestWriteOff), longestWriteOff)
 }
 
 // inOutage reports whether it is known that a group will have no leader after an election's time.
@@ -213,7 +220,7 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 	for _, number := range o.pulls.numbers() {
 		k := o.pulls.byNumber[number]
 		w := workerOf(&k.Message)
-		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < writeOffNanos
+		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < int64(k.writeOffTime())
 		switch {
 		case r.writtenOff(group, k, workers[w]):
 			o.bytes -= r.releaseRequest(&o.pulls, number)

@@ -48,7 +48,8 @@ const (
 	randomFaultsTime = 15 * time.Second
 	// wakeBound is how long a worker may stay idle after a publish through its server has succeeded.
 	wakeBound = 2 * time.Second
-	// writeOffTime is how long after two missed heartbeats a server takes a silent worker for one that sleeps, and sends it nothing.
+	// After two missed heartbeats, a server takes a silent worker for one that sleeps, and sends it nothing for one more heartbeat interval.
+	// writeOffTime is the bound on that.
 	writeOffTime = 10500 * time.Millisecond
 	// tick is the interval at which workers look at their timers.
 	tick = 20 * time.Millisecond
@@ -96,7 +97,7 @@ func start(e *scenario.Env) scenario.Running {
 func (r *run) checkWorkers(outage time.Duration) {
 	for _, w := range r.workers {
 		overlookedFor := r.Now() - w.heardAt - 2*w.heartbeat
-		seemsAsleep := w.library == natsGoPolling && overlookedFor >= 0 && overlookedFor < writeOffTime
+		seemsAsleep := w.library == natsGoPolling && overlookedFor >= 0 && overlookedFor < min(max(w.heartbeat, wakeBound), writeOffTime)
 		switch {
 		case w.received > room:
 			r.Fail(overfull, "%v has got %d messages after an outage of %v, and has room for %d", w, w.received, outage, room)
