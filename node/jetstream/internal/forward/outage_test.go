@@ -156,7 +156,7 @@ func TestPullThatReturnsAfterItsReplacementIsDropped(t *testing.T) {
 		}
 		s.returnAll(t)
 		for range 2 {
-			s.mesh.now += int64(longestWriteOff / 2)
+			s.mesh.now += int64(shortestWriteOff / 2)
 			s.relay.Tick(s.Now())
 		}
 		s.relay.Audit()
