@@ -271,3 +271,25 @@ func TestFetchThatExpiresInAnOutageFails(t *testing.T) {
 		}
 	}, weirtest.Servers(3))
 }
+
+// The old API reports an empty queue as a timeout. A fetch with heartbeats may do so only if a leader has found the queue empty during the call.
+func TestOldFetchThatBeginsInAnOutageDoesNotTimeOut(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		o := newOutageRun(t, c, outageKinds[0])
+		r := o.addReader()
+		sub, err := r.oldAPI().PullSubscribe(outageKeys+">", r.durable)
+		r.must(err)
+		expect := func(batch int, want error) {
+			t.Helper()
+			if _, err := sub.Fetch(batch, nats.PullHeartbeat(1500*time.Millisecond)); !errors.Is(err, want) {
+				t.Errorf("a fetch of %d ends with the error %v, want %v", batch, err, want)
+			}
+		}
+		expect(1, nats.ErrTimeout)
+
+		o.kind.begin(c, o.home)
+		expect(1, nats.ErrNoHeartbeat) // the server does not know of the outage yet
+		expect(1, nats.ErrNoHeartbeat)
+		expect(10, nats.ErrNoHeartbeat) // a larger batch begins with a no_wait request
+	}, weirtest.Servers(3))
+}
