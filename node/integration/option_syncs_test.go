@@ -25,12 +25,18 @@ const (
 	groupPolicy = `"priority_groups":["g"],"priority_policy":`
 	onlyHeaders = `"headers_only":true`
 	bySubject   = `"metadata":{"weir.order_per_subject":"true"}`
+	noAcks      = `"ack_policy":"none"`
+	likeOrdered = noAcks + `,"durable_name":"","mem_storage":true,"num_replicas":1,"inactive_threshold":` + anHour
 	anHour      = "3600000000000"
+
+	// syncedOrdered is an ordered consumer whose deliveries a cluster records in the log.
+	syncedOrdered = likeOrdered + `,"deliver_policy":"new"`
 
 	// copiedSize makes the backlog fill a dozen responses of an origin.
 	copiedSize = 3000
 
 	noCredit = "the fetch gets no credit, so its delivery is synced before the worker can ask again"
+	noRuns   = "without acks, a worker that leaves would lose its run of messages"
 )
 
 var publishRows = []optionRow{
@@ -92,11 +98,13 @@ var consumerRows = []optionRow{
 	{refuse: true, most: 9},
 	{stream: `"retention":"workqueue"`, most: 4},
 	{stream: `"retention":"interest"`, most: 4},
-	{stream: `"retention":"interest"`, consumer: `"ack_policy":"none"`, most: 4},
+	{stream: `"retention":"interest"`, consumer: noAcks, workers: 1, most: 8},
 	{stream: `"storage":"memory"`, most: 3},
-	{consumer: `"ack_policy":"none"`, most: 4},
+	{consumer: noAcks, workers: 1, most: 5},
+	{consumer: `"max_deliver":1`, most: 4},
 	{consumer: `"ack_policy":"all"`, workers: 1, most: 5},
-	{consumer: `"ack_policy":"none","durable_name":"","mem_storage":true,"num_replicas":1,"inactive_threshold":` + anHour, workers: 1, most: 0},
+	{consumer: likeOrdered, workers: 1, most: 0},
+	{consumer: syncedOrdered, live: true, most: 5},
 	{consumer: `"mem_storage":true`, most: 4},
 	{consumer: `"deliver_policy":"last_per_subject","filter_subject":"s.*"`, most: 4},
 	{consumer: `"deliver_policy":"by_start_sequence","opt_start_seq":1`, most: 4},
@@ -124,7 +132,7 @@ var consumerRows = []optionRow{
 	{consumer: `"replay_policy":"original"`, messages: 50, most: 75, why: "each gap is counted from the previous delivery"},
 	{consumer: `"max_deliver":5`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
 	{consumer: `"ack_policy":"all"`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
-	{consumer: `"ack_policy":"none"`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
+	{consumer: noAcks, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
 	{consumer: groupPolicy + `"pinned_client"`, pull: inGroup + `"batch":1`, messages: 50, most: 50, why: noCredit},
 }
 
@@ -136,8 +144,12 @@ var readRows = []optionRow{
 	{pull: reachedPull, size: 300, workers: 50, live: true, most: 9},
 	{pull: reachedPull, size: 300, workers: 50, scoped: true, most: 12},
 	{pull: reachedPull, size: 5000, workers: 50, consumer: onlyHeaders, most: 15},
-	{pull: reachedPull, size: 300, workers: 50, consumer: onlyHeaders + `,"ack_policy":"none"`, most: 5},
+	{pull: reachedPull, size: 300, workers: 50, live: true, consumer: onlyHeaders + "," + syncedOrdered, most: 5},
 	{pull: inGroup + reachedPull, size: 300, workers: 50, consumer: groupPolicy + `"overflow"`, most: 6},
+	{consumer: noAcks, most: 4},
+	{consumer: noAcks, stream: `"retention":"interest"`, most: 4},
+	{consumer: noAcks, pull: mebibytePull, live: true, messages: 50, most: 51, why: noRuns},
+	{consumer: noAcks + "," + onlyHeaders, pull: reachedPull, workers: 1, messages: 50, most: 51, why: noRuns},
 	{consumer: `"deliver_subject":"push"`, most: 3},
 	{consumer: `"deliver_subject":"push","deliver_group":"q"`, most: 3},
 	{consumer: `"deliver_subject":"push","flow_control":true,"idle_heartbeat":5000000000`, most: 3},
@@ -278,6 +290,7 @@ func TestWorkersWithMaxBytesEachGetTheirShare(t *testing.T) {
 		{pull: mebibytePull},
 		{pull: mebibytePull, plain: 1},
 		{pull: mebibytePull, plain: 9},
+		{pull: mebibytePull, consumer: noAcks, plain: 5},
 		{pull: mebibytePull, consumer: `"max_ack_pending":7`},
 		{pull: mebibytePull, consumer: `"max_ack_pending":7`, plain: 5},
 		{pull: mebibytePull, consumer: bySubject, subjects: 3},

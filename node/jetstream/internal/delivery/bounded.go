@@ -14,6 +14,9 @@ import (
 // messages. A request that gets nothing keeps its place in the queue, and comes before the others next time.
 //
 // The division affects only fairness and speed. All limits are enforced when the Delivers are applied.
+//
+// If a client leaves during the sync, no other bounded request can take over its run, so the run is released. A consumer without acks cannot
+// release a message, and would lose the whole run. Its requests therefore do take turns, at the price of a sync for each message.
 
 // dividedMessages is the number of messages that are divided at a time. Requests without max_bytes have as many in flight.
 const dividedMessages = 2 * DeliverBatchMax
@@ -22,6 +25,31 @@ const dividedMessages = 2 * DeliverBatchMax
 type share struct {
 	request *request
 	count   int
+}
+
+// divides reports whether the consumer's messages may be divided into runs. The client of an ordered consumer recovers a lost run by itself.
+func (p *puller) divides() bool {
+	c := p.consumer
+	return !c.withoutAcks() || c.config.Ordered() && c.config.ClientStartsOver()
+}
+
+// proposeTurn proposes the only Deliver in flight for a consumer that does not divide its messages. r is the request whose turn it is.
+func (p *puller) proposeTurn(state consumer.Ahead, r *request, count int) {
+	c := p.consumer
+	if len(c.proposals) > 0 || r.busy() {
+		return // the consumer is pumped again when the earlier messages are sent
+	}
+	if r.bounded && c.config.HeadersOnly {
+		count = 1 // a later message may turn out too large, and could not be released
+		if !p.measureHeaders(state, count) {
+			return
+		}
+	}
+
+	count = c.allowed(state, count)
+	if count > 0 {
+		p.proposeAlone(r, count)
+	}
 }
 
 // pumpBounded proposes Delivers for a queue that has a bounded request. The Delivers in flight will take a part of the available messages.

@@ -16,6 +16,17 @@ func (w *fakeWorld) proposeFor(inbox, body string) {
 	w.dispatcher.Flush(w.now)
 }
 
+// worldWith returns a world with one consumer, whose configuration has these JSON fields.
+func worldWith(t *testing.T, fields string) *fakeWorld {
+	config, err := jsapi.ParseConsumerConfig([]byte(`{"name":"C",` + fields + `}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := newWorld()
+	w.createConsumer(1, config)
+	return w
+}
+
 func TestRunOfAnAbandonedRequestIsNotOvertaken(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckAll, AckWait: time.Hour, MaxDeliver: -1})
@@ -38,10 +49,63 @@ func TestRunOfAnAbandonedRequestIsNotOvertaken(t *testing.T) {
 	}
 }
 
+func TestWorkersThatLeaveDuringASyncLoseNoRun(t *testing.T) {
+	const (
+		backlog = 40
+		plain   = `{"batch":100}`
+		bounded = `{"batch":100,"max_bytes":100000}`
+		single  = `{"batch":1,"max_bytes":100000,"group":"g"}`
+		noAcks  = `"ack_policy":"none"`
+		once    = `"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":1`
+	)
+	for _, c := range []struct {
+		name, config  string
+		leaves, stays []string
+		lost          int
+	}{
+		{name: "one of two", config: noAcks, leaves: []string{bounded}, stays: []string{bounded}, lost: 1},
+		{name: "the one without max_bytes", config: noAcks, leaves: []string{plain}, stays: []string{bounded}, lost: 1},
+		{name: "the one with max_bytes", config: noAcks, leaves: []string{bounded}, stays: []string{plain}},
+		{name: "alone with two requests", config: noAcks, leaves: []string{bounded, bounded}, lost: 1},
+		{name: "alone with headers_only", config: noAcks + `,"headers_only":true`, leaves: []string{bounded}, lost: 1},
+		{name: "priority group", config: noAcks + `,"priority_groups":["g"],"priority_policy":"overflow"`, leaves: []string{single, single}, lost: 1},
+		{name: "max_deliver 1", config: once, leaves: []string{bounded}, stays: []string{bounded}},
+		{name: "alone with max_deliver 1", config: once, leaves: []string{bounded}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := worldWith(t, c.config)
+			for range backlog {
+				w.publish(fakeMessage{subject: "a.b"})
+			}
+			ask := func(inbox string, bodies ...string) {
+				w.listen(inbox, 1)
+				for _, body := range bodies {
+					w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: []byte(body)})
+				}
+			}
+			ask("leaves", c.leaves...)
+			ask("stays", c.stays...)
+			w.dispatcher.Flush(w.now)
+			w.listen("leaves", 0)
+			w.commit()
+			ask("returns", slices.Repeat(c.leaves, backlog)...)
+			w.commit()
+
+			messages := slices.DeleteFunc(w.sent, func(m sent) bool { return m.reply == "" })
+			if lost := backlog - len(messages); lost != c.lost {
+				t.Errorf("%d messages are lost, want %d", lost, c.lost)
+			}
+		})
+	}
+}
+
 func TestRemovalLetsNoLargerHeaderExceedMaxBytes(t *testing.T) {
 	for _, policy := range []jsapi.AckPolicy{jsapi.AckExplicit, jsapi.AckNone} {
 		w := newWorld()
-		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: policy, AckWait: time.Hour, MaxDeliver: -1, HeadersOnly: true})
+		w.createConsumer(1, &jsapi.ConsumerConfig{
+			Name: "C", AckPolicy: policy, AckWait: time.Hour, MaxDeliver: -1, HeadersOnly: true,
+			MemoryStorage: true, Replicas: 1, // without acks, only an ordered consumer delivers several such messages at once
+		})
 		for range 4 {
 			w.publish(fakeMessage{subject: "a.b", size: 1000})
 		}

@@ -13,7 +13,7 @@ import (
 // Requests of a consumer with a priority policy (ADR-42) are not equal: overflow serves some only while much waits,
 // prioritized serves the most urgent first, and pinned_client serves one client alone. One Deliver is in flight at a
 // time, for no more messages than the requests that qualify can take. Requests of equal rank take turns, message by message. While a request
-// with max_bytes waits, each request gets a run of messages from a Deliver of its own instead, and these Delivers share a sync.
+// with max_bytes waits, each request gets a run of messages from a Deliver of its own instead (bounded.go).
 
 // groupScanMax bounds the requests that are examined to assign the messages of one Deliver.
 const groupScanMax = 1 << 16
@@ -105,11 +105,15 @@ func (p *puller) pumpGroup(state consumer.Ahead, available uint64) {
 	if pins && p.pin.id == "" && next.terms.group != "" { // the client of a plain request could not name its pin
 		p.pinClient(next)
 	}
-	if p.waiting.bounded > 0 {
+	if p.waiting.bounded > 0 && p.divides() {
 		p.proposeRuns(state, p.divisible(state, available))
 		return
 	}
 	most := min(uint64(next.left), p.allowance(next))
+	if p.waiting.bounded > 0 {
+		p.proposeTurn(state, next, int(min(most, available, DeliverBatchMax)))
+		return
+	}
 	if !pins {
 		most = p.groupAllowance()
 	}

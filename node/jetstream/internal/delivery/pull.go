@@ -262,8 +262,16 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		return
 	}
 
-	if p.waiting.bounded > 0 {
+	if p.waiting.bounded > 0 && p.divides() {
 		p.pumpBounded(state, available)
+		return
+	}
+	if head := p.waiting.all()[0]; head.bounded {
+		count := 1
+		if p.waiting.len() == 1 {
+			count = head.left // all the next turns are its own
+		}
+		p.proposeTurn(state, head, count)
 		return
 	}
 
@@ -292,12 +300,16 @@ func (p *puller) recheckIfImpatient() {
 	p.consumer.arm(p.recheckAt)
 }
 
-// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take.
+// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take before it is the turn of one
+// with max_bytes.
 func (p *puller) sharedCount(promised int) int {
 	most := DeliverBatchMax + promised
 	total := 0
 	all := p.waiting.all()
-	for _, r := range all[:min(len(all), most)] { // each can take one at least
+	for i, r := range all[:min(len(all), most)] { // each can take one at least
+		if r.bounded {
+			return i - promised
+		}
 		total = min(total+min(r.left, most), most)
 	}
 	return total - promised
