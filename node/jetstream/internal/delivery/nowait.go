@@ -13,6 +13,9 @@ import (
 //
 // Such a request is therefore parked until the earlier writes of its own connection are applied. A parked request is not in the queue, and
 // no Deliver counts on it. So it can still get "No Messages" at any moment, without leaving a delivery behind that nobody takes.
+//
+// If the writes bring messages, the request joins the queue. There it must not wait for anything but a Deliver, because its client would time
+// out where "No Messages" was a correct answer. So it gets that answer if the consumer is blocked, if its time is over, or if the leader changes.
 
 // ownWriteWait is how long after its arrival a request may be parked. Client libraries wait about a second for the answer, and the
 // delivery takes a further sync.
@@ -68,6 +71,7 @@ func (p *puller) mayPark(w ownWrite) bool {
 // park sets a request aside, which is neither queued nor referred to by an outgoing message.
 func (p *puller) park(r *request) {
 	r.write.until = deadline.Earliest(r.write.until, deadline.Earliest(r.expiresAt, r.heartbeatAt))
+	r.foundNothing = true
 	p.parked = append(p.parked, r)
 	p.consumer.arm(r.write.until)
 	p.awaitEntry()
@@ -106,6 +110,8 @@ func (p *puller) unpark() {
 		}
 		p.consumer.active = p.now
 		if deliverable && p.now < r.write.until && !p.full() {
+			r.expiresAt = r.write.until
+			p.anyUnparked = true
 			p.enqueue(r)
 		} else {
 			p.endParked(r, statusNoMessages)
@@ -117,12 +123,33 @@ func (p *puller) unpark() {
 	}
 }
 
+// endUnparked ends the queued requests that were parked. The consumer must have nothing to deliver, and no Deliver in flight.
+func (p *puller) endUnparked() {
+	if !p.anyUnparked {
+		return
+	}
+	p.anyUnparked = false
+	p.waiting.filter(func(r *request) bool {
+		if !r.foundNothing {
+			return true
+		}
+		p.end(r, statusNoMessages)
+		return false
+	})
+}
+
+// finalStatus returns the status that the client gets if its request ends for a reason.
+func (r *request) finalStatus(why status) status {
+	// With a status about the leader, the request would go to the next leader, and an election can outlast the client's patience.
+	interrupted := why == statusRequestTimeout || why == statusLeadershipChange || why == statusServerShutdown
+	if r.foundNothing && interrupted {
+		return statusNoMessages
+	}
+	return why
+}
+
 // dismissParked ends the parked requests of a consumer that is no longer served here.
 func (p *puller) dismissParked(why status) {
-	// With a status about the leader, the request would go to the next leader, and an election can outlast the client's patience.
-	if why != statusConsumerDeleted {
-		why = statusNoMessages
-	}
 	for _, r := range p.parked {
 		p.endParked(r, why)
 	}

@@ -92,6 +92,8 @@ type puller struct {
 	// parked are the no_wait requests that wait for their clients' writes. awaitsEntry says that the consumer is in shared.parking.
 	parked      []*request
 	awaitsEntry bool
+	// anyUnparked says that a request that was parked may be in waiting.
+	anyUnparked bool
 }
 
 // admit queues a request, or returns the status that refuses it.
@@ -243,6 +245,9 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		nothingComing := len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0
 		if nothingLeft(state) && nothingComing {
 			p.endNoWait()
+		}
+		if nothingComing {
+			p.endUnparked()
 		}
 		p.recheckIfImpatient()
 		return

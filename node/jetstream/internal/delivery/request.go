@@ -32,6 +32,8 @@ type request struct {
 	// noWait ends the request when nothing is left to deliver; with expiresAt it first waits for something.
 	noWait bool
 	write  ownWrite
+	// foundNothing says that the request would have ended with "No Messages" if it had not been parked (nowait.go).
+	foundNothing bool
 	// expiresAt is when the request times out, 0 for never; heartbeatAt when the next heartbeat is due, each
 	// heartbeatNanos long, 0 for none.
 	expiresAt, heartbeatAt, heartbeatNanos int64
@@ -42,8 +44,8 @@ type request struct {
 	queued bool
 }
 
-// impatient reports whether a no_wait request should end now: it has no expiry, or has received a message.
-func (r *request) impatient() bool { return r.noWait && (r.expiresAt == 0 || r.got) }
+// impatient reports whether a no_wait request should end now: its client has set no expiry, or it has received a message.
+func (r *request) impatient() bool { return r.noWait && (r.expiresAt == 0 || r.got || r.foundNothing) }
 
 // busy reports whether a request cannot have a Deliver of its own now. How many bytes it has left is known only once its earlier messages
 // are sent, and the consumer is pumped again then.

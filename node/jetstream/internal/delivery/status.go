@@ -63,6 +63,7 @@ func (s *shared) sendHeader(group ident.Group, to []byte) {
 
 // sendStatus sends the final status of a request.
 func (p *puller) sendStatus(r *request, s status) {
+	s = r.finalStatus(s)
 	row := statuses[s]
 	p.header = append(append(p.header[:0], statusPrefix...), row.text...)
 	p.header = append(p.header, "\r\n"...)
