@@ -49,8 +49,8 @@ func SharedInboxes(users []User, limit int) (warnings []string) {
 			}
 			shared, overlaps := subject.Intersection(a.pattern, b.pattern)
 			if overlaps && a.user != b.user && a.user.Permissions.MaySubscribeAny(shared) && b.user.Permissions.MaySubscribeAny(shared) {
-				warnings = append(warnings, fmt.Sprintf("users %q and %q have check_reads with different rules, but share the inboxes %q, "+
-					"so one can receive what the other reads; give each an inbox prefix of its own", a.user.Name, b.user.Name, shared))
+				warnings = append(warnings, fmt.Sprintf("users %q and %q have check_reads with different rules, but may share the inboxes %q, "+
+					"where one would receive what the other reads; give each an inbox prefix of its own", a.user.Name, b.user.Name, shared))
 			}
 		}
 	}

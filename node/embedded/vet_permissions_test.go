@@ -14,7 +14,7 @@ import (
 )
 
 func TestPermissionsThatDefeatCheckedReadsGetANotice(t *testing.T) {
-	const checked, shared = "check_reads: true, subscribe: ", "share the inboxes"
+	const checked, shared = "check_reads: true, subscribe: ", "may share the inboxes"
 	for _, c := range []struct{ alice, bob, want string }{
 		{alice: checked + `["_INBOX_app.>", a]`, bob: checked + `["_INBOX_app.>", b]`, want: `users "alice" and "bob"`},
 		{alice: checked + `["_INBOX_app.a.>", a]`, bob: checked + `["_INBOX_app.*.*", b]`, want: shared},
