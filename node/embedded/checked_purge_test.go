@@ -44,10 +44,13 @@ func TestACheckedUserPurgesOnlyWhatItMayReadAndWrite(t *testing.T) {
 		{Name: "SWAPPED", Subjects: []string{"$KV.swapped.>"},
 			SubjectTransform: &jetstream.SubjectTransformConfig{Source: "$KV.swapped.*.*", Destination: "$KV.swapped.$2.$1"}},
 		{Name: "KEPT", Subjects: []string{"$KV.kept.>"}, DenyPurge: true},
+		{Name: "LOG", Subjects: []string{"$KV.log.>"}, Sources: []*jetstream.StreamSource{{Name: "S"}}},
 		{Name: "SEALED", Subjects: []string{"$KV.sealed.>"}},
 	} {
+		config.AllowRollup = !config.DenyPurge
 		must(admin.CreateStream(t.Context(), config))
 	}
+	must(admin.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "LOG", Subjects: []string{"$KV.log.>"}}))
 	must(admin.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "SEALED", Subjects: []string{"$KV.sealed.>"}, Sealed: true}))
 	protected := []string{"$KV.prefs.bob.a", "$KV.prefs.news", "$KV.prefs.dropbox", "$KV.team.a.fixed", "$KV.team.b.secret", "orders"}
 	for _, to := range append(protected, "$KV.prefs.alice.a", "$KV.prefs.alice.b", "$KV.prefs.alice.c") {
@@ -78,8 +81,9 @@ func TestACheckedUserPurgesOnlyWhatItMayReadAndWrite(t *testing.T) {
 	expect(purge+"ARCHIVE", body("$KV.*.alice.>"), refused)
 	expect(purge+"RENAMED", body("$KV.renamed.alice.>"), refused)
 	expect(purge+"SWAPPED", body("$KV.swapped.alice.>"), refused)
-	expect(purge+"KEPT", body("$KV.kept.alice.>"), "purge not permitted")
-	expect(purge+"SEALED", body("$KV.sealed.alice.>"), "sealed stream")
+	expect(purge+"KEPT", body("$KV.kept.alice.>"), refused)
+	expect(purge+"LOG", body("$KV.log.alice.>"), refused)
+	expect(purge+"SEALED", body("$KV.sealed.alice.>"), refused)
 
 	expect("$JS.hub.API.STREAM.PURGE.S", body("$KV.prefs.alice.a"), `"purged":1`)
 	expect(purge+"S", `{"filter":"$KV.prefs.alice.>","keep":1}`, `"purged":1`)

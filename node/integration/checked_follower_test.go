@@ -24,7 +24,7 @@ func TestACheckedUserPurgesAndIsNamedThroughEveryServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth = users })
-	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["$KV.b.>"],"num_replicas":3}`, `"created"`)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["$KV.b.>"],"allow_rollup_hdrs":true,"num_replicas":3}`, `"created"`)
 
 	var log strings.Builder
 	for _, r := range c.rigs {

@@ -34,7 +34,7 @@ func (c *call) streamPurge(body []byte) {
 		return
 	}
 	c.lookup(func(entry *meta.Stream) {
-		if c.reader != nil && !storesAsPublished(entry.Config, request.Filter) {
+		if c.reader != nil && !publisherMayErase(entry.Config, request.Filter) {
 			c.refuse(readrules.Error(purgeElsewhere))
 			return
 		}

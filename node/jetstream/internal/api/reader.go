@@ -179,7 +179,8 @@ func (c *call) restrictUpdate(old *consumer.State) *jsapi.Error {
 
 const (
 	purgeNotCovered = readrules.Violation + ": check_reads allows a purge only with a $KV or $O filter that the user may both subscribe and publish to"
-	purgeElsewhere  = readrules.Violation + ": check_reads allows a purge only in a stream that listens on the filter and has no sources or subject transform"
+	purgeElsewhere  = readrules.Violation + ": check_reads allows a purge only in a stream that allows rollups, listens on the filter, " +
+		"and has no sources or subject transform"
 )
 
 // mayPurge reports whether the requester may purge a filter. Libraries purge to remove the old chunks of objects, and deleted keys.
@@ -190,6 +191,12 @@ func (c *call) mayPurge(filter string) bool {
 	// Whoever may write a key or an object can replace it anyway. On other subjects, the right to publish is only a right to append.
 	inBucket := strings.HasPrefix(filter, "$KV.") || strings.HasPrefix(filter, "$O.")
 	return inBucket && readrules.GrantsPurge(c.purgeHeader, filter) && c.covers([]string{filter})
+}
+
+// publisherMayErase reports whether whoever may publish to a valid filter can erase its messages even without a purge. That includes
+// messages from a source or a transform that the stream no longer has.
+func publisherMayErase(config *jsapi.StreamConfig, filter string) bool {
+	return config.AllowRollup && storesAsPublished(config, filter)
 }
 
 // storesAsPublished reports whether a valid filter selects in a stream just what was published to that filter. If not, a right to publish
