@@ -7,6 +7,7 @@ import (
 
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -196,5 +197,43 @@ func TestLastServerDoesNotWaitForTheCatalog(t *testing.T) {
 	last.Step(event.Input{Kind: event.Shutdown})
 	if !last.Engine().Answered() {
 		t.Error("it waits for a leader that nobody can elect")
+	}
+}
+
+func TestLeavingLeaderWaitsOutTheQuorumCheck(t *testing.T) {
+	f := newFailover(t, 3, "")
+	// The handover of the catalog would hold the server back too.
+	if f.rigs[f.leader].replica(multiraft.CatalogID).IsLeader() {
+		f.askToStepDown(f.bystander())
+		f.run(3)
+		f.expectStepDown(`"success":true`)
+		f.findLeader()
+	}
+	leaving := f.rigs[f.leader]
+	f.stopAtQuorumCheck()
+	leaving.node.Step(event.Input{Kind: event.Leave})
+	f.settle()
+	if leaving.node.Engine().Left(leaving.now) {
+		t.Fatal("it has left as the leader, although its followers are healthy")
+	}
+
+	f.drops = nil
+	f.run(3)
+	if !leaving.node.Engine().Left(leaving.now) || leaving.replica(meta.FirstGroup).IsLeader() {
+		t.Error("it has not handed over although its followers have answered")
+	}
+}
+
+func TestLeavingLeaderDoesNotWaitForFollowersThatAreGoneOrLeaving(t *testing.T) {
+	f := newFailover(t, 3, "")
+	leaving := f.rigs[f.leader]
+	f.kill(f.bystander())
+	f.rigs[f.origin].node.Step(event.Input{Kind: event.Leave})
+	f.run(2)
+
+	leaving.node.Step(event.Input{Kind: event.Leave})
+	f.settle()
+	if !leaving.node.Engine().Left(leaving.now) {
+		t.Error("it has not left although nobody can take over")
 	}
 }

@@ -86,8 +86,7 @@ func (h *handovers) candidates(g *Group) (others []succession.Member) {
 	for _, m := range r.EffectiveMembers() {
 		p := h.peers.Get(m.Server)
 		progress, _ := r.Progress(m.ID)
-		// One that cannot sync its vote would only depose this leader.
-		if p == nil || m.Learner || !progress.Active || p.Hello.Leaving || p.Hello.Disk.LogStalled {
+		if !eligible(m, p) || !progress.Active {
 			continue
 		}
 
@@ -105,6 +104,22 @@ func (h *handovers) candidates(g *Group) (others []succession.Member) {
 		others = append(others, succession.Member{ID: m.ID, Server: p.ID, Handicaps: set, Hubs: h.hubs(g, p.ID), Match: progress.Match})
 	}
 	return others
+}
+
+// eligible reports whether a member may take over a leadership once it answers. p is its server, or nil if that is not connected.
+func eligible(m replica.Member, p *peers.Peer) bool {
+	// One that cannot sync its vote would only depose this leader.
+	return p != nil && !m.Learner && !p.Hello.Leaving && !p.Hello.Disk.LogStalled
+}
+
+// expectsSuccessor reports whether a group has a successor, or is about to have one. After each check of the quorum, Raft counts even
+// healthy followers as inactive until they answer the next heartbeat.
+func (h *handovers) expectsSuccessor(g *Group) bool {
+	return slices.ContainsFunc(g.Replica.EffectiveMembers(), func(m replica.Member) bool {
+		p := h.peers.Get(m.Server)
+		progress, _ := g.Replica.Progress(m.ID)
+		return eligible(m, p) && (progress.Active || !p.Silent)
+	})
 }
 
 // announcedHandicaps returns what another server has said of its replica of a group.

@@ -277,7 +277,7 @@ func (gs *Groups) Leave() {
 // LeadershipsTransferred reports whether this server leads no group that another one could lead.
 func (gs *Groups) LeadershipsTransferred() bool {
 	for _, g := range gs.running {
-		if g.canHandOver() && gs.handovers.successor(g, 0) != 0 {
+		if g.canHandOver() && gs.handovers.expectsSuccessor(g) {
 			return false
 		}
 	}
