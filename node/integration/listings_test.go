@@ -272,6 +272,26 @@ func TestListWaitsForCopiesFromTheDisk(t *testing.T) {
 	}
 }
 
+// Until its copy is read, nobody knows that the last message will be skipped. The list then goes on to the newer values.
+func TestListCountsAFallbackForAMarkerThatWasStillOnTheDisk(t *testing.T) {
+	r := newRig(t, func(config *engine.Config) { config.JetStream.CacheBytes = 1 })
+	b := newListedBucket(&lockstep{cluster: &cluster{t: t, rigs: []*rig{r}}}, "KV_B", `,"max_msgs_per_subject":1`)
+	b.put("a")
+	b.write(kvDelete, 0, "b")
+	b.write("", 100<<10, "fills.block")
+
+	reader := b.open("last_per_subject", "*")
+	b.put("a")
+	r.delays = func(done *event.Completion) bool { return done.Kind == event.Fetch }
+	b.put("b")
+	b.expectValues(reader, "a1/1")
+
+	r.delays = nil
+	r.node.StepAll(r.delayed)
+	b.expectValues(reader, "a4/1 b5/0")
+	b.expectFallbacks("marker", false)
+}
+
 func TestListFallsBackWhenItsLeaderChanges(t *testing.T) {
 	for cause, change := range map[string]func(*listedBucket){
 		"replicated": func(b *listedBucket) { b.api("LEADER.STEPDOWN", "") },
