@@ -100,3 +100,17 @@ func TestAFileAboveTheLimitIsRefused(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAnAckWaitIsWrittenOnlyForPullConsumers(t *testing.T) {
+	for pull, want := range map[bool]int64{false: 0, true: 5} {
+		s := &Stream{Pull: pull, AckWait: 5}
+		s.Rules.Name = "S"
+		var file strings.Builder
+		if err := Write(&file, []*Stream{s}); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Read(strings.NewReader(file.String())); err != nil || got[0].AckWait != want {
+			t.Errorf("want the ack wait %d, got the error %v for %s", want, err, &file)
+		}
+	}
+}

@@ -41,12 +41,16 @@ func (s *Stream) streamLine() streamLine {
 	if r.Forgets {
 		window = min(window, s.span())
 	}
+	ackWait := s.AckWait
+	if !s.Pull {
+		ackWait = 0 // No checker looks at it then, so Read would refuse it.
+	}
 	return streamLine{
 		head: head{kindStream, r.Name}, Retention: s.Retention, Partial: s.Partial, Drained: s.Drained, DuplicateWindow: &window,
 		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
 		ExpiresAnyTime: r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0, ExpiresOutOfOrder: r.ExpiresOutOfOrder,
 		AcksRemove: r.AcksRemove, Discard: string(r.Discard),
-		Pull: s.Pull, AckWait: s.AckWait,
+		Pull: s.Pull, AckWait: ackWait,
 	}
 }
 
