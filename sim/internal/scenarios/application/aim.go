@@ -10,7 +10,7 @@ import (
 
 // A client that publishes once a second has a request under way for a few thousandths of the time. So a fault would hardly ever meet a
 // request, and an unsafe retry would look safe. Odd seeds therefore send a request early, so that it is under way when the next fault
-// strikes. The faults keep their times, and the other requests keep their pace.
+// strikes. The faults keep their times, and the other requests keep their pace unless the early one fails.
 
 // extraBytesShare is a connection's share of the payloads that a run may add in order to meet its faults.
 const extraBytesShare = question.PayloadBytesMax / question.ConnectionsMax
@@ -40,7 +40,7 @@ func (r *run) firstServer(draws *keyed.Rand) int {
 // aim returns when to send the request that is due next.
 func (s *sender) aim() time.Duration {
 	f := s.nextFault()
-	if !s.r.aims() || f == nil {
+	if !s.r.aims() || f == nil || s.extraBytes >= extraBytesShare {
 		return s.due
 	}
 	early := max(f.At-s.headStart(f), s.r.now(), s.g.Start)

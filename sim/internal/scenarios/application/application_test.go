@@ -111,6 +111,22 @@ faults: [{at: 500ms, pause: 1, for: 2s}]`
 	}
 }
 
+// A client without retries that sends every five seconds stalls for that long after an error, also if its request was sent early.
+func TestATimedRequestThatFailsDoesNotLengthenTheStall(t *testing.T) {
+	const plan = `
+servers: 1
+duration: %s
+clients: [{publish: A, every: 5s, timeout: 1s, expect: {longest_stall: 5100ms}}]
+faults: [{at: 1s, pause: 1, for: 2s}]`
+
+	for _, duration := range []string{"8s", "12s"} {
+		r := runSeed(t, fmt.Sprintf(plan, duration), 1, unchanged)
+		if calls := answerOf(r).Calls; r.Class() != "" || !calls[1].Failed {
+			t.Errorf("in %s, the findings are %v, and the calls are %v", duration, r.Findings, calls)
+		}
+	}
+}
+
 func TestOnlyAFaultThatShowsNothingGetsANote(t *testing.T) {
 	const plan = `
 servers: 2

@@ -125,7 +125,8 @@ func (r *run) noteStall(g *group, who string, since time.Duration, over bool) {
 type sender struct {
 	*client
 	sent int
-	due  time.Duration
+	// due is the regular time of its current request, and sentAt the actual one, which is earlier if the request is to meet a fault.
+	due, sentAt time.Duration
 	// waitingSince is when it sent the first request after its last success.
 	waitingSince time.Duration
 	// latencies are those of its last two successes. aimedAt is the time of the last fault for which it has timed a request.
@@ -146,6 +147,7 @@ func (s *sender) next() {
 	s.waitingSince = min(s.waitingSince, r.now())
 	key := s.sent % g.Keys
 	s.sent++
+	s.sentAt = r.now()
 	if g.Writes() {
 		s.attempt(s.publish(key), g.Retries)
 	} else {
@@ -183,13 +185,17 @@ func (s *sender) attempt(op operation, retries int) {
 
 // scheduleNext keeps the pace, but does not make up for the requests that a stall has prevented.
 func (s *sender) scheduleNext() {
-	// Each fault after the last regular request gets one more request to meet.
-	if s.due >= s.r.q.Duration {
+	// Each fault after the last regular request gets one more request to meet. An early request that fails is an extra one too.
+	failedEarly := s.waitingSince != never && s.sentAt < s.due
+	if failedEarly || s.due >= s.r.q.Duration {
 		s.extraBytes += s.g.Size
+	}
+	if failedEarly {
+		s.due = s.sentAt // Otherwise the stall would include a longer pause than the client ever makes.
 	}
 	s.due = max(s.due+s.g.Every, s.r.now())
 	at := s.aim()
-	if at >= s.r.q.Duration || s.extraBytes >= extraBytesShare || s.sent == s.g.Messages {
+	if at >= s.r.q.Duration || s.sent == s.g.Messages {
 		s.stop()
 		return
 	}
