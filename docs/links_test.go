@@ -13,8 +13,8 @@ var (
 	link = regexp.MustCompile(`\]\(([^):#,]+)[#)]`)
 	// sectionLink finds the page, which is empty for the same one, and the anchor of a link to a section.
 	sectionLink = regexp.MustCompile(`\]\(([a-zA-Z./-]*)#([^)]+)\)`)
-	// heading finds the text of a heading.
-	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	// heading finds the text of a heading after a line break, which is much faster to search for than the start of a line.
+	heading = regexp.MustCompile(`\n#+ (.*)`)
 	// punctuation finds what the anchor of a heading leaves out.
 	punctuation = regexp.MustCompile(`[^a-z0-9 _-]`)
 	// sourcePath finds a file or directory of the module in backquotes.
@@ -65,7 +65,7 @@ func checkSections(t *testing.T, file, text string) {
 }
 
 func hasSection(page, anchor string) bool {
-	for _, match := range heading.FindAllStringSubmatch(page, -1) {
+	for _, match := range heading.FindAllStringSubmatch("\n"+page, -1) {
 		words := punctuation.ReplaceAllString(strings.ToLower(match[1]), "")
 		if strings.ReplaceAll(words, " ", "-") == anchor {
 			return true

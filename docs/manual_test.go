@@ -69,9 +69,15 @@ func TestSourceRefersToPagesThatExist(t *testing.T) {
 	}
 
 	source := readSource(t, "cmd", "disk", "model", "node", "sim", "transport")
-	for _, reference := range messageReference.FindAllStringSubmatch(source, -1) {
-		if !known[reference[1]] {
-			t.Errorf("the source says %q: there is no such page", reference[0])
+	for line := range strings.Lines(source) {
+		// The pattern has no literal prefix, so it would take seconds to search all lines.
+		if !strings.Contains(line, "weir help ") {
+			continue
+		}
+		for _, reference := range messageReference.FindAllStringSubmatch(line, -1) {
+			if !known[reference[1]] {
+				t.Errorf("the source says %q: there is no such page", reference[0])
+			}
 		}
 	}
 	for _, file := range pagePath.FindAllString(source, -1) {

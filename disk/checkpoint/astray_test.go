@@ -34,7 +34,7 @@ func TestWritesThatTheDeviceLostAreFoundOut(t *testing.T) {
 			now = now.apply(u)
 			got, err := load(fs, "c")
 			switch {
-			case err == nil && describe(got) == now.String():
+			case err == nil && now.equals(got):
 			case err == nil && i == at: // the last update is lost, and nothing is after it
 				outcomes["lost"]++
 			case !errors.Is(err, ErrCorrupt):

@@ -53,12 +53,19 @@ func (t twin) String() string {
 	return s
 }
 
-func describe(s State) string {
+func (t twin) equals(s State) bool {
+	other := twinOf(s)
+	return t.index == other.index && t.meta == other.meta && maps.Equal(t.sections, other.sections)
+}
+
+func describe(s State) string { return twinOf(s).String() }
+
+func twinOf(s State) twin {
 	t := twin{s.Index, string(s.Meta), map[uint64]string{}}
 	for _, section := range s.Sections {
 		t.sections[section.ID] = string(section.Data)
 	}
-	return t.String()
+	return t
 }
 
 func randomUpdate(rng *rand.Rand, t twin, sizeMax int) Update {
@@ -94,7 +101,7 @@ func TestLoadedStateEqualsTwin(t *testing.T) {
 				s = newStore(fs, "g/ckpt")
 				got, err := s.Load()
 				must(t, err)
-				if describe(got) != state.String() {
+				if !state.equals(got) {
 					t.Fatalf("seed %d step %d: got\n%s\nwant\n%s", seed, i, describe(got), state)
 				}
 			}
@@ -194,7 +201,7 @@ func recoverTwice(fs *memfs.FS, key uint64, durable, newest twin) error {
 	if err != nil {
 		return err
 	}
-	if describe(again) != next.String() {
+	if !next.equals(again) {
 		return fmt.Errorf("after one more write: got\n%s\nwant\n%s", describe(again), next)
 	}
 	return inner
@@ -227,7 +234,7 @@ func TestDamageIsCorruptOrTheStateBefore(t *testing.T) {
 			t.Fatalf("offset %d: %v", off, err)
 		case err != nil:
 			t.Fatal(err)
-		case describe(got) != state.String() && (off < start || describe(got) != before.String()):
+		case !state.equals(got) && (off < start || !before.equals(got)):
 			t.Fatalf("offset %d: got\n%s", off, describe(got))
 		}
 	}
@@ -299,7 +306,7 @@ func TestFullDiskLeavesTheStateAndPasses(t *testing.T) {
 		}
 		got, err := load(fs, "g")
 		must(t, err)
-		if describe(got) != state.String() {
+		if !state.equals(got) {
 			t.Fatalf("budget %d: got %s", budget, describe(got))
 		}
 		fs.SetCapacity(0)

@@ -3,6 +3,7 @@ package meta
 import (
 	"bytes"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -295,6 +296,11 @@ func restarted(t *rapid.T, m *Machine) *Machine {
 	}
 	if again.Digest() != m.Digest() || !bytes.Equal(state(again), state(m)) {
 		t.Fatalf("digest %x after restore, %x before", again.Digest(), m.Digest())
+	}
+
+	// cmp.Diff is slow, and is only needed to tell a real difference from that between nil and empty.
+	if reflect.DeepEqual(m.All(), again.All()) && reflect.DeepEqual(m.Servers(), again.Servers()) {
+		return again
 	}
 	if diff := cmp.Diff(m.All(), again.All(), cmpopts.EquateEmpty()) + cmp.Diff(m.Servers(), again.Servers()); diff != "" {
 		t.Fatalf("restored (-want +got):\n%s", diff)

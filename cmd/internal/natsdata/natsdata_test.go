@@ -12,6 +12,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -210,6 +211,9 @@ func expect(t *testing.T, want, got view) {
 	}
 	for name := range want {
 		got[name].forgetUnknown(want[name])
+		if reflect.DeepEqual(want[name], got[name]) {
+			continue // cmp.Diff is much slower
+		}
 		if diff := cmp.Diff(want[name], got[name], cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("stream %s, -nats-server +Weir:\n%s", name, diff)
 		}
