@@ -8,6 +8,7 @@ import (
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestNothingIsLostWhileCatalogsAreDamaged temporarily damages the catalog on most or all servers. No server mistakes that for absence, the
@@ -17,7 +18,7 @@ func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 	t.Parallel()
 
 	struck := map[bool]int{}
-	for seed := range uint64(12) {
+	for seed := range soak.Cases(4, 12) {
 		p := calmPlan(seed)
 		nodes := uint64(0b111)
 		if seed%2 == 0 {

@@ -11,6 +11,7 @@ import (
 	"weir/sim/internal/table"
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 func TestContributingShowsTheExampleScenario(t *testing.T) {
@@ -33,7 +34,7 @@ func TestTheExampleScenarioPassesUnlessAMessageIsLost(t *testing.T) {
 	row, rows := receipts.Row, table.Rows
 	defer func() { table.Rows = rows }()
 	table.Rows = append(slices.Clone(rows), &row)
-	for seed := range uint64(2) {
+	for seed := range soak.Cases(1, 2) {
 		runScenario(t, row.Name, 1, seed)
 		runScenario(t, row.Name, 3, seed)
 	}

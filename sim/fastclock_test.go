@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestOneWrongClockExpiresNothing has the clock of one server step by an hour, and that server lead a stream with a max_age: what was
@@ -13,8 +14,8 @@ func TestOneWrongClockExpiresNothing(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	t.Parallel()
 
-	noticed := 0
-	for seed := range uint64(10) {
+	runs, noticed := soak.Cases(4, 10), uint64(0)
+	for seed := range runs {
 		p := calmPlan(seed)
 		p.Porcupine, p.Gone, p.Spares, p.Cluster.Bare = false, 0, 0, 0
 		p.FastClock()
@@ -32,7 +33,7 @@ func TestOneWrongClockExpiresNothing(t *testing.T) {
 			}
 		}
 	}
-	if noticed != 10 {
-		t.Errorf("in %d of 10 runs the server says that its clock is wrong", noticed)
+	if noticed != runs {
+		t.Errorf("in %d of %d runs the server says that its clock is wrong", noticed, runs)
 	}
 }

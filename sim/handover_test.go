@@ -6,6 +6,7 @@ import (
 	"weir/linearizability/history"
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestRequestsAreAnsweredWhileLeadersStepDown has leaders of streams and of the catalog asked to step down all the time, without
@@ -15,7 +16,7 @@ func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 	t.Parallel()
 
 	requests := 0
-	for seed := range uint64(10) {
+	for seed := range soak.Cases(4, 10) {
 		for _, r := range handOver(t, seed, nil) {
 			requests++
 			if r.Outcome == history.Unknown || r.Code == refusedByNobody {

@@ -10,10 +10,14 @@ import (
 	"weir/sim/internal/table"
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
-// seedsPerScenario is in how many runs of the gate each row of the table takes part at least.
-const seedsPerScenario = 10
+// runsAlone is how many runs a row gets if it runs alone. With fewer, some of its stories would not run; see seedsAlone.
+const runsAlone = 10
+
+// runsShared is in how many runs each other row of the table takes part at least.
+var runsShared = int(soak.Cases(3, 10))
 
 // TestEveryScenarioPasses asks for each row until it has had its runs. A run counts for all the rows that its seed draws.
 func TestEveryScenarioPasses(t *testing.T) {
@@ -44,7 +48,7 @@ func TestEveryScenarioPasses(t *testing.T) {
 func missingSeeds(row *scenario.Row, runs map[string]int) (seeds []uint64) {
 	// With the same seeds all rows would meet the same faults.
 	first := uint64(crc32.ChecksumIEEE([]byte(row.Name)))
-	for i := range seedsPerScenario - runs[row.Name] {
+	for i := range runsShared - runs[row.Name] {
 		seed := first + uint64(i)
 		seeds = append(seeds, seed)
 		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name})) {
@@ -54,13 +58,13 @@ func missingSeeds(row *scenario.Row, runs map[string]int) (seeds []uint64) {
 	return seeds
 }
 
-// ordinaryRuns counts, for each row, the ordinary seeds of three servers in the gate that draw it. It leaves at least one run to the caller,
+// ordinaryRuns counts, for each row, the ordinary seeds of three servers that draw it. It leaves at least one run to the caller,
 // so that a subtest which is selected by its name tests something.
 func ordinaryRuns() map[string]int {
 	runs := map[string]int{}
-	for seed := range uint64(lastGateSeed + 1) {
+	for seed := range lastSeed + 1 {
 		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true})) {
-			runs[name] = min(runs[name]+1, seedsPerScenario-1)
+			runs[name] = min(runs[name]+1, runsShared-1)
 		}
 	}
 	return runs
@@ -79,7 +83,7 @@ func seedsAlone(row *scenario.Row) (seeds []uint64) {
 			seeds = append(seeds, seed)
 		}
 	}
-	for seed := range uint64(seedsPerScenario - len(seeds)) {
+	for seed := range uint64(runsAlone - len(seeds)) {
 		for hasFaults(seed) {
 			seed += sameStory
 		}

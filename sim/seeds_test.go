@@ -3,23 +3,25 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"os"
 	"strconv"
 	"testing"
 
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // The ordinary seeds are those that `weir sim` runs without further flags. Two tests divide them, so that the gate runs each seed once.
-const (
-	// lastQuickSeed is the last seed of `make test`, unless WEIR_SEEDS names another. lastGateSeed is the last seed of `make gate`.
+var (
+	// lastQuickSeed is the last seed of `make test`, unless WEIR_SEEDS names another. lastSeed is the last seed of the gate or the soak.
 	lastQuickSeed = 3
-	lastGateSeed  = 100
+	lastSeed      = soak.Cases(30, 100)
 )
 
 // repeatedBelow gives, by the number of servers, the first seed that is not run a second time to compare the hashes.
-var repeatedBelow = map[int]uint64{1: 60, 3: 8}
+var repeatedBelow = map[int]uint64{1: soak.Cases(20, 60), 3: 8, 5: soak.Cases(4, math.MaxUint64)}
 
 func TestFirstSeedsPass(t *testing.T) {
 	if testing.Short() {
@@ -39,14 +41,14 @@ func TestRemainingSeedsPass(t *testing.T) {
 
 	done := lastOfFirstSeeds(t)
 	for _, nodes := range []int{1, 3} {
-		for seed := done + 1; seed <= lastGateSeed; seed++ {
+		for seed := done + 1; seed <= lastSeed; seed++ {
 			runOrdinary(t, nodes, seed, seed < repeatedBelow[nodes])
 		}
 	}
 
 	// Five servers cost most, so they get a fifth of the seeds.
-	for seed := uint64(1); seed <= max(done, lastGateSeed)/5; seed++ {
-		runOrdinary(t, 5, seed, true)
+	for seed := uint64(1); seed <= max(done, lastSeed)/5; seed++ {
+		runOrdinary(t, 5, seed, seed < repeatedBelow[5])
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestStreamsShrinkWhileAServerIsGone has streams give up replicas when one of them is on a server that never comes back.
@@ -12,7 +13,7 @@ func TestStreamsShrinkWhileAServerIsGone(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	t.Parallel()
 
-	for seed := range uint64(3) {
+	for seed := range soak.Cases(1, 3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
 		p.Porcupine = false
 		p.Shrunk()

@@ -7,13 +7,14 @@ import (
 
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 
 	hashes := map[uint64]uint64{}
-	for seed := range uint64(10) {
+	for seed := range soak.Cases(4, 10) {
 		hash := Run(plan.Generate(seed, plan.Options{}), Options{}).Hash
 		if other, twice := hashes[hash]; twice {
 			t.Fatalf("seeds %d and %d have one hash", other, seed)

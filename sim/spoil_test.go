@@ -6,6 +6,7 @@ import (
 
 	"weir/sim/plan"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestWrongStateOfAStreamIsFoundAndReplaced spoils the state of a stream in the memory of one server of three, in a run without any
@@ -14,8 +15,9 @@ func TestWrongStateOfAStreamIsFoundAndReplaced(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	t.Parallel()
 
-	led, replaced := map[bool]int{}, 0
-	for seed := range uint64(10) {
+	runs := soak.Cases(6, 10)
+	led, replaced := map[bool]int{}, uint64(0)
+	for seed := range runs {
 		p := calmPlan(seed)
 		p.Porcupine, p.Gone, p.Spares, p.Cluster.Bare, p.Faults = false, 0, 0, 0, nil
 		for i := range p.Streams {
@@ -40,7 +42,7 @@ func TestWrongStateOfAStreamIsFoundAndReplaced(t *testing.T) {
 			}
 		}
 	}
-	if led[true] == 0 || led[false] == 0 || replaced < 5 {
-		t.Fatalf("the test does not reach what it is to test: %d of 10 runs replace a replica, %v by whether it led", replaced, led)
+	if led[true] == 0 || led[false] == 0 || replaced < runs/2 {
+		t.Fatalf("the test does not reach what it is to test: %d of %d runs replace a replica, %v by whether it led", replaced, runs, led)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 func start(t *testing.T, o Options) *Server {
@@ -152,7 +153,7 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 		{Config: ports + `jetstream { sync_interval: "1s" }`},
 		{Config: `server_name: a, cluster { name: C, listen: "127.0.0.1:-1" }`},
 	}
-	for i := range 100 {
+	for i := range int(soak.Cases(20, 100)) {
 		o := cases[i%len(cases)]
 		o.StoreDir = filepath.Join(dir, fmt.Sprint(i%len(cases)))
 		s := must(Start(t.Context(), o))

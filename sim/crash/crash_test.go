@@ -10,6 +10,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 func TestMain(m *testing.M) {
@@ -39,7 +40,7 @@ const batch = 20
 func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 	gate.Only(t, "recovers thousands of disks")
 
-	from, workloads := number(t, "CRASH_FROM", 0), number(t, "CRASH_WORKLOADS", 4)
+	from, workloads := number(t, "CRASH_FROM", 0), number(t, "CRASH_WORKLOADS", soak.Cases(3, 4))
 	for first := from; first < from+workloads; first += batch {
 		last := min(first+batch, from+workloads) - 1
 		t.Run(fmt.Sprintf("%d-%d", first, last), func(t *testing.T) {

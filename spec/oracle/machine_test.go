@@ -19,10 +19,11 @@ import (
 	"weir/model/stream"
 	"weir/spec/gate"
 	"weir/spec/oracle"
+	"weir/spec/soak"
 )
 
-// defaultChecks is the number of cases that a property gets in the gate.
-const defaultChecks = 2000
+// defaultChecks is the number of cases that a property gets in the gate or the soak.
+var defaultChecks = soak.Cases(1000, 2000)
 
 func TestMain(m *testing.M) {
 	// A failing run is printed whole; files of it would only lie about. -rapid.checks asks for more or fewer runs, -rapid.seed for

@@ -33,3 +33,12 @@ func Only(t T, why Reason) {
 		t.Skipf("%s; make soak or WEIR_SOAK=1 runs it", why)
 	}
 }
+
+// Cases returns how many random cases a test should try: inSoak in the soak, and otherwise inGate. Like Only, it has to be called from a
+// test file.
+func Cases(inGate, inSoak uint64) uint64 {
+	if Enabled() {
+		return inSoak
+	}
+	return inGate
+}

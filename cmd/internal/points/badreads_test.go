@@ -17,6 +17,7 @@ import (
 	"weir/model/archive"
 	"weir/model/seqset"
 	"weir/spec/gate"
+	"weir/spec/soak"
 	"weir/spec/testseed"
 )
 
@@ -278,7 +279,10 @@ func TestNoBadReadCostsAPointThatIsKept(t *testing.T) {
 	gate.Only(t, "makes thousands of runs")
 
 	ctx := t.Context()
-	for variant := range uint64(8) {
+
+	// Among the first four variants, any two bits have all their combinations.
+	variants := []uint64{1, 2, 4, 7, 0, 3, 5, 6}
+	for _, variant := range variants[:soak.Cases(4, 8)] {
 		start, next, now := randomHistory(ctx, rand.New(rand.NewPCG(testseed.Get(), variant)), variant)
 		before := must(restorable(ctx, start))
 
