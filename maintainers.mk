@@ -55,7 +55,7 @@ check:
 race:
 	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
 	$(GO) test -race -timeout 1h ./node/embedded/... ./cmd/...
-	$(GO) test -race -run MonitoringWhile ./node/embedded
+	$(GO) test -race -run 'MonitoringWhile|Chromium' ./node/embedded ./node/embedded/internal/console
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)

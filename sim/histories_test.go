@@ -133,9 +133,7 @@ func TestAFalsifiedAnswerIsRejected(t *testing.T) {
 }
 
 func TestTheHistoriesOfScenariosAreSearched(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates several seeds")
-	}
+	gate.Only(t, "simulates several seeds")
 
 	// One scenario has servers of its own, and the other uses those of the plan.
 	for _, name := range []string{"rescue", "handovers"} {

@@ -7,6 +7,7 @@ import (
 	"weir/sim/internal/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
+	"weir/spec/gate"
 )
 
 // busyPlan returns a plan without faults, whose client publishes for long enough to meet trial power cuts.
@@ -55,6 +56,8 @@ func TestTrialCutsNoticeEachKindOfMissingSync(t *testing.T) {
 }
 
 func TestTrialCutsDemandOnlyWhatWasPromised(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	lazy := busyPlan(3)
 	lazy.Cluster.LazyMillis = 1_000
 	if r := Run(lazy, Options{}); r.Class() != "" || r.Trace.Tally.TrialCuts == 0 {

@@ -5,10 +5,13 @@ import (
 	"testing"
 
 	"weir/node/replica"
+	"weir/spec/gate"
 )
 
 // TestFloodOfSmallMessagesIsAppliedInShortSteps has one account, whose messages have piled up during a sync.
 func TestFloodOfSmallMessagesIsAppliedInShortSteps(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages, stepMax = 50_000, 3 * replica.BatchCommandsMax
 	for _, storage := range []string{"file", "memory"} {
 		t.Run(storage, func(t *testing.T) {

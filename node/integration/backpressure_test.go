@@ -7,6 +7,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -107,6 +108,8 @@ func TestSlowDiskPausesTheUploaderWhichIsNotStale(t *testing.T) {
 }
 
 func TestSlowDiskOfTheLeaderPausesTheUploaderAtAFollower(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	c, leader, r := newUploadCluster(t, 1)
 	c.rigs[leader].roundsMax = 1
 	sent := r.uploadUntilPaused("S", 42<<20, c.settle)

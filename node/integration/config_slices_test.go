@@ -209,6 +209,8 @@ func completesAppend(frames []byte, size int) bool {
 }
 
 func TestNewLeaderPreparesTheLargeConfigurationOfAnEarlierTerm(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	subjects, filters := list(jsapi.SubjectsMax, "a.%d.x.*"), list(jsapi.FiltersMax, "s.%d.x.*")
 	for _, q := range []struct{ request, info string }{
 		{apiCall("STREAM.CREATE.T", `{"name":"T","num_replicas":3,"subjects":`+subjects+"}"), "STREAM.INFO.T"},

@@ -10,6 +10,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -17,6 +18,8 @@ import (
 // TestClientsDoNotInflateTheListOfConnections fills names and subscriptions with long texts. Any client can ask for the list, and it is
 // encoded while all others wait.
 func TestClientsDoNotInflateTheListOfConnections(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const length = 3000
 	const clients = 2 * monitor.TextBytesMax / length
 	r, text := newRig(t, func(c *engine.Config) { c.Limits.Connections = clients }), strings.Repeat("~", length)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/transport/wire"
 )
 
@@ -13,6 +14,8 @@ import (
 // asks each of them once, and one walk fits into a step. Here many arrive in one step, which must leave most of them to later steps.
 // Each of these walks builds a list, so allocated bytes can stand for the work, and no instrumented build is needed.
 func TestABurstDoesNotWalkACrowdForEachRequest(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const few, many, burst, pointerBytes = 20, 420, 1000, 8
 	crowded := func(size int) *scene {
 		s := newScene(t, 1, size)

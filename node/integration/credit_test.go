@@ -10,6 +10,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // worker fetches ten jobs at a time from the consumer C, and acks them.
@@ -51,6 +52,8 @@ func (w *worker) state(server int) *consumer.State {
 }
 
 func TestBusyWorkerWaitsForNoSync(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {
 		w := busyWorker(c, "")
 		if waited := w.fetch(100, 0); waited != 0 {
@@ -108,6 +111,8 @@ func TestIdleAndSlowWorkersHoldNoCredit(t *testing.T) {
 
 // After each of these the worker gets the next jobs as first deliveries, with the next consumer sequences.
 func TestCreditIsReturnedInTime(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	const update = `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_deliver":1}}`
 	cases := []struct {
 		name    string
@@ -141,6 +146,8 @@ func TestCreditIsReturnedInTime(t *testing.T) {
 
 // The acks that a crash loses keep their places under max_ack_pending, and the settlement must not take all the others.
 func TestSettlementLeavesRoomForWorkers(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for rounds := range 6 {
 		w := busyWorker(newLockstep(t, 1, "").caller(0), `,"max_ack_pending":20`)
 		w.fetch(rounds, 0)

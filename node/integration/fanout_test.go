@@ -9,6 +9,7 @@ import (
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -95,6 +96,8 @@ func readings(orders []event.ConnOut) (list []event.Reading) {
 // TestNoStepRoutesAllOfManyCostlyMessages publishes many messages at once to some thousand subscriptions. Others are served between the
 // slices, and each subscription gets all messages in their order.
 func TestNoStepRoutesAllOfManyCostlyMessages(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	r := newRig(t, nil)
 	const subscriptions, messages = 3000, 50
 	r.open(1, `"name":"many"`)
@@ -134,6 +137,8 @@ func TestNoStepRoutesAllOfManyCostlyMessages(t *testing.T) {
 
 // TestNoStepHandsAllDeliveriesToManySubscriptions pulls one batch into an inbox with very many subscriptions.
 func TestNoStepHandsAllDeliveriesToManySubscriptions(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	for subscriptions, messages := range map[int]int{1000: 200, 2*subs.FanoutMax + 5: 4} { // order-free: separate servers
 		r := newPendingRig(t, "", 0)
 		r.fill(1, `"ack_policy":"explicit"`)
@@ -195,6 +200,8 @@ func (r *rig) subscribeMany(id ident.Conn, args string, n int) {
 }
 
 func TestNoStepHandsMessagesToVeryManySubscriptionsOfAnotherAccount(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	for _, c := range []struct {
 		name, publisher, subscriber, to, pattern string
 		subscriptions, messages, stepMax         int
@@ -225,6 +232,8 @@ func TestNoStepHandsMessagesToVeryManySubscriptionsOfAnotherAccount(t *testing.T
 }
 
 func TestRequestThatVeryManySubscriptionsRefuseHasNoResponders(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	for _, args := range []string{"a", "a q"} {
 		r := newRig(t, nil)
 		r.open(1, `"headers":true,"no_responders":true,"echo":false`)

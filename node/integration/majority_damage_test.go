@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/storage"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -48,6 +49,8 @@ func damageLog(t *testing.T, disk *memfs.FS, group ident.Group) {
 // TestDamagedReplicasOfAMajorityKeepWhatTheyHave damages the logs of two of three replicas. Neither discards its remaining data for a new
 // replica, which could never become a member. A single damaged replica does.
 func TestDamagedReplicasOfAMajorityKeepWhatTheyHave(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	const group = 16
 	for _, victims := range [][]int{{0}, {0, 1}, {1, 2}, {0, 1, 2}} {
 		c := newCluster(t, 3)

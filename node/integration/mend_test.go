@@ -12,6 +12,7 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 const markedMessages = 40
@@ -73,6 +74,8 @@ func TestTwoDamagedReplicasMendEachOther(t *testing.T) {
 
 // TestReplicasThatStartDamagedMendEachOther hides where the messages of the last block are, on one server or both.
 func TestReplicasThatStartDamagedMendEachOther(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for _, kind := range []memfs.Rot{memfs.RotZeros, memfs.RotNoise, memfs.RotUnreadable} {
 		for _, seqs := range [][]int{{1}, {1, markedMessages - 1}, {markedMessages - 1, 1}} {
 			t.Run(fmt.Sprint(kind, seqs), func(t *testing.T) {

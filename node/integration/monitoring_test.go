@@ -12,6 +12,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/monitor/collector"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -31,6 +32,8 @@ func TestClosedConnectionsKeepTheirSubscriptionsForMonitoring(t *testing.T) {
 }
 
 func TestSubscriptionsOfClosedConnectionsAreBounded(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	r := newRig(t, nil)
 	const step, steps = 200, 50
 	const each = step * steps

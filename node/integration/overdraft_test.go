@@ -7,6 +7,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/gate"
 )
 
 const (
@@ -27,6 +28,8 @@ func deleteText(stream string, seq int) string {
 // TestWrongEstimatesEndAtTheOverdraft has a stream whose oldest message is large. In each round a large publish seems to displace that
 // message, which stays all the same.
 func TestWrongEstimatesEndAtTheOverdraft(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	large := strings.Repeat("x", largeBytes)
 	byCount, bySubject := fmt.Sprintf(`"max_msgs":%d`, 1+smallCount), fmt.Sprintf(`"max_msgs_per_subject":%d`, 1+smallCount)
 	ownSubject := func(i int) string { return fmt.Sprint("s.", i) }

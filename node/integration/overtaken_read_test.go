@@ -7,9 +7,12 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 func TestReadThatIsOvertakenFindsNoDamage(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for _, c := range []struct{ by, subject, body, want string }{
 		{"a rewrite", "STREAM.PURGE.S", `{"filter":"S.drop"}`, "\r\nxxxxx\r\n"},
 		{"an erase", "STREAM.MSG.DELETE.S", `{"seq":1}`, "NATS/1.0 404"},

@@ -8,6 +8,7 @@ import (
 	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -72,6 +73,8 @@ func TestIdleFollowerKeepsWhatAnAbsentServerLacks(t *testing.T) {
 
 // When the absent server has caught up, only heartbeats tell the other follower, which is still quiescent, that it can drop the entries.
 func TestIdleFollowerDropsEntriesAlthoughHeartbeatsAreLost(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for lossyTicks := 1; lossyTicks <= 8; lossyTicks++ {
 		c := newCluster(t, 3)
 		c.create("S", 3)

@@ -11,6 +11,7 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/monitor"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -116,6 +117,8 @@ func (c *cluster) streamOn(server int) string {
 // stream moves to another server with its messages. The removed server keeps receiving the catalog until the move is done; if it was down
 // when it was removed, the move happens when it returns.
 func TestServerThatIsRemovedGivesUpItsStreams(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for gone := range 4 {
 		for _, down := range []bool{false, true} {
 			t.Run(fmt.Sprintf("n%d, down: %v", gone+1, down), func(t *testing.T) { removeHolder(t, gone, down) })

@@ -8,6 +8,7 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // slowRepair is a stream on three servers that gets a message with every tick. One follower is damaged, and verifies its blocks as slowly
@@ -167,6 +168,8 @@ func TestSlowRepairFinishesAlthoughTheMajorityNeedsTheReplica(t *testing.T) {
 }
 
 func TestSlowRepairGivesWayWhenTheMajorityNeedsTheReplica(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	losses := map[string]func(s *slowRepair){
 		"the leader stops":            func(s *slowRepair) { s.kill(s.leader) },
 		"the follower stops":          func(s *slowRepair) { s.kill(s.other) },

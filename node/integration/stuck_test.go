@@ -12,6 +12,7 @@ import (
 	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // soleClient is a single server with one client, and with a small log.
@@ -192,6 +193,8 @@ func TestErasedMessageLeavesEveryFile(t *testing.T) {
 }
 
 func TestErasedMessageLeavesReplicaThatCatchesUpFromSnapshot(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	for name, test := range map[string]struct {
 		published int // after the snapshot, so that a checkpoint follows it
 		powerCut  bool

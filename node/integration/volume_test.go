@@ -145,6 +145,8 @@ func TestStreamRunsOnTwiceItsLimit(t *testing.T) {
 
 // TestFullDiskRecovers fills the disk with a burst that does not fit, or lets another writer fill it. That one also takes the reserves.
 func TestFullDiskRecovers(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
 	remedies := []struct {
 		name, subject, body string
 		rival               int64

@@ -193,6 +193,8 @@ func TestAClientThatIgnoresTheReceiveMaximumIsSlowed(t *testing.T) {
 
 // TestRetainedMessagesAreSentAsFastAsTheClientReads has them read from the disk, by more connections than may read at once.
 func TestRetainedMessagesAreSentAsFastAsTheClientReads(t *testing.T) {
+	gate.Only(t, "sends many messages")
+
 	const count, bytes = 40, 256 << 10
 	c := newCluster(t, 1, func(c *engine.Config) {
 		c.Limits.PendingBytes = count * bytes / 2

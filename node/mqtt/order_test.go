@@ -9,6 +9,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/mqtt"
+	"weir/spec/gate"
 	"weir/transport/mqttwire"
 )
 
@@ -18,6 +19,8 @@ func (c *cluster) logged(text string) bool {
 
 // So many subscribers make the broker put messages off, and the leader serve them in turns.
 func TestOrderHoldsInALargeFanout(t *testing.T) {
+	gate.Only(t, "sends many messages")
+
 	const subscribers, count = 1500, 60
 	c := newCluster(t, 3, unchanged)
 	publisher := connected(c.servers[0], "publisher", mqttwire.V311, "", 0)
@@ -83,6 +86,8 @@ func TestAClientThatFallsFarBehindEndsOnTheLastValue(t *testing.T) {
 }
 
 func TestImportsThatWaitSlowTheirSenderAndAreBounded(t *testing.T) {
+	gate.Only(t, "sends many messages")
+
 	const bytes = 512 << 10
 	const fitting = mqtt.ImportBytesMax / bytes
 	c := newCluster(t, 1, func(c *engine.Config) {

@@ -152,6 +152,8 @@ func TestDevicesThatFillAnotherStreamEvictNothing(t *testing.T) {
 
 // With one of these choices of leaders, a follower that returns gets the catalog and the other stream before the sessions.
 func TestCatchingUpEvictsNothing(t *testing.T) {
+	gate.Only(t, "sends many messages")
+
 	for _, moved := range [][]string{{}, {"D"}, {"$MQTT_weir"}, {"D", "$MQTT_weir"}} {
 		s := storyBesideStream(t, 3, "kill G", "wait 5s")
 		s.play(slices.Repeat([]string{"n send PUB D _INBOX.1|" + strings.Repeat("y", 5000)}, 40)...)

@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 func TestPendingReadsAroundTheirBound(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	w, h := newLeaseWorld(t)
 	w.lead(h, 1)
 	for _, id := range []uint64{1, 2, 1, 2} { // the leader and a follower, each again once its reads have ended

@@ -5,11 +5,14 @@ import (
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
 // TestLoadOfAllGroupsIsBounded gathers messages in several groups that share a node.
 func TestLoadOfAllGroupsIsBounded(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	load := &Load{}
 	var groups [3]*Replica
 	for i := range groups {

@@ -11,11 +11,14 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // TestEraseAfterAFailedCheckpointLosesNoDraft cuts the power while a message of a promoted draft is erased. The checkpoint before has
 // failed at one of its calls, so either it or the log may need the file.
 func TestEraseAfterAFailedCheckpointLosesNoDraft(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	for call := uint64(1); call <= 30; call++ {
 		c := newCopy(t, 1)
 		first, second := messageAt(1), messageAt(2)

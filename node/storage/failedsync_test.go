@@ -11,6 +11,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // reboot ends the process, opens what is left of its disk, and adopts the group as of its checkpoint.
@@ -67,6 +68,8 @@ func eachFailedCall(t *testing.T, test func(c *copyOf, arm func())) {
 }
 
 func TestCheckpointSucceedsOnceTheDiskIsWell(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	eachFailedCall(t, func(c *copyOf, arm func()) {
 		c.storeDrafted()
 		arm()

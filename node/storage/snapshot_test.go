@@ -311,6 +311,8 @@ func TestFailedInstallLeavesOldOrNew(t *testing.T) {
 // TestAnotherSnapshotFollowsOneInstalledInPart fails an install after the switch to the new state, and then installs a snapshot of another
 // index, as a replica whose state is all in memory does.
 func TestAnotherSnapshotFollowsOneInstalledInPart(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	at := func(seed, index uint64) *copyOf {
 		c := newCopy(t, seed)
 		c.seq = index

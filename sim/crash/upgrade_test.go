@@ -16,6 +16,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/storage"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -71,6 +72,8 @@ func must(t *testing.T, err error) {
 // TestDataOfVersion1IsReadAndMovesOn starts on disks of version 1, runs on, with crashes on the way, and looks for what is left of
 // version 1 in the end.
 func TestDataOfVersion1IsReadAndMovesOn(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	options := storage.Options{Log: wal.Options{SegmentBytes: segmentBytes, LiveSegmentsMax: 4}}
 	disks, ledgers := oldDisks(t)
 	for number, fs := range disks {

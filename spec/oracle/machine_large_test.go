@@ -55,6 +55,8 @@ func TestLargeStreamsAgreeWithOracle(t *testing.T) {
 
 // TestSweepsAgreeWithOracle deletes a consumer that orphans more messages than one entry removes. The oracle removes them at once.
 func TestSweepsAgreeWithOracle(t *testing.T) {
+	gate.Only(t, "tries many random cases")
+
 	setFlag(t, "rapid.checks", share(2000))
 	rapid.Check(t, func(t *rapid.T) {
 		r := newMachineRun(t, &jsapi.StreamConfig{Name: "S", Subjects: []string{"S.>"}, Retention: jsapi.InterestRetention})

@@ -10,6 +10,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // sameID publishes a few messages with one id, within the duplicate window of each other and beyond it.
@@ -32,6 +33,8 @@ func (r *machineRun) sameID() {
 
 // TestKeysAgreeWithOracle is TestMachineAgreesWithOracle for streams with many reused message ids and new watchers.
 func TestKeysAgreeWithOracle(t *testing.T) {
+	gate.Only(t, "tries many random cases")
+
 	setFlag(t, "rapid.checks", share(10))
 	rapid.Check(t, short(startKeys))
 }

@@ -119,6 +119,8 @@ func TestBurstsWithFewReceiversDoNotWait(t *testing.T) {
 }
 
 func TestCrowdedBacklogSlowsOtherServersAndIsBounded(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	c, owner := meshedCluster(2, 1), &stepper{}
 	there := c.servers[1]
 	there.table.EnableBacklog(owner)

@@ -9,6 +9,8 @@ import (
 
 // TestVeryManyQueueGroupsAreServedInParts has groups with members on the publisher's server, on another, and on both.
 func TestVeryManyQueueGroupsAreServedInParts(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const groups = 2 * GroupsMax
 	c := meshedCluster(2, 1)
 	c.slow = map[int]bool{}
@@ -114,6 +116,8 @@ func (p *picky) Deliver(s *Sub, _ *Message) bool {
 }
 
 func TestLargeQueueGroupIsOfferedAMessageInParts(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const members = 3 * GroupsMax
 	for _, taker := range []string{"nobody", "client", "server", "link"} {
 		c, p := meshedCluster(2, 1), &picky{}

@@ -13,6 +13,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/monitor"
+	"weir/spec/gate"
 )
 
 var pictures = flag.String("pictures", "", "a `directory` for pictures of each page: wide and narrow, light and dark")
@@ -86,6 +87,8 @@ const (
 )
 
 func TestChromiumOpensEveryKindOfPage(t *testing.T) {
+	gate.Only(t, "starts a browser")
+
 	const narrow, wide = 390, 1280
 	b := startBrowser(t)
 	console := badDay().console("n1")

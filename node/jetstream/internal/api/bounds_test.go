@@ -112,6 +112,8 @@ func TestPagesOfSubjectsAroundTheirSize(t *testing.T) {
 
 // The list is cut off at the bound, which num_deleted reveals.
 func TestDeletedSequencesAroundTheirBound(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	for _, deleted := range []uint64{deletedMax, deletedMax + 1} {
 		w := filledWorld(t, 0)
 		entry := w.catalog.Stream("A", "S")
@@ -133,6 +135,8 @@ func TestDeletedSequencesAroundTheirBound(t *testing.T) {
 }
 
 func TestUnconfirmedDeletionsAroundTheirBound(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const unconfirmed, unknown, confirmed = "the stream is deleted; until n2 can be reached", "stream not found", `"success":true`
 	f := newFleet(2)
 	create := func(account string, i int) {

@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // TestScansOfManySubjectsTakeStepsAndStayExact changes the stream after every step of a request.
 func TestScansOfManySubjectsTakeStepsAndStayExact(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const subjects = 3 * fillBudget
 	w := newWorld()
 	w.mustRequest(t, "STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","subjects":["a.>"],"max_msgs":%d}`, subjects))

@@ -198,7 +198,7 @@ func TestSourceKeepsAFeedWhileOthersAreToggled(t *testing.T) {
 
 func copyJobsDuringChanges(t *testing.T, series uint64) {
 	selections := [][]string{{"a"}, {"b"}, {""}, {"*"}, {"a", "b"}, {"a", "c"}, {}}
-	for seed := range uint64(100) {
+	for seed := range gate.Sample(t, 100) {
 		r := rand.New(rand.NewPCG(seed, series))
 		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
 		copied, jobs := w.byName("M"), 0
