@@ -6,7 +6,7 @@
 #   make run [PORT=4222] [DIR=./data] [ARGS="-m 8222"]   build and serve with JetStream in DIR
 #   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a local cluster;
 #                                                        routes are on PORT+2000, monitoring is on PORT+4000
-#   make test [SEEDS=3]                                  the tests of every package except the long ones, and a few simulated seeds
+#   make test [SEEDS=3]                                  the short tests, and a few simulated seeds
 #   make sim [NODES=3] [SEEDS=20] [FROM=0]               simulate clusters under seeded faults, and summarize what was checked
 #   make properties [CHECKS=100] [SEED=1] [PACKAGES=]    run the main rapid properties; PACKAGES=./... runs all of them
 #   make power-cut [ARGS="--duration 1m"]                cut the power of nats-server and of Weir under load, and compare what they lose
@@ -16,7 +16,7 @@
 # To change Weir (see CONTRIBUTING.md):
 #
 #   make quick                                           after an edit: the short tests of the packages that it can affect
-#   make gate                                            before a merge: make test, gofmt, vet, staticcheck, the long tests, all seeds
+#   make gate                                            before a merge: make test, gofmt, vet, staticcheck, the other tests, more seeds
 #   make soak [DURATION=10m] [SEED=] [PARTS=]            before a release: real clusters, plants, the race detector, other platforms, then
 #                                                        new seeds for DURATION; lists the functions that no seed entered
 #   make release [PLATFORMS="linux/amd64"]               archives for Linux, macOS and Windows, .deb and .rpm, with checksums, in dist
