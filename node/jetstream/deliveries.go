@@ -222,6 +222,11 @@ func (d *deliveries) LimitCanRemove(id ident.Group, seq uint64, before int64) bo
 	return d.groups.Get(id).Stream.LimitCanRemove(seq, before)
 }
 
+func (d *deliveries) RemovesConsumed(id ident.Group) bool {
+	g := d.groups.Get(id)
+	return g != nil && g.Stream != nil && g.Stream.Config().Retention != jsapi.LimitsRetention
+}
+
 func (d *deliveries) ConfirmLeader(id ident.Group, consumer, token uint64) {
 	d.groups.ReadCommitted(d.groups.Get(id), func(ok bool) { d.dispatcher.LeaderConfirmed(d.step.Mono, id, consumer, token, ok) })
 }

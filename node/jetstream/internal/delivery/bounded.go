@@ -27,10 +27,15 @@ type share struct {
 	count   int
 }
 
-// divides reports whether the consumer's messages may be divided into runs. The client of an ordered consumer recovers a lost run by itself.
+// divides reports whether the consumer's messages may be divided into runs. The client of an ordered consumer reads a lost run again,
+// unless the delivery has removed it from the stream.
 func (p *puller) divides() bool {
 	c := p.consumer
-	return !c.withoutAcks() || c.config.Ordered() && c.config.ClientStartsOver()
+	if !c.withoutAcks() {
+		return true
+	}
+	ordered := c.config.Ordered() && c.config.ClientStartsOver()
+	return ordered && !p.env.RemovesConsumed(c.key.group)
 }
 
 // proposeTurn proposes the only Deliver in flight for a consumer that does not divide its messages. r is the request whose turn it is.

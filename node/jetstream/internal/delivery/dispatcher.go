@@ -134,6 +134,8 @@ type Env interface {
 	Keeps(group ident.Group, messages stream.Upcoming, span time.Duration) bool
 	// LimitCanRemove reports whether a limit of a stream can remove a message before a time, in Unix nanoseconds.
 	LimitCanRemove(group ident.Group, seq uint64, before int64) bool
+	// RemovesConsumed reports whether a stream's retention policy removes messages once they are consumed.
+	RemovesConsumed(group ident.Group) bool
 	// ConfirmLeader checks that no other server has been elected to lead the stream. LeaderConfirmed follows, possibly at once.
 	ConfirmLeader(group ident.Group, id, token uint64)
 	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.

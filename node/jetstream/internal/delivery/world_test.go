@@ -195,6 +195,8 @@ func (w *fakeWorld) Keeps(ident.Group, stream.Upcoming, time.Duration) bool { re
 
 func (w *fakeWorld) LimitCanRemove(ident.Group, uint64, int64) bool { return w.limited }
 
+func (w *fakeWorld) RemovesConsumed(ident.Group) bool { return w.retains }
+
 func (w *fakeWorld) ConfirmLeader(_ ident.Group, id, token uint64) {
 	w.confirmations = append(w.confirmations, confirmation{id, token})
 	if !w.replicated {
