@@ -26,13 +26,22 @@ func (c *Conn) SystemRequest(ctx context.Context, request string, body []byte, h
 
 	// Whoever passes a prefix knows that the API is elsewhere.
 	if c.Prefix == "" && !c.askedSystem.Swap(true) {
+		probed := make(chan struct{})
 		probe := time.AfterFunc(probeAfter, func() {
+			defer close(probed)
 			if _, err := c.RequestWithContext(ctx, probeSubject, nil); errors.Is(err, nats.ErrNoResponders) {
 				fmt.Fprintln(hints, "Still waiting, but the user is not in the system account. Unless its account imports this API, "+
 					"interrupt the command and pass a user of the system account, as in --context sys.")
 			}
 		})
-		defer probe.Stop()
+
+		// The caller may use hints as soon as this function returns.
+		defer func() {
+			cancel()
+			if !probe.Stop() {
+				<-probed
+			}
+		}()
 	}
 	return c.RequestWithContext(ctx, c.API(request), body)
 }
