@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -109,10 +111,19 @@ func (s *testServer) startReference(file string) {
 
 func (s *testServer) reload(text string) {
 	s.t.Helper()
+	if s.weir == nil && strings.Contains(text, fullResolver) && detectsRaces() {
+		s.t.Skip("nats-server has a data race when it reloads a full resolver")
+	}
+
 	s.write(text)
 	if err := s.hangUp(); err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+func detectsRaces() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 func (s *testServer) connect(options ...nats.Option) *nats.Conn {
