@@ -281,7 +281,7 @@ var orderDifferences = []difference{
 		what: "beside a request with max_bytes, requests get a backlog in runs",
 		why:  "The reference server lets them take turns message by message, which would cost Weir a sync for each.",
 		script: `api STREAM.CREATE.S {"name":"S"}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","pause_until":"2000-01-01T00:00:05Z"}}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","pause_until":"2000-01-01T00:00:05Z"}}
 			next S.c {"batch":2,"max_bytes":1000}
 			next S.c {"batch":2}
 			pub S x
