@@ -16,6 +16,7 @@ import (
 const (
 	allFaults = "all"
 	noFaults  = "none"
+	faultsOff = "off"
 )
 
 // synonyms maps the names that the simulator's plans have for faults, in YAML or in JSON, to the kinds of this package.
@@ -37,6 +38,8 @@ func Select(names []string) (faults, warnings []string, err error) {
 			faults = append(faults, Kinds()...)
 		case name == noFaults, slices.Contains(Kinds(), name):
 			faults = append(faults, name)
+		case name == faultsOff:
+			faults = append(faults, noFaults)
 		case synonyms[name] != "":
 			faults = append(faults, synonyms[name])
 		default:

@@ -12,6 +12,7 @@ func TestSelect(t *testing.T) {
 	for _, c := range []struct{ names, want, warning, refusal string }{
 		{names: "", want: ""},
 		{names: "none", want: "none"},
+		{names: "off", want: "none"},
 		{names: "all", want: strings.Join(Kinds(), " ")},
 		{names: "isolate kill_leader", want: "isolate kill-leader"},
 		{names: "partition slow_network slow_disk", want: "isolate slow hung-disk"},
