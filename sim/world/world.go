@@ -252,6 +252,9 @@ func (w *World) Boots() int {
 	return n
 }
 
+// StartedAt returns when the latest process of a server started.
+func (w *World) StartedAt(server int) int64 { return w.machines[server].bootAt }
+
 // LastRestart returns when a single server last started again, or 0 if it has not or is part of a cluster.
 func (w *World) LastRestart() int64 {
 	if len(w.machines) > 1 {

@@ -35,6 +35,7 @@ const (
 	FetchDiffers      Name = "fetch-differs"
 	DeliveryRecalled  Name = "delivery-recalled"
 	StatusAfterEnd    Name = "status-after-pull-ended"
+	AnswerRepeated    Name = "answer-repeated"
 	PullLapsed        Name = "pull-lapsed"
 	WatchRestarts     Name = "watch-restarts"
 	WatchSkips        Name = "watch-skips"

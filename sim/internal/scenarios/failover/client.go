@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/response"
 	"weir/sim/internal/sites"
 )
@@ -81,14 +82,25 @@ func (c *client) ask(s *service, what, subject string, header, body []byte, succ
 	q := &request{client: c, service: s, what: what, sentAt: c.Now()}
 	c.requests = append(c.requests, q)
 	c.conn.RequestWithHeader(subject, header, body, func(m *sites.Message) {
-		if q.answer != nil {
+		switch {
+		case q.answer == nil:
+			q.answer = m
+			q.rejected = response.Status(m.Header) != 0 || !succeeded(m)
+		case q.repeatsAfterRestart(m):
+			c.trace.CountExcuse(excuse.AnswerRepeated)
+		default:
 			c.Fail("answered-twice", "%s has got %q for %s, after %q", c.name, m, what, q.answer)
-			return
 		}
-		q.answer = m
-		q.rejected = response.Status(m.Header) != 0 || !succeeded(m)
 	})
 	return q
+}
+
+// repeatsAfterRestart reports whether a message is the request's answer once more, and the client's server has restarted since the request.
+// Only the earlier process knew that it had to drop the late answer of a former leader.
+func (q *request) repeatsAfterRestart(m *sites.Message) bool {
+	c := q.client
+	restarted := c.Hub.StartedAt(c.server) > int64(q.sentAt)
+	return restarted && m.String() == q.answer.String()
 }
 
 // checkDeadline reports whether the request has ended, with an answer or without.
