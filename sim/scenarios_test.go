@@ -13,8 +13,17 @@ import (
 	"weir/spec/soak"
 )
 
-// runsAlone is how many runs a row gets if it runs alone. With fewer, some of its stories would not run; see seedsAlone.
-const runsAlone = 10
+// costlyRows run alone and take longest. They draw their stories at random, so they need no seed for each remainder; see seedsAlone.
+var costlyRows = []string{"failover", "fleet", "handovers", "workers"}
+
+// runsAlone returns how many runs a row gets if it runs alone.
+func runsAlone(row *scenario.Row) int {
+	const all = 10
+	if slices.Contains(costlyRows, row.Name) {
+		return int(soak.Cases(all/2, all))
+	}
+	return all
+}
 
 // runsShared is in how many runs each other row of the table takes part at least.
 var runsShared = int(soak.Cases(3, 10))
@@ -83,7 +92,7 @@ func seedsAlone(row *scenario.Row) (seeds []uint64) {
 			seeds = append(seeds, seed)
 		}
 	}
-	for seed := range uint64(runsAlone - len(seeds)) {
+	for seed := range uint64(runsAlone(row) - len(seeds)) {
 		for hasFaults(seed) {
 			seed += sameStory
 		}
