@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"sort"
 
 	"weir/model/consumer"
@@ -28,14 +29,20 @@ type share struct {
 }
 
 // divides reports whether the consumer's messages may be divided into runs. The client of an ordered consumer reads a lost run again,
-// unless the delivery has removed it from the stream.
+// unless the delivery has removed it from the stream. Workers that share such a consumer cannot tell that a run is lost.
 func (p *puller) divides() bool {
 	c := p.consumer
 	if !c.withoutAcks() {
 		return true
 	}
 	ordered := c.config.Ordered() && c.config.ClientStartsOver()
-	return ordered && !p.env.RemovesConsumed(c.key.group)
+	return ordered && !p.env.RemovesConsumed(c.key.group) && !p.hasSeveralWorkers()
+}
+
+// hasSeveralWorkers reports whether the requests that a division can reach come from different connections.
+func (p *puller) hasSeveralWorkers() bool {
+	reached := p.waiting.all()[:min(p.waiting.len(), dividedMessages)]
+	return slices.ContainsFunc(reached, func(r *request) bool { return r.client != reached[0].client })
 }
 
 // proposeTurn proposes the only Deliver in flight for a consumer that does not divide its messages. r is the request whose turn it is.

@@ -56,13 +56,11 @@ func TestWorkersThatLeaveDuringASyncLoseNoRun(t *testing.T) {
 		bounded = `{"batch":100,"max_bytes":100000}`
 		single  = `{"batch":1,"max_bytes":100000,"group":"g"}`
 		noAcks  = `"ack_policy":"none"`
-		ordered = noAcks + `,"mem_storage":true,"num_replicas":1`
 		once    = `"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":1`
 	)
 	for _, c := range []struct {
 		name, config  string
 		leaves, stays []string
-		interest      bool
 		lost          int
 	}{
 		{name: "one of two", config: noAcks, leaves: []string{bounded}, stays: []string{bounded}, lost: 1},
@@ -71,13 +69,11 @@ func TestWorkersThatLeaveDuringASyncLoseNoRun(t *testing.T) {
 		{name: "alone with two requests", config: noAcks, leaves: []string{bounded, bounded}, lost: 1},
 		{name: "alone with headers_only", config: noAcks + `,"headers_only":true`, leaves: []string{bounded}, lost: 1},
 		{name: "priority group", config: noAcks + `,"priority_groups":["g"],"priority_policy":"overflow"`, leaves: []string{single, single}, lost: 1},
-		{name: "ordered, on an interest stream", config: ordered, interest: true, leaves: []string{bounded}, stays: []string{bounded}, lost: 1},
 		{name: "max_deliver 1", config: once, leaves: []string{bounded}, stays: []string{bounded}},
 		{name: "alone with max_deliver 1", config: once, leaves: []string{bounded}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := worldWith(t, c.config)
-			w.retains = c.interest
 			for range backlog {
 				w.publish(fakeMessage{subject: "a.b"})
 			}

@@ -29,7 +29,7 @@ type PullRequest struct {
 	Reply string
 	// Body is the body of CONSUMER.MSG.NEXT, or what follows +NXT in an acknowledgement. Nothing is kept of it.
 	Body []byte
-	// Client identifies the connection that asks, for Env.LastWrite. It is 0 if that is unknown.
+	// Client identifies the connection that asks. It is 0 if that is unknown.
 	Client uint64
 }
 
@@ -129,6 +129,7 @@ func (p *puller) admit(pull PullRequest, resumed bool) (refusal string) {
 	r := p.claim(pull.Reply)
 	r.outlet = p.env.OutletOf(r.inbox)
 	p.consumer.outlets.requested(p.now, r.outlet)
+	r.client = pull.Client
 	r.terms = termsOf(&parsed)
 	r.left = parsed.Batch
 	r.bytesLeft = parsed.MaxBytes

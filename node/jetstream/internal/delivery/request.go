@@ -13,6 +13,8 @@ type request struct {
 	inbox []byte
 	// outlet is the process that passes them on to the client.
 	outlet consumer.Outlet
+	// client is PullRequest.Client.
+	client uint64
 	// left is how many more messages may be assigned to the request; unsent of those that were are not sent yet.
 	left, unsent int
 	// bytesLeft is how many more bytes may be sent when bounded.
