@@ -13,8 +13,8 @@ import (
 	"weir/spec/soak"
 )
 
-// costlyRows run alone and take longest. They draw their stories at random, so they need no seed for each remainder; see seedsAlone.
-var costlyRows = []string{"failover", "fleet", "handovers", "workers"}
+// costlyRows run alone and take long. They draw their stories at random, so they need no seed for each remainder; see seedsAlone.
+var costlyRows = []string{"fleet", "handovers", "workers"}
 
 // runsAlone returns how many runs a row gets if it runs alone.
 func runsAlone(row *scenario.Row) int {
