@@ -75,6 +75,8 @@ type request struct {
 	answer *sites.Message
 	// rejected says that the answer is an error.
 	rejected bool
+	// repeated says that the answer has come a second time.
+	repeated bool
 }
 
 // ask sends a request to a group. succeeded judges the answer, and reports whether it is no error.
@@ -87,6 +89,7 @@ func (c *client) ask(s *service, what, subject string, header, body []byte, succ
 			q.answer = m
 			q.rejected = response.Status(m.Header) != 0 || !succeeded(m)
 		case q.repeatsAfterRestart(m):
+			q.repeated = true
 			c.trace.CountExcuse(excuse.AnswerRepeated)
 		default:
 			c.Fail("answered-twice", "%s has got %q for %s, after %q", c.name, m, what, q.answer)
@@ -95,12 +98,12 @@ func (c *client) ask(s *service, what, subject string, header, body []byte, succ
 	return q
 }
 
-// repeatsAfterRestart reports whether a message is the request's answer once more, and the client's server has restarted since the request.
-// Only the earlier process knew that it had to drop the late answer of a former leader.
+// repeatsAfterRestart reports whether a message is the first repetition of the answer, and the client's server has restarted since the
+// request. Only the earlier process knew that it had to drop the late answer of a former leader.
 func (q *request) repeatsAfterRestart(m *sites.Message) bool {
 	c := q.client
 	restarted := c.Hub.StartedAt(c.server) > int64(q.sentAt)
-	return restarted && m.String() == q.answer.String()
+	return restarted && !q.repeated && m.String() == q.answer.String()
 }
 
 // checkDeadline reports whether the request has ended, with an answer or without.
