@@ -308,7 +308,7 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	})
 	defer fw.incoming.Put(m)
 	if f.Conn != 0 {
-		// This number identifies the client. A collision is harmless: two clients that share a number only wait for each other.
+		// This number identifies the client. Two clients that share a number are treated as one connection, like those of a leaf node.
 		m.Remote = bits.RotateLeft64(uint64(p.ID), 32) ^ f.Conn
 	}
 
