@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/disk/vfs"
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/sim/internal/excuse"
@@ -102,11 +103,19 @@ func (w *World) checkProblems() {
 			if at := slices.IndexFunc(w.machines, func(other *machine) bool { return other.Name == p.Server }); at >= 0 {
 				subject = w.machines[at]
 			}
-			if caused := problemCauses[p.Kind]; caused != nil && !caused(subject) {
+			caused := problemCauses[p.Kind]
+			if caused != nil && !caused(subject) && !subject.awaitsScrub(p) {
 				w.Invariants.Violate("problem-without-cause", "no fault explains that node %d lists %s for %s: %s", m.Index, p.Kind, p.About, p.What)
 			}
 		}
 	}
+}
+
+// awaitsScrub reports whether a problem is about an injected I/O error of a single server. Without another replica to repair from, the
+// problem stays until the scrub has verified the stream, which can take longer than complaintsLinger.
+func (m *machine) awaitsScrub(p monitor.Problem) bool {
+	ioError := p.Kind == monitor.ProblemDamaged && strings.Contains(p.What, vfs.ErrIO.Error())
+	return ioError && len(m.w.machines) == 1 && m.diskHasFailed()
 }
 
 // diskHasFailed reports whether the machine's disk has ever failed, been full, or corrupted data. A server can meet the effects at any later
