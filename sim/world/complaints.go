@@ -103,19 +103,23 @@ func (w *World) checkProblems() {
 			if at := slices.IndexFunc(w.machines, func(other *machine) bool { return other.Name == p.Server }); at >= 0 {
 				subject = w.machines[at]
 			}
-			caused := problemCauses[p.Kind]
-			if caused != nil && !caused(subject) && !subject.awaitsScrub(p) {
+			switch caused := problemCauses[p.Kind]; {
+			case caused == nil || caused(subject):
+			case subject.awaitsScrub(p):
+				w.trace.CountExcuse(excuse.DamageAwaitsScrub)
+			default:
 				w.Invariants.Violate("problem-without-cause", "no fault explains that node %d lists %s for %s: %s", m.Index, p.Kind, p.About, p.What)
 			}
 		}
 	}
 }
 
-// awaitsScrub reports whether a problem is about an injected I/O error of a single server. Without another replica to repair from, the
+// awaitsScrub reports whether a problem is about an injected read error of a single server. Without another replica to repair from, the
 // problem stays until the scrub has verified the stream, which can take longer than complaintsLinger.
 func (m *machine) awaitsScrub(p monitor.Problem) bool {
-	ioError := p.Kind == monitor.ProblemDamaged && strings.Contains(p.What, vfs.ErrIO.Error())
-	return ioError && len(m.w.machines) == 1 && m.diskHasFailed()
+	// Only the world causes vfs.ErrIO.
+	readError := strings.HasPrefix(p.What, "read ") && strings.Contains(p.What, vfs.ErrIO.Error())
+	return p.Kind == monitor.ProblemDamaged && readError && len(m.w.machines) == 1 && m.diskHasFailed()
 }
 
 // diskHasFailed reports whether the machine's disk has ever failed, been full, or corrupted data. A server can meet the effects at any later

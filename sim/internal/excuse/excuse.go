@@ -46,6 +46,7 @@ const (
 	ErasureUnsynced   Name = "erasure-unsynced-after-kill"
 	RefusedAtLimit    Name = "refused-at-account-limit"
 	WarningAfterFault Name = "warning-after-any-fault"
+	DamageAwaitsScrub Name = "damage-awaits-scrub"
 	UpdateInDoubt     Name = "update-in-doubt"
 	ReplicaRemains    Name = "remains-of-replica"
 )
