@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/subject"
 )
@@ -72,5 +73,23 @@ func TestMultiLastTakesNoPatternOfVeryManyTokens(t *testing.T) {
 		if len(got) != 1 || !strings.Contains(string(got[0].header), want) {
 			t.Errorf("%d tokens: want %s, got %+v", subject.TokenCount(pattern), want, got)
 		}
+	}
+}
+
+// If each small step of a simulated search cost as much as a whole one, its account would pause for so long that the search could not catch up
+// with a publisher.
+func TestScaledSearchIsChargedForItsSmallSteps(t *testing.T) {
+	const keys = 8
+	w := newWorld()
+	w.scale = 13
+	w.request("STREAM.CREATE.K", nil, `{"name":"K","subjects":["k.*"],"allow_direct":true}`)
+	for key := range keys {
+		w.publish(fmt.Sprint("k.", key), nil, nil)
+	}
+
+	w.mostCharged = 0
+	answers := w.request("DIRECT.GET.K", nil, `{"multi_last":["k.*"]}`)
+	if len(answers) != keys+1 || w.mostCharged >= cost.Slice {
+		t.Errorf("%d answers for %d keys, and a step was charged %d ns", len(answers), keys, w.mostCharged)
 	}
 }

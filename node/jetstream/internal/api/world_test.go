@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -39,7 +40,8 @@ type world struct {
 	defective bool
 	panics    []any
 
-	mostCharged cost.Work // the longest piece of work
+	mostCharged cost.Work      // the longest piece of work
+	scale       consumer.Scale // of new streams
 
 	deferring bool
 	deferred  []func()
@@ -182,6 +184,7 @@ func (w *world) follow(out *effect.List) {
 		case effect.GroupCreated:
 			entry := w.catalog.ByGroup(e.Group)
 			w.streams[e.Group] = stream.New(stream.Options{
+				Scale:   w.scale,
 				Version: entry.InitialRules,
 				Account: entry.Account, Name: entry.Name, Config: entry.Config, ConfigVersion: entry.Version,
 				Created: entry.Created, Incarnation: uint64(entry.Group),

@@ -67,11 +67,12 @@ func (m *multi) begin(s Stream) {
 // look continues the search and, once it is complete, reads the results.
 func (m *multi) look(s Stream) {
 	found := false
-	if !m.guarded(func() { found = s.SearchLast(m.search, ScaledBudget(s, SearchBudget)) }) {
+	budget := ScaledBudget(s, SearchBudget)
+	if !m.guarded(func() { found = s.SearchLast(m.search, budget) }) {
 		return
 	}
 	if !found {
-		m.charge(cost.Of(SearchBudget, cost.Visit))
+		m.charge(cost.Of(budget, cost.Visit))
 		m.get.later(m.look)
 		return
 	}
