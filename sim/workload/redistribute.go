@@ -19,7 +19,10 @@ func (c *client) redistribute(op *plan.Op) {
 		end = undrain(world.Name(op.N))
 	}
 	l := c.load
-	l.askSystem(begin, func(*message) {
+	l.askSystem(begin, func(answer *message) {
+		if answer == nil {
+			l.redistributionInDoubt = true
+		}
 		if op.Wait > 0 {
 			l.at(l.world.Now()+op.Wait*1_000_000, func() { l.askSystem(end, func(*message) {}) })
 		}
@@ -40,6 +43,12 @@ func (l *Workload) askSystem(ask request, then func(*message)) {
 func (l *Workload) EndRedistribution(done *bool) {
 	if !slices.ContainsFunc(l.plan.Ops, func(op plan.Op) bool { return op.Kind == plan.OpDrain || op.Kind == plan.OpRebalance }) {
 		*done = true
+		return
+	}
+	if l.redistributionInDoubt {
+		// A server that was cut off may still pass the request on, and nobody would undo a drain that begins after the last look.
+		l.redistributionInDoubt = false
+		l.at(l.world.Now()+repeatMax, func() { l.EndRedistribution(done) })
 		return
 	}
 	again := func(*message) { l.later(func() { l.EndRedistribution(done) }) }

@@ -212,6 +212,9 @@ type Workload struct {
 	ready         bool  // streams and consumers exist
 	steady        bool  // faults are over: consumers acknowledge everything
 
+	// redistributionInDoubt says that a request to begin a drain or a rebalance has got no answer.
+	redistributionInDoubt bool
+
 	// writes holds the last publish of each value of the plan's clients.
 	writes map[uint64]*write
 	// ends has the last message that was stored in each stream of the plan.
