@@ -7,7 +7,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/subject"
 )
@@ -76,20 +75,33 @@ func TestMultiLastTakesNoPatternOfVeryManyTokens(t *testing.T) {
 	}
 }
 
-// If each small step of a simulated search cost as much as a whole one, its account would pause for so long that the search could not catch up
-// with a publisher.
-func TestScaledSearchIsChargedForItsSmallSteps(t *testing.T) {
-	const keys = 8
+// Simulations shrink the steps of a search, so that writes fall between them. The search must end all the same.
+func TestScaledSearchCatchesUpWithAPublisher(t *testing.T) {
+	const keys, fewestSteps, mostSteps = 8, 5, 50
 	w := newWorld()
 	w.scale = 13
 	w.request("STREAM.CREATE.K", nil, `{"name":"K","subjects":["k.*"],"allow_direct":true}`)
-	for key := range keys {
-		w.publish(fmt.Sprint("k.", key), nil, nil)
+	writeAll := func() {
+		w.deferring = false
+		for key := range keys {
+			w.publish(fmt.Sprint("k.", key), nil, nil)
+		}
+		w.deferring = true
 	}
+	writeAll()
 
-	w.mostCharged = 0
-	answers := w.request("DIRECT.GET.K", nil, `{"multi_last":["k.*"]}`)
-	if len(answers) != keys+1 || w.mostCharged >= cost.Slice {
-		t.Errorf("%d answers for %d keys, and a step was charged %d ns", len(answers), keys, w.mostCharged)
+	w.replies = nil
+	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.K", Reply: "r", Body: []byte(`{"multi_last":["k.*"]}`)})
+	steps := 0
+	for ; len(w.deferred) > 0 && steps < mostSteps; steps++ {
+		writeAll()
+		due := w.deferred
+		w.deferred = nil
+		for _, next := range due {
+			next()
+		}
+	}
+	if len(w.replies) != keys+1 || steps < fewestSteps {
+		t.Errorf("%d answers for %d keys after %d steps", len(w.replies), keys, steps)
 	}
 }

@@ -26,6 +26,7 @@ type multi struct {
 	*batch
 	read   map[uint64]msgstore.Msg
 	search *query.LastSearch
+	budget int  // of the next step of the search
 	gone   bool // a message vanished while the others were read
 }
 
@@ -61,18 +62,20 @@ func (m *multi) begin(s Stream) {
 	}
 	m.upTo = upTo
 	m.search = query.NewLastSearch(m.request.MultiLast, upTo, jsapi.MultiLastSubjectsMax)
+	m.budget = ScaledBudget(s, SearchBudget)
 	m.look(s)
 }
 
 // look continues the search and, once it is complete, reads the results.
 func (m *multi) look(s Stream) {
 	found := false
-	budget := ScaledBudget(s, SearchBudget)
-	if !m.guarded(func() { found = s.SearchLast(m.search, budget) }) {
+	if !m.guarded(func() { found = s.SearchLast(m.search, m.budget) }) {
 		return
 	}
 	if !found {
-		m.charge(cost.Of(budget, cost.Visit))
+		// A scaled budget has to grow, or the search would never catch up with a publisher.
+		m.budget = min(m.budget+m.budget/4+1, SearchBudget)
+		m.charge(cost.Of(SearchBudget, cost.Visit))
 		m.get.later(m.look)
 		return
 	}
