@@ -58,8 +58,12 @@ func (st *Stream) decodePublish(m *Message) history.Record {
 		return history.Expected{Set: err == nil, Seq: seq}
 	}
 	r.MsgID, r.Rollup, r.RollupAll = field(headerMsgID), rollsUp(m.Header, "sub"), rollsUp(m.Header, "all")
-	if field("Nats-Expected-Last-Subject-Sequence-Subject") == "" { // The model has no condition on another subject.
-		r.ExpectLast, r.ExpectSubject = expected("Nats-Expected-Last-Sequence"), expected("Nats-Expected-Last-Subject-Sequence")
+
+	// The model has no condition on another subject, and none that is not a number. A refusal may be due to such a condition.
+	const last, lastOfSubject = "Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence"
+	malformed := func(name string) bool { return field(name) != "" && !expected(name).Set }
+	if field("Nats-Expected-Last-Subject-Sequence-Subject") == "" && !malformed(last) && !malformed(lastOfSubject) {
+		r.ExpectLast, r.ExpectSubject = expected(last), expected(lastOfSubject)
 	}
 	if st.allowsSchedules && aboutSchedule(m.Header) {
 		st.leaveOut(Schedules)
