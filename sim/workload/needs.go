@@ -230,7 +230,9 @@ func (l *Workload) mayHaveGoneBack(n *needs) bool {
 	begun := l.rewinds[target{stream: n.stream, consumer: n.consumer}] + l.rewinds[target{stream: n.stream}]
 	state, _ := l.world.Invariants.Consumer(n.group, n.consumer)
 	startedOver := state != nil && state.Restarts() > 0
-	return begun > 1 || startedOver || l.world.Rotten() || l.plan.Cluster.LazyMillis > 0 || l.world.Invariants.Waived()
+	// A single server that restarts takes a consumer with mem_storage back to its ack floor.
+	lostMemory := state != nil && state.Config().MemoryStorage && l.world.LastRestart() > 0
+	return begun > 1 || startedOver || lostMemory || l.world.Rotten() || l.plan.Cluster.LazyMillis > 0 || l.world.Invariants.Waived()
 }
 
 // wentBack reports whether the consumer of an ack had gone back behind its message for a reason, or was reset while the ack was under way. As
