@@ -62,7 +62,9 @@ func (m *multi) begin(s Stream) {
 	}
 	m.upTo = upTo
 	m.search = query.NewLastSearch(m.request.MultiLast, upTo, jsapi.MultiLastSubjectsMax)
-	m.budget = ScaledBudget(s, SearchBudget)
+	if !m.guarded(func() { m.budget = ScaledBudget(s, SearchBudget) }) {
+		return
+	}
 	m.look(s)
 }
 
