@@ -77,7 +77,7 @@ isolation: CASES ?= 1000000
 isolation:
 	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -run . -count=1 -timeout 2h -v
 
-NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.10 2.15.2
+NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.10 2.15.3
 
 natsdata: $(NATS_RELEASES:%=bin/tools/nats-server-%)
 	$(GO) test ./cmd/internal/natsdata -count=1 -timeout 2h -run RandomHistories -servers '$(CURDIR)/bin/tools/nats-server-2.*' $(ARGS)
