@@ -29,14 +29,15 @@ const (
 	V9  Version = 9  // 0e255958
 	V10 Version = 10 // 7f7e5a5b
 	V11 Version = 11 // 09751bfb
-	V12 Version = 12
+	V12 Version = 12 // 5a72a130
+	V13 Version = 13
 
 	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
 	Base = V5
 	// Previous is the newest version that the previous release knows.
-	Previous = V11
+	Previous = V12
 	// Latest is the newest version that this server knows.
-	Latest = V12
+	Latest = V13
 )
 
 // Change is a change of behaviour. Its value is the version that introduced it.

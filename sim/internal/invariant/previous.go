@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 09751bfb, can read. It uses that release's numbers and none of today's constants, so that
+// This file describes what the previous release, 5a72a130, can read. It uses that release's numbers and none of today's constants, so that
 // a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
@@ -28,7 +28,7 @@ var (
 )
 
 const (
-	previousVersion       = 11
+	previousVersion       = 12
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
@@ -52,6 +52,7 @@ func previousOpens(format string) bool {
 		"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n",
 		"weir data 8\n", "weir data 8, encrypted\n", "weir data 9\n", "weir data 9, encrypted\n",
 		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
+		"weir data 12\n", "weir data 12, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -134,12 +135,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 	switch {
 	case f.Kind > previousLastFrame:
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
-	case (f.Kind == peerwire.Follow || f.Kind == peerwire.Copies) && len(f.Header) > 0:
-		return fmt.Sprintf("a frame of kind %v with a header", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
-	case len(f.Confirmation) > 0:
-		return "a request with a confirmation"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -48,7 +48,7 @@ func TestPreviousReleaseKnowsNoNewFrames(t *testing.T) {
 		{peerwire.Frame{Kind: peerwire.Response + 1}, true},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: command.Append(nil, new(meta.Form()))}, false},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: raise}, true},
-		{peerwire.Frame{Kind: peerwire.Request, Confirmation: []byte{2, 1}}, true},
+		{peerwire.Frame{Kind: peerwire.Request, Confirmation: []byte{2, 1}}, false},
 	} {
 		if what := tooNewFrame(&c.frame); (what != "") != c.tooNew {
 			t.Errorf("%v with %d bytes: too new is %q", c.frame.Kind, len(c.frame.Payload), what)
