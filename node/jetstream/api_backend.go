@@ -158,7 +158,7 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 	if c.Kind == command.Reset {
 		ended = b.deliveries.beginReset(consumerKey{id, c.Consumer})
 	}
-	resumeCredit := b.deliveries.suspendCredit(g, c)
+	resumeCredit := b.deliveries.barCredit(g, c)
 	b.deliveries.locals.propose(g, c, func(result *effect.Effect) {
 		ended()
 		resumeCredit()

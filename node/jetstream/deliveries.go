@@ -231,15 +231,15 @@ func (d *deliveries) ConfirmLeader(id ident.Group, consumer, token uint64) {
 	d.groups.ReadCommitted(d.groups.Get(id), func(ok bool) { d.dispatcher.LeaderConfirmed(d.step.Mono, id, consumer, token, ok) })
 }
 
-// suspendCredit is Dispatcher.SuspendCredit for the consumer that a command of the API changes, if there is one.
-func (d *deliveries) suspendCredit(g *multiraft.Group, c *command.Command) (resume func()) {
+// barCredit is Dispatcher.BarCredit for the consumer that a command of the API changes, if there is one.
+func (d *deliveries) barCredit(g *multiraft.Group, c *command.Command) (resume func()) {
 	id := c.Consumer
 	if put, ok := c.Args.(command.PutConsumerArgs); ok {
 		if state := g.Stream.ConsumerByName(put.Name); state != nil {
 			id = state.ID()
 		}
 	}
-	return d.dispatcher.SuspendCredit(d.step.Mono, g.ID, id)
+	return d.dispatcher.BarCredit(d.step.Mono, g.ID, id)
 }
 
 // beginReset notes that the reset of a consumer is proposed, until ended is called.

@@ -43,7 +43,7 @@ type activeConsumer struct {
 
 	credit  credit
 	outlets outlets
-	inquiry inquiry
+	survey  survey
 	// reservedChecked says that expediteReserved has dealt with the present reserved messages, under the present configurations.
 	reservedChecked bool
 	// proposals are those in flight, InFlightMax at most. Requests do not expire while there are any, because they may
@@ -217,8 +217,8 @@ func (c *activeConsumer) pump(expected int) {
 	if !exists {
 		return
 	}
-	inquired := c.releaseUnreceived(state.State)
-	if !inquired {
+	surveyed := c.releaseUnreceived(state.State)
+	if !surveyed {
 		return
 	}
 	expedited := c.expediteReserved(state.State)
@@ -309,8 +309,8 @@ func (c *activeConsumer) backOff() {
 func (d *Dispatcher) Dropped(now int64, group ident.Group, id, token uint64) {
 	d.now = now
 	c := d.find(group, id)
-	if c != nil && c.inquiry.open {
-		c.inquiry = inquiry{} // the command was the settlement, for which the inquiry would wait in vain
+	if c != nil && c.survey.open {
+		c.survey = survey{} // the command was the settlement, for which the survey would wait in vain
 		c.mark()
 	}
 	if c == nil || c.outlets.ended(token, false) || c.proposed(token) == nil {

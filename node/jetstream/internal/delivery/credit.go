@@ -41,8 +41,8 @@ type credit struct {
 	returning uint64
 	// inherited says that the state has credit of an earlier leader, whose settlement is not proposed yet.
 	inherited bool
-	// suspended counts the commands in the log that rule credit out; see Dispatcher.SuspendCredit.
-	suspended int
+	// barred counts the commands in the log that rule credit out; see Dispatcher.BarCredit.
+	barred int
 
 	pace pace
 }
@@ -115,7 +115,7 @@ func (c *activeConsumer) asked(state consumer.Ahead) uint64 {
 // mayUseCredit reports whether the next deliveries may be made on credit, and credit be asked for.
 func (c *activeConsumer) mayUseCredit(state consumer.Ahead) bool {
 	k := &c.credit
-	changing := k.inherited || k.returning != 0 || k.suspended > 0 || c.stopping
+	changing := k.inherited || k.returning != 0 || k.barred > 0 || c.stopping
 	// A worker that refuses a message and fetches again expects that message.
 	redeliveryNext := c.unblocked.due > 0 || len(c.out.recalled) > 0
 	return state.CreditMax() > 0 && state.OnlyNew() && !changing && !redeliveryNext && c.env.AllowsCredit(c.key.group) &&
@@ -342,18 +342,18 @@ func (c *activeConsumer) checkCredit() {
 	}
 }
 
-// SuspendCredit must precede the proposal of a command that updates or resets a consumer. It returns the credit, which the command would
+// BarCredit must precede the proposal of a command that updates or resets a consumer. It returns the credit, which the command would
 // otherwise settle, and keeps the consumer without any until resume is called with the command's outcome.
-func (d *Dispatcher) SuspendCredit(now int64, group ident.Group, id uint64) (resume func()) {
+func (d *Dispatcher) BarCredit(now int64, group ident.Group, id uint64) (resume func()) {
 	d.now = now
 	c := d.find(group, id)
 	if c == nil {
 		return func() {}
 	}
 
-	c.credit.suspended++
+	c.credit.barred++
 	c.returnCredit()
-	return func() { c.credit.suspended-- }
+	return func() { c.credit.barred-- }
 }
 
 // ReturnCredit gives up the credit of a stream's consumers, so that the next leader has none to settle.

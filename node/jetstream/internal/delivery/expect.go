@@ -97,7 +97,7 @@ func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent 
 	if c == nil {
 		return true
 	}
-	c.inquiry.noteAck(ack)
+	c.survey.noteAck(ack)
 	state, _ := c.ahead()
 	if c.pull.grouped() || !state.Outstanding(ack.StreamSeq, ack.Deliveries) {
 		return state.AtMaxAckPending()

@@ -25,7 +25,7 @@ const (
 )
 
 // expediteReserved proposes to end the ack wait of the reserved messages that a limit can remove, and returns false if the stream refuses
-// that. It must follow the commands of the inquiry, so that it has no effect on the messages about which the outlets have told.
+// that. It must follow the commands of the survey, so that it has no effect on the messages about which the outlets have told.
 func (c *activeConsumer) expediteReserved(state *consumer.State) bool {
 	if c.reservedChecked {
 		return true

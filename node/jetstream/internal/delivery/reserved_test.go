@@ -87,7 +87,7 @@ func TestJobsOfAnEarlierSettlementStayReserved(t *testing.T) {
 	w.expectReserved(reserved...)
 }
 
-func TestNakDuringTheInquiryKeepsItsDelay(t *testing.T) {
+func TestNakDuringTheSurveyKeepsItsDelay(t *testing.T) {
 	w := crashAfterPulls(t, "a")
 	nak := command.Command{Kind: command.Nak, Consumer: 1, StreamSeq: 21, ConsumerSeq: 21, Deliveries: 1, Delay: int64(time.Second)}
 	w.dispatcher.ExpectAck(testGroup, &nak)
@@ -158,7 +158,7 @@ func TestWhichRangesShowThatAJobWasReceived(t *testing.T) {
 			FirstConsumer: tc.consumerSeqs[0], LastConsumer: tc.consumerSeqs[1], FirstStream: tc.streamSeqs[0], LastStream: tc.streamSeqs[1],
 		}
 		passed := consumer.Passed{Last: consumer.Position{Consumer: r.LastConsumer, Stream: r.LastStream}, Ranges: []consumer.Range{r}}
-		q := inquiry{recorded: tc.recorded, answers: []consumer.Passed{passed}}
+		q := survey{recorded: tc.recorded, answers: []consumer.Passed{passed}}
 		if got := q.received(state, job); got != tc.received {
 			t.Errorf("%s: the job counts as received: %t", tc.name, got)
 		}

@@ -24,8 +24,8 @@ type Question struct {
 	consumer *activeConsumer
 }
 
-// inquiry is what a new leader has learned from the outlets of a consumer.
-type inquiry struct {
+// survey is what a new leader has learned from the outlets of a consumer.
+type survey struct {
 	// open is set until the leader has acted on the answers.
 	open bool
 	// incomplete says that an outlet has failed to tell, or that there is none to ask.
@@ -41,7 +41,7 @@ type inquiry struct {
 	refused []uint64
 }
 
-// askOutlets begins the inquiries of a stream. Each outlet is asked once, about all of its consumers.
+// askOutlets begins the surveys of a stream. Each outlet is asked once, about all of its consumers.
 func (d *Dispatcher) askOutlets(group ident.Group) {
 	named := d.env.NamesOutlets(group)
 	var asked []consumer.Outlet
@@ -50,11 +50,11 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 		state := c.state()
 		if !named || !state.MayHaveUnreceived() {
 			// New messages still wait for the settlement, so that they do not overtake reserved ones that a limit can remove.
-			c.inquiry = inquiry{open: state.Credit() > 0, incomplete: true}
+			c.survey = survey{open: state.Credit() > 0, incomplete: true}
 			continue
 		}
-		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), recorded: state.Delivered().Consumer}
-		c.inquiry.reserves = state.Credit() > 0 || state.NumReserved() > 0
+		c.survey = survey{open: true, unanswered: len(state.Outlets()), recorded: state.Delivered().Consumer}
+		c.survey.reserves = state.Credit() > 0 || state.NumReserved() > 0
 		for _, o := range state.Outlets() {
 			if !slices.Contains(asked, o) {
 				asked = append(asked, o)
@@ -72,29 +72,29 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 // leader. known is false if it has not told.
 func (d *Dispatcher) Passed(q Question, passed consumer.Passed, known bool) {
 	c := q.consumer
-	if c.closed || !c.inquiry.open {
+	if c.closed || !c.survey.open {
 		return
 	}
 
-	c.inquiry.unanswered--
+	c.survey.unanswered--
 	switch {
 	case known:
-		c.inquiry.answers = append(c.inquiry.answers, passed)
-	case c.inquiry.reserves:
-		c.inquiry.incomplete = true
+		c.survey.answers = append(c.survey.answers, passed)
+	case c.survey.reserves:
+		c.survey.incomplete = true
 	default:
-		c.inquiry = inquiry{} // the other answers cannot change anything
+		c.survey = survey{} // the other answers cannot change anything
 	}
 	c.mark()
 }
 
-// releaseUnreceived ends the inquiry if it can, and reports whether the consumer may deliver.
+// releaseUnreceived ends the survey if it can, and reports whether the consumer may deliver.
 func (c *activeConsumer) releaseUnreceived(state *consumer.State) bool {
-	if !c.inquiry.open {
+	if !c.survey.open {
 		return true
 	}
 	// The messages that the earlier leader's credit covered are pending only once the settlement is applied.
-	if c.inquiry.unanswered > 0 || state.Credit() > 0 {
+	if c.survey.unanswered > 0 || state.Credit() > 0 {
 		return false
 	}
 
@@ -103,16 +103,16 @@ func (c *activeConsumer) releaseUnreceived(state *consumer.State) bool {
 		c.backOff()
 		return false
 	}
-	for _, d := range c.inquiry.unreceived(state) {
+	for _, d := range c.survey.unreceived(state) {
 		c.out.release(&item{streamSeq: d.StreamSeq, consumerSeq: d.ConsumerSeq, deliveries: d.Deliveries})
 		c.unblocked.expectDue()
 	}
-	c.inquiry = inquiry{}
+	c.survey = survey{}
 	return len(c.out.releases) == 0
 }
 
 // unreceived returns the deliveries that have certainly reached no worker.
-func (q *inquiry) unreceived(state *consumer.State) []consumer.Delivery {
+func (q *survey) unreceived(state *consumer.State) []consumer.Delivery {
 	if q.incomplete {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (q *inquiry) unreceived(state *consumer.State) []consumer.Delivery {
 // confirmReceived reports progress on behalf of the workers that have certainly got reserved messages, and returns false if the stream
 // refuses that. These messages are then no longer reserved, and so wait for their ack wait under any later leader too.
 func (c *activeConsumer) confirmReceived(state *consumer.State) bool {
-	q := &c.inquiry
+	q := &c.survey
 	slices.Sort(q.refused)
 	for _, seq := range state.AppendReserved(nil) {
 		d, _ := state.Reservation(seq)
@@ -149,7 +149,7 @@ func (c *activeConsumer) confirmReceived(state *consumer.State) bool {
 //
 // Consumer sequences alone cannot show that. If sent messages were removed before a settlement, it has given their consumer sequences to
 // later messages, so d may have been sent with a higher one or not at all.
-func (q *inquiry) received(state *consumer.State, d consumer.Delivery) bool {
+func (q *survey) received(state *consumer.State, d consumer.Delivery) bool {
 	// Deliveries on credit skip no message. But the deliveries that follow an earlier settlement skip the messages that it has reserved.
 	justSettled := d.ConsumerSeq > q.recorded
 
@@ -174,7 +174,7 @@ func (q *inquiry) received(state *consumer.State, d consumer.Delivery) bool {
 }
 
 // noteAck takes note of an ack of any kind that is about to be proposed.
-func (q *inquiry) noteAck(ack *command.Command) {
+func (q *survey) noteAck(ack *command.Command) {
 	settled := q.open && ack.ConsumerSeq > q.recorded
 	if settled && ack.Kind == command.Nak && len(q.refused) < consumer.CreditMax {
 		q.refused = append(q.refused, ack.StreamSeq)

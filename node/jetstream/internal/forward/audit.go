@@ -13,7 +13,7 @@ func (r *Relay) Audit() {
 	want := Relay{accounts: map[string]int{}}
 	for _, group := range slices.Sorted(maps.Keys(r.queues)) {
 		l, id := r.queues[group], uint64(group)
-		nothingWaits := len(l.held)+len(l.formers) == 0 && !l.phase.failingOver()
+		nothingWaits := len(l.queued)+len(l.formers) == 0 && !l.phase.failingOver()
 		assert.True(r.busy[group] || nothingWaits, "new messages queue behind those that wait", id)
 		assert.True(l.phase == draining || len(l.returned) == 0, "returned messages wait for a barrier", id)
 		assert.True(l.former(l.last) == nil, "a former leader is sent nothing", id)
@@ -26,7 +26,7 @@ func (r *Relay) Audit() {
 		want.recount(l, id)
 		want.recountKept(&l.sent, id)
 		for _, f := range l.formers {
-			want.recount(f.parked, id)
+			want.recount(f.detained, id)
 		}
 	}
 
@@ -61,7 +61,7 @@ func (o *outstanding) auditNumbers(group uint64) {
 // recount adds the messages of another relay's queue to the counts of r, and asserts that the queue's own counts are right.
 func (r *Relay) recount(l *queue, group uint64) {
 	counted := queue{byConn: map[ident.Conn]int{}}
-	for _, messages := range [...][]Message{l.returned, l.held} {
+	for _, messages := range [...][]Message{l.returned, l.queued} {
 		for i := range messages {
 			r.count(&counted, &messages[i], 1)
 		}

@@ -33,11 +33,11 @@ func TestTrackedRequestsAroundTheirBound(t *testing.T) {
 	}
 }
 
-func TestHeldRepliesAroundTheirBound(t *testing.T) {
+func TestDelayedRepliesAroundTheirBound(t *testing.T) {
 	x := start()
 	for range 2 { // the first round frees its places
 		reply := &peerwire.Frame{Kind: peerwire.Reply, Account: []byte("A"), Subject: []byte("held"), Index: x.Groups.Catalog().Applied() + 1}
-		for range heldRepliesMax {
+		for range delayedRepliesMax {
 			x.fw.HandleReply(reply)
 		}
 		reply.Subject = []byte("early")
@@ -45,6 +45,6 @@ func TestHeldRepliesAroundTheirBound(t *testing.T) {
 		x.Clients.Expect(t, "early")
 		x.Apply(x.Groups.CatalogGroup(), command.Command{Kind: command.Tick})
 		x.fw.Awaits.Check(x.Step.Mono)
-		x.Clients.Expect(t, slices.Repeat([]string{"held"}, heldRepliesMax)...)
+		x.Clients.Expect(t, slices.Repeat([]string{"held"}, delayedRepliesMax)...)
 	}
 }

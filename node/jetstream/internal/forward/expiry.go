@@ -52,7 +52,7 @@ func (r *Relay) Tick(now int64) {
 		r.expire(now, group, l)
 		r.suspendQueued(group, l)
 		for _, f := range l.formers {
-			r.unpark(l, f, now)
+			r.endDetention(l, f, now)
 		}
 		r.forward(group, l)
 	}
@@ -67,11 +67,11 @@ func (r *Relay) RefusePublishes(group ident.Group) {
 		return
 	}
 
-	// Repeats are expected in the order of the refusals, and a connection's parked publishes are its oldest.
+	// Repeats are expected in the order of the refusals, and a connection's detained publishes are its oldest.
 	var refused []Message
 	for _, f := range l.formers {
-		if f.parked.awaited > 0 {
-			refused = append(refused, r.remove(f.parked, (*Message).awaitsPubAck)...)
+		if f.detained.awaited > 0 {
+			refused = append(refused, r.remove(f.detained, (*Message).awaitsPubAck)...)
 		}
 	}
 	if l.awaited > 0 {
@@ -108,7 +108,7 @@ func (r *Relay) refuseOrSuspend(group ident.Group, m *Message, why refusal) {
 // expire rejects the messages whose time is over. With a publish go the later ones of its connection, which would overtake a second attempt.
 func (r *Relay) expire(now int64, group ident.Group, l *queue) {
 	beginsLate := func(messages []Message) bool { return len(messages) > 0 && messages[0].Until <= now }
-	anyLate := beginsLate(l.returned) || beginsLate(l.held)
+	anyLate := beginsLate(l.returned) || beginsLate(l.queued)
 	if !anyLate || now < l.extendedUntil {
 		return
 	}
@@ -149,7 +149,7 @@ func (r *Relay) Forget(group ident.Group) {
 	r.forgetSuspended(group)
 	r.forgetOutstanding(group, l)
 	for _, f := range l.formers {
-		r.unpark(l, f, math.MaxInt64)
+		r.endDetention(l, f, math.MaxInt64)
 	}
 	for _, m := range r.remove(l, func(*Message) bool { return true }) {
 		r.env.Refuse(group, &m, groupDeleted)
@@ -159,7 +159,7 @@ func (r *Relay) Forget(group ident.Group) {
 // remove takes the chosen messages out of a queue, in order. That must precede their refusal, which can re-enter Send: a reply subject may
 // belong to the same stream.
 func (r *Relay) remove(l *queue, chosen func(*Message) bool) (removed []Message) {
-	for _, list := range [...]*[]Message{&l.returned, &l.held} {
+	for _, list := range [...]*[]Message{&l.returned, &l.queued} {
 		all := *list
 		*list = all[:0]
 		for i := range all {

@@ -20,8 +20,8 @@ type former struct {
 	server ident.Server
 	// waitUntil has the connections whose newest publish went to it, each with the time until which its later ones wait.
 	waitUntil map[ident.Conn]int64
-	// parked holds the messages of those that wait, in any order. It is a queue of its own, so that it slows no other connection down.
-	parked *queue
+	// detained holds the messages of those that wait, in any order. It is a queue of its own, so that it slows no other connection down.
+	detained *queue
 }
 
 // returnNanos is how long a connection waits for the rest once a former leader has begun to return its messages.
@@ -29,7 +29,7 @@ const returnNanos = int64(1e9)
 
 // holdsBack reports whether m has to wait for the former leader. A request only keeps its place behind publishes that do.
 func (f *former) holdsBack(now int64, m *Message) bool {
-	return f.parked.byConn[m.From] > 0 || !m.Request && now < f.waitUntil[m.From]
+	return f.detained.byConn[m.From] > 0 || !m.Request && now < f.waitUntil[m.From]
 }
 
 // former returns the former leader on a server, or nil.
@@ -71,16 +71,16 @@ func (l *queue) overtake(m *Message) {
 		return
 	}
 	for _, f := range l.formers {
-		assert.True(f.parked.byConn[m.From] == 0, "no publish passes the parked ones of its connection", uint64(m.From))
+		assert.True(f.detained.byConn[m.From] == 0, "no publish passes the detained ones of its connection", uint64(m.From))
 		delete(f.waitUntil, m.From)
 	}
 }
 
-// requeue puts messages among the held ones, in the order in which they came from their clients.
+// requeue puts messages among the queued ones, in the order in which they came from their clients.
 func (l *queue) requeue(messages []Message) {
 	if len(messages) > 0 {
-		l.held = append(messages, l.held...)
-		slices.SortStableFunc(l.held, func(a, b Message) int { return cmp.Compare(a.Until, b.Until) })
+		l.queued = append(messages, l.queued...)
+		slices.SortStableFunc(l.queued, func(a, b Message) int { return cmp.Compare(a.Until, b.Until) })
 	}
 }
 
@@ -112,18 +112,18 @@ func (r *Relay) addFormer(group ident.Group, server ident.Server) *former {
 	l := r.queue(group)
 	f := l.former(server)
 	if f == nil {
-		f = &former{server: server, waitUntil: map[ident.Conn]int64{}, parked: newQueue()}
+		f = &former{server: server, waitUntil: map[ident.Conn]int64{}, detained: newQueue()}
 		l.formers = append(l.formers, f)
 		r.busy[group] = true // all publishes have to pass by overtake
 	}
 	return f
 }
 
-// unpark moves the messages of the connections whose wait has ended by a time back to the group's queue.
-func (r *Relay) unpark(l *queue, f *former, by int64) {
-	released := r.remove(f.parked, func(m *Message) bool { return f.waitUntil[m.From] <= by })
+// endDetention moves the messages of the connections whose wait has ended by a time back to the group's queue.
+func (r *Relay) endDetention(l *queue, f *former, by int64) {
+	released := r.remove(f.detained, func(m *Message) bool { return f.waitUntil[m.From] <= by })
 	for i := range released {
-		f.parked.deliveredBytes += uint64(released[i].cost())
+		f.detained.deliveredBytes += uint64(released[i].cost())
 		r.count(l, &released[i], 1)
 	}
 	l.requeue(released)

@@ -101,14 +101,14 @@ func TestOnlyAnOvertakenPublishIsRefused(t *testing.T) {
 	d.expect(t, "b1 b2", "a1")
 }
 
-func TestDeletionRefusesParkedPublishes(t *testing.T) {
+func TestDeletionRefusesDetainedPublishes(t *testing.T) {
 	d := depose("a1")
 	d.send("a2")
 	d.relay.Forget(group)
 	d.expect(t, "", "a2")
 }
 
-func TestParkedPublishesAreRefusedAheadOfLaterOnes(t *testing.T) {
+func TestDetainedPublishesAreRefusedAheadOfLaterOnes(t *testing.T) {
 	d := depose("a1")
 	d.send("a2")
 	d.leader = 0

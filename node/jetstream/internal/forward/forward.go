@@ -257,7 +257,7 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 		return string(fw.Relay.KeepLocal(g.ID, m))
 	}
 
-	fw.Relay.Hold(fw.Step.Mono, g.ID, m)
+	fw.Relay.Postpone(fw.Step.Mono, g.ID, m)
 	fw.armRelay()
 	return ""
 }

@@ -133,7 +133,7 @@ func (k *localAck) repeat() {
 	}
 	if fw.Leader(id) == fw.Server {
 		// The replica is in the middle of a change of its term. It takes the ack once it has announced itself, or at the next Tick.
-		fw.Relay.Hold(fw.Step.Mono, id, &m)
+		fw.Relay.Postpone(fw.Step.Mono, id, &m)
 	} else {
 		fw.Relay.Send(fw.Step.Mono, id, &m)
 	}

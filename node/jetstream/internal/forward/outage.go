@@ -159,8 +159,8 @@ func (r *Relay) noteQueuedPulls(group ident.Group, l *queue) {
 	if o == nil {
 		return
 	}
-	for i := range l.held {
-		if m := &l.held[i]; m.Request && bytes.HasPrefix(m.Subject, pullPrefix) {
+	for i := range l.queued {
+		if m := &l.queued[i]; m.Request && bytes.HasPrefix(m.Subject, pullPrefix) {
 			o.notePull(m)
 		}
 	}

@@ -72,7 +72,7 @@ func (qs *Queries) Start(now int64, q *api.Query, done func(answer []byte)) {
 	qs.send(asked)
 }
 
-// send sends a query to its target, or parks it until the leader is known.
+// send sends a query to its target, or keeps it until the leader is known.
 func (qs *Queries) send(q *query) {
 	if q.Group != 0 && qs.env.Deleted(q.Group) {
 		qs.finish(q, nil)

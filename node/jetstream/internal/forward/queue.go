@@ -14,7 +14,7 @@ type phase uint8
 const (
 	// flowing: messages leave as soon as there is a leader that takes them.
 	flowing phase = iota
-	// paced: the first held message waits for the window, or for room to keep it, and for nothing else.
+	// paced: the first queued message waits for the window, or for room to keep it, and for nothing else.
 	paced
 	// draining: the last server has been sent a barrier, and may still return messages. This is step 1 in failover.go.
 	draining
@@ -39,8 +39,8 @@ type queue struct {
 	inForward bool
 	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
 	backoff ident.Server
-	// returned are the messages that came back since last was sent a barrier, held those behind them, in order.
-	returned, held []Message
+	// returned are the messages that came back since last was sent a barrier, queued those behind them, in order.
+	returned, queued []Message
 	// arena is the memory that the newest of them share.
 	arena []byte
 

@@ -67,7 +67,7 @@ type Message struct {
 	cameBack bool
 	// slowBefore is the time on the slow clock of its queue when the message came from its client; see timeouts.go.
 	slowBefore int64
-	// queuedAt is when the message last entered a queue; see lessHeldTime.
+	// queuedAt is when the message last entered a queue; see lessQueuedTime.
 	queuedAt int64
 	// lapsesAt is when a pull request will have missed two heartbeats (outage.go). It is 0 until the request has been kept.
 	lapsesAt int64
@@ -217,13 +217,13 @@ func (r *Relay) NeedsTicks() bool {
 
 // Sending reports whether messages wait that are expected to leave soon, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
-	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
+	hasDetained := func(f *former) bool { return len(f.detained.queued) > 0 }
 	for group := range r.busy { // order-free: any one decides
 		l := r.queues[group]
 		awaitsAnswer := l.phase == paced || l.phase == draining || l.asked != 0
 		// The stopping server causes elections itself, by handing over its leaderships.
-		awaitsLeader := len(l.held) > 0 && !l.leaderless
-		if awaitsAnswer || awaitsLeader || slices.ContainsFunc(l.formers, hasParked) {
+		awaitsLeader := len(l.queued) > 0 && !l.leaderless
+		if awaitsAnswer || awaitsLeader || slices.ContainsFunc(l.formers, hasDetained) {
 			return true
 		}
 	}
@@ -252,15 +252,15 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 		return
 	}
 
-	r.enqueue(group, l, &l.held, m)
+	r.enqueue(group, l, &l.queued, m)
 	r.forward(group, l)
 }
 
-// Hold queues a message until the next announcement of a leader, or the next Tick.
-func (r *Relay) Hold(now int64, group ident.Group, m *Message) {
+// Postpone queues a message until the next announcement of a leader, or the next Tick.
+func (r *Relay) Postpone(now int64, group ident.Group, m *Message) {
 	m.Until = r.nextDeadline(now)
 	l := r.queue(group)
-	r.enqueue(group, l, &l.held, m)
+	r.enqueue(group, l, &l.queued, m)
 }
 
 // nextDeadline returns the Until of a message that has just come from its client. Each deadline is later than the one before, so sorting
@@ -298,10 +298,10 @@ func (r *Relay) takeBack(now int64, from ident.Server, group ident.Group, m *Mes
 	case f != nil && f.waitUntil[m.From] != 0:
 		// The queue has gone on without that server, but no later publish of this connection has left yet. More returns may follow.
 		f.waitUntil[m.From] = max(f.waitUntil[m.From], now+returnNanos)
-		r.enqueue(group, f.parked, &f.parked.held, m)
+		r.enqueue(group, f.detained, &f.detained.queued, m)
 	case m.Request:
 		// Only publishes are refused for having lost their place.
-		r.enqueue(group, l, &l.held, m)
+		r.enqueue(group, l, &l.queued, m)
 		r.forward(group, l)
 	default:
 		// A later publish of the connection may have gone ahead, and this one must not be stored behind it.
@@ -321,7 +321,7 @@ func (r *Relay) Drained(server ident.Server, group ident.Group) {
 	} else if f := l.former(server); f != nil {
 		// The queue has gone on without this server. The connections that have still been waiting for it can go on too.
 		l.formers = slices.DeleteFunc(l.formers, func(other *former) bool { return other == f })
-		r.unpark(l, f, math.MaxInt64)
+		r.endDetention(l, f, math.MaxInt64)
 		r.forward(group, l)
 	}
 }
@@ -445,7 +445,7 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 		r.env.SendProbe(to, group, p, func(yield bool) {
 			r.probes--
 			l.window.confirm(position, r.env.Now()-sentAt, yield)
-			if len(l.held) > 0 {
+			if len(l.queued) > 0 {
 				r.forward(group, l)
 			}
 		})
@@ -542,20 +542,20 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	// Executing or refusing a message can call the relay again, and so queue more messages or begin a drain. The flag stops such a call
 	// from forwarding the first message a second time.
 	l.inForward = true
-	for len(l.held) > 0 && !l.phase.failingOver() {
-		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
+	for len(l.queued) > 0 && !l.phase.failingOver() {
+		if f := l.awaitedBy(r.env.Now(), &l.queued[0]); f != nil {
 			// A former leader may still return earlier publishes of this connection. The other connections need not wait for that.
-			r.adopt(f.parked, &f.parked.held, l.held[0])
-		} else if r.env.Stranded(group, &l.held[0]) || r.timedOut(group, l, &l.held[0]) {
-			r.env.Refuse(group, &l.held[0], tooLate)
-		} else if !r.deliver(group, l, lessHeldTime(r.env.Now(), &l.held[0])) {
+			r.adopt(f.detained, &f.detained.queued, l.queued[0])
+		} else if r.env.Stranded(group, &l.queued[0]) || r.timedOut(group, l, &l.queued[0]) {
+			r.env.Refuse(group, &l.queued[0], tooLate)
+		} else if !r.deliver(group, l, lessQueuedTime(r.env.Now(), &l.queued[0])) {
 			break
 		}
 
-		r.count(l, &l.held[0], -1)
-		l.deliveredBytes += uint64(l.held[0].cost())
-		l.held[0] = Message{}
-		l.held = l.held[1:]
+		r.count(l, &l.queued[0], -1)
+		l.deliveredBytes += uint64(l.queued[0].cost())
+		l.queued[0] = Message{}
+		l.queued = l.queued[1:]
 	}
 	l.inForward = false
 	if l.phase.failingOver() {
@@ -564,11 +564,11 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 
 	// A leader that is merely slow is waited for without a limit, so messages that wait only for flow control do not expire (expiry.go).
 	l.phase = flowing
-	if len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0]) {
+	if len(l.queued) > 0 && to != 0 && r.waitsForWindow(l, &l.queued[0]) {
 		l.phase = paced
 	}
-	if len(l.held) == 0 {
-		l.held, l.arena = nil, nil
+	if len(l.queued) == 0 {
+		l.queued, l.arena = nil, nil
 		if len(l.formers) == 0 {
 			delete(r.busy, group)
 		}

@@ -67,14 +67,14 @@ func (fw *Forwarder) passesReplies(server ident.Server) bool {
 	return p != nil && !p.Hello.Stopping
 }
 
-// heldRepliesMax bounds the responses waiting for the local catalog, each of which is checked in every step. heldNanos bounds the wait.
+// delayedRepliesMax bounds the responses waiting for the local catalog, each of which is checked in every step. delayNanos bounds the wait.
 // Beyond either limit a response is sent anyway, since it is still correct.
 const (
-	heldRepliesMax = 1000
-	heldNanos      = int64(2e9)
+	delayedRepliesMax = 1000
+	delayNanos        = int64(2e9)
 )
 
-// HandleReply handles the response to a forwarded request. It is held until the local catalog has reached the leader's index.
+// HandleReply handles the response to a forwarded request. It is delayed until the local catalog has reached the leader's index.
 func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 	a := fw.Accounts.Account(string(f.Account))
 	if a == nil {
@@ -94,13 +94,13 @@ func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 	current := func(index uint64) bool {
 		return fw.stopping || fw.Groups.Catalog() == nil || fw.Groups.Catalog().Applied() >= index
 	}
-	if createsConsumer || current(f.Index) || fw.Awaits.Len() >= heldRepliesMax {
+	if createsConsumer || current(f.Index) || fw.Awaits.Len() >= delayedRepliesMax {
 		a.Send(f.Subject, f.Header, f.Payload)
 		fw.flushIfStopping()
 		return
 	}
 	index, to, hdr, body := f.Index, bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
-	fw.Awaits.Add(fw.Step.Mono+heldNanos, func() bool { return current(index) }, func(bool) {
+	fw.Awaits.Add(fw.Step.Mono+delayNanos, func() bool { return current(index) }, func(bool) {
 		a.Send(to, hdr, body)
 		fw.flushIfStopping()
 	})

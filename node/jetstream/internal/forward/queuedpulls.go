@@ -12,26 +12,26 @@ import (
 // leader gets only the time that is left.
 
 const (
-	// heldPullSlack is the wait that is not worth encoding a request again.
-	heldPullSlack = 10 * time.Millisecond
-	// heldPullRest is the time that is left to a request in any case, unless it has asked for less. A client whose requests always wait
+	// queuedPullSlack is the wait that is not worth encoding a request again.
+	queuedPullSlack = 10 * time.Millisecond
+	// queuedPullRest is the time that is left to a request in any case, unless it has asked for less. A client whose requests always wait
 	// behind its own publishes would otherwise never get a message.
-	heldPullRest = 250 * time.Millisecond
+	queuedPullRest = 250 * time.Millisecond
 )
 
-// lessHeldTime returns a queued message as it is to leave now. For a pull request with an expiry, that is a copy whose expiry is shorter by
+// lessQueuedTime returns a queued message as it is to leave now. For a pull request with an expiry, that is a copy whose expiry is shorter by
 // its time in the queue. If the leader returns the copy, only its next stay in the queue is taken off.
-func lessHeldTime(now int64, m *Message) *Message {
-	held := time.Duration(now - m.queuedAt)
-	if !m.Request || held < heldPullSlack || !isPull(m) {
+func lessQueuedTime(now int64, m *Message) *Message {
+	queued := time.Duration(now - m.queuedAt)
+	if !m.Request || queued < queuedPullSlack || !isPull(m) {
 		return m
 	}
 	pull, refusal := jsapi.ParsePullRequest(pullBody(m))
-	if refusal != "" || pull.Expires <= heldPullRest {
+	if refusal != "" || pull.Expires <= queuedPullRest {
 		return m
 	}
 
-	pull.Expires = max(pull.Expires-held, heldPullRest)
+	pull.Expires = max(pull.Expires-queued, queuedPullRest)
 	pull.IdleHeartbeat = min(pull.IdleHeartbeat, pull.Expires/2) // a leader refuses a longer interval
 
 	var prefix []byte
