@@ -8,6 +8,8 @@ import (
 // pullWithHeartbeats lapses after ten seconds.
 const pullWithHeartbeats = `{"batch":2,"expires":60000000000,"idle_heartbeat":5000000000}`
 
+const pullWithExpiry = `{"batch":2,"expires":60000000000}`
+
 const firstHeartbeat = "100 Idle Heartbeat Nats-Last-Consumer: 0 Nats-Last-Stream: 0"
 
 // loseMajority kills the two other servers, and returns the function that brings the stream back.
@@ -40,7 +42,14 @@ func TestPullsInAnOutage(t *testing.T) {
 	}{
 		{name: "waiting", before: pullWithHeartbeats, lasts: 4 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
 		{name: "new", during: pullWithHeartbeats, lasts: 5 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
-		{name: "without heartbeats", before: "2", during: "2", lasts: 5 * time.Second, wantDuring: []string{"409 Leadership Change", "503"}},
+		{
+			name: "without heartbeats", before: pullWithExpiry, during: pullWithExpiry, lasts: 5 * time.Second,
+			wantDuring: []string{"409 Leadership Change", "503"},
+		},
+		{
+			name: "without an expiry", before: "2", during: "2", lasts: 19 * time.Second,
+			wantDuring: []string{"503"}, wantAfter: []string{"a", "b"}, wantDelivered: 2,
+		},
 		{
 			name: "no_wait", during: `{"no_wait":true,"expires":60000000000,"idle_heartbeat":5000000000}`, lasts: 5 * time.Second,
 			wantDuring: []string{"503"},
@@ -59,7 +68,7 @@ func TestPullsInAnOutage(t *testing.T) {
 		{
 			name: "followed by a request for info", before: pullWithHeartbeats, lasts: 19 * time.Second,
 			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
-			wantAfter: []string{"409 Batch Completed" + unserved},
+			wantAfter: ended,
 		},
 		{name: "unsubscribed", before: pullWithHeartbeats, then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") }},
 	} {
@@ -96,4 +105,28 @@ func TestSuspendedPullForAMissingConsumerGetsNoResponders(t *testing.T) {
 	f.expectReceived()
 	end()
 	f.expectReceived("503")
+}
+
+func TestPullThatHasOnlyExpiredGetsItsCountInOneTimeout(t *testing.T) {
+	f := newFailover(t, 3, "")
+	f.pull(`{"batch":2,"expires":21000000000,"idle_heartbeat":10000000000}`)
+	f.runFor(20 * time.Second)
+	end := f.loseMajority()
+	end()
+	f.store("a")
+	f.expectReceived(firstHeartbeat, firstHeartbeat, "408 Request Timeout Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0")
+	if delivered := f.consumerInfo().Delivered.Consumer; delivered != 0 {
+		t.Errorf("the expired request has taken %d messages", delivered)
+	}
+}
+
+func TestPullsWithoutAnExpiryDoNotReplaceEachOther(t *testing.T) {
+	f := newFailover(t, 3, "")
+	f.pull("1")
+	f.runFor(time.Second)
+	f.pull("1")
+	end := f.loseMajority()
+	end()
+	f.store("a", "b", "c")
+	f.expectReceived("a", "b")
 }

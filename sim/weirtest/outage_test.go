@@ -254,7 +254,7 @@ func holdThroughOutage(t *testing.T, c *weirtest.Cluster, kind outageKind, lengt
 }
 
 // The outage ends after the request has expired, but before the library has missed two heartbeats.
-func TestFetchThatExpiresInAnOutageFails(t *testing.T) {
+func TestFetchThatExpiresInAnOutageTakesNoMessage(t *testing.T) {
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
 		o := newOutageRun(t, c, outageKinds[0])
 		r := o.addReader()
@@ -264,10 +264,12 @@ func TestFetchThatExpiresInAnOutageFails(t *testing.T) {
 		o.kind.begin(c, o.home)
 		time.Sleep(5 * time.Second)
 		c.Heal()
+		o.publish(1, 0)
+		time.Sleep(wakeBound)
 
 		<-batch.Messages()
-		if err := batch.Error(); !errors.Is(err, jetstream.ErrBatchCompleted) {
-			t.Errorf("the fetch ends with the error %v, want %v", err, jetstream.ErrBatchCompleted)
+		if err := batch.Error(); err != nil || r.delivered() != 0 {
+			t.Errorf("the fetch ends with the error %v, and has taken %d messages", err, r.delivered())
 		}
 	}, weirtest.Servers(3))
 }

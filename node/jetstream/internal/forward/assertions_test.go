@@ -41,6 +41,7 @@ func (e *erratic) Alive(ident.Server) bool               { return e.flip() }
 func (e *erratic) Down(ident.Group) bool                 { return e.leader == 0 && e.flip() }
 func (e *erratic) Captures(ident.Group, *Message) bool   { return e.flip() }
 func (e *erratic) HasInterest(*Message) bool             { return e.flip() }
+func (e *erratic) Connected(ident.Conn) bool             { return e.flip() }
 func (e *erratic) NotKept(*Message)                      {}
 func (e *erratic) Execute(ident.Group, *Message)         { e.echo() }
 func (e *erratic) SendStatus(*Message, []byte)           { e.echo() }
@@ -95,6 +96,7 @@ func (e *erratic) message() *Message {
 		{Request: true, Subject: []byte("$JS.API.STREAM.INFO.S"), Reply: []byte("r")},
 		{Request: true, Subject: []byte("$JS.API.STREAM.PURGE.S"), Reply: []byte("r")},
 		{Request: true, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.W"), Reply: []byte("r"), Payload: []byte("2")},
+		{Request: true, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.W"), Reply: []byte("r"), Payload: []byte(shortHeartbeats)},
 		{Request: true, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.W"), Reply: []byte("r"), Payload: []byte("{")},
 	}).Draw(e.t, "message")
 	m.From = ident.Conn(rapid.IntRange(0, 2).Draw(e.t, "connection"))

@@ -31,7 +31,7 @@ import (
 //
 // If no report comes in time, pull requests end with the status "Leadership Change", and the publishes that are known not to be stored get
 // an error. The other messages get no answer, and their clients time out. The error (JetStream's code 10008) would tell a client that its
-// message is not stored, and nobody knows that. Pull requests with heartbeats are suspended instead (outage.go).
+// message is not stored, and nobody knows that. Pull requests with heartbeats or without an expiry are suspended instead (outage.go).
 //
 // All of this needs the client's own server to survive. A client that was connected to the dead leader has to reconnect, and to repeat its
 // requests itself.
@@ -289,7 +289,7 @@ func (r *Relay) refuseDropped(group ident.Group, o *outstanding, why refusal) {
 func (r *Relay) endOrSuspendPulls(group ident.Group, l *queue) {
 	var ended []*keptRequest
 	for _, k := range r.takePulls(l) {
-		if outlastsOutages(k.Subject, &k.owed) && !r.abandoned(k) {
+		if k.outlastsLeader() && !r.abandoned(k) {
 			r.addSuspended(group, k, l.sent.term)
 			k.repeated = true // a leader may have had it
 		} else {
@@ -465,7 +465,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	k := o.requests.byNumber[at.number]
 	switch {
 	case k == nil:
-	case lost, !isDelivery(m) && bytes.HasPrefix(m.Header, serverShutdown) && outlastsOutages(k.Subject, &k.owed):
+	case lost, !isDelivery(m) && bytes.HasPrefix(m.Header, serverShutdown) && k.outlastsLeader():
 		// The request stays outstanding, and step 3 repeats it once the next leader has reported. If the only replica shuts down, that is
 		// the same server after its restart.
 		k.dismissed(m)

@@ -3,11 +3,10 @@ package forward
 import (
 	"bytes"
 	"maps"
-	"math"
 	"slices"
-	"time"
 
 	"weir/model/jsapi"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -17,23 +16,16 @@ import (
 // workers of nats.py for good.
 //
 // So a pull request with heartbeats is suspended instead: it stays on this server without an answer, and goes on when a leader is back. The
-// missing heartbeats tell its client of the outage. A request without heartbeats still fails, because its client would take the silence
-// for an empty queue.
+// missing heartbeats tell its client of the outage. A request with an expiry and no heartbeats still fails, because its client would take
+// the silence for an empty queue.
 //
-// A request that has missed two heartbeats has lapsed. It gets no more messages, because its client may have written it off. But the client
-// may also still count on it: nats.go looks for heartbeats only once it has handled the messages in its buffer. A library that writes a
-// request off unsubscribes or pulls again, and the request is then dropped silently. Otherwise the request ends after the outage, with a
-// status that makes the library ask for the missing messages again.
+// A request without an expiry is suspended if it has lost its leader, because nats.py ignores the 409 and would wait for ever. A new one
+// gets "no responders". A client with a deadline of its own repeats that request, and each suspended repeat would later take a message.
+//
+// This file keeps the suspended requests, and fate.go decides what becomes of each.
 
-const (
-	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
-	lapseMargin = 250 * time.Millisecond
-	// These bound writeOffTime.
-	shortestWriteOff = 1500 * time.Millisecond
-	longestWriteOff  = 10500 * time.Millisecond
-	// outageSweepNanos is the time between two searches for suspended requests that nobody waits for.
-	outageSweepNanos = int64(1e9)
-)
+// outageSweepNanos is the time between two searches for suspended requests that nobody waits for.
+const outageSweepNanos = int64(1e9)
 
 // suspension has the suspended pull requests of one group. They count as kept requests, and share their bound.
 type suspension struct {
@@ -41,8 +33,8 @@ type suspension struct {
 	pulls  requests
 	newest uint64
 	bytes  int
-	// workers has the workers with suspended requests.
-	workers map[worker]lastAsked
+	// pulledAt has the workers with suspended requests, each with the time of its latest pull request.
+	pulledAt map[worker]int64
 	// term is that of the last leader before the outage.
 	term    uint64
 	sweepAt int64
@@ -54,32 +46,19 @@ type worker struct {
 	consumer string
 }
 
-// lastAsked is when a worker has last sent a pull request, and a request for its consumer's info.
-type lastAsked struct {
-	pullAt, infoAt int64
-}
-
 func workerOf(pull *Message) worker {
 	return worker{conn: pull.From, consumer: string(consumerOf(pull.Subject, pullPrefix))}
 }
 
-// outlastsOutages reports whether a request with this subject and body is a pull request that may be suspended.
-func outlastsOutages(subject []byte, pull *jsapi.PullRequest) bool {
-	return pull.IdleHeartbeat > 0 && !pull.NoWait && bytes.HasPrefix(subject, pullPrefix)
+// outlastsOutages reports whether a request with this subject and body is a pull request that may be suspended. lostLeader says that the
+// request has been sent to a leader before.
+func outlastsOutages(subject []byte, pull *jsapi.PullRequest, lostLeader bool) bool {
+	bearsSilence := pull.IdleHeartbeat > 0 || pull.Expires == 0 && lostLeader
+	return bearsSilence && !pull.NoWait && bytes.HasPrefix(subject, pullPrefix)
 }
 
-// heard notes that the client of a pull request begins to count missed heartbeats anew.
-func (m *Message) heard(now int64) {
-	silence := 2*m.heartbeat - min(lapseMargin, m.heartbeat/2)
-	m.lapsesAt = now + min(int64(silence), math.MaxInt64-now)
-}
-
-// writeOffTime returns the time that a client gets to show that it has written a lapsed request off. An application may sleep after the
-// error, and a status during that sleep makes Messages of nats.go ask for two batches, and drop one. But a client that still counts on the
-// request waits as long, so the time is one of the heartbeat intervals that the client has chosen.
-func (m *Message) writeOffTime() time.Duration {
-	return min(max(m.heartbeat, shortestWriteOff), longestWriteOff)
-}
+// outlastsLeader is outlastsOutages for an outstanding request.
+func (k *keptRequest) outlastsLeader() bool { return outlastsOutages(k.Subject, &k.owed, true) }
 
 // inOutage reports whether it is known that a group will have no leader after an election's time.
 func (r *Relay) inOutage(group ident.Group) bool {
@@ -92,7 +71,7 @@ func (r *Relay) suspend(group ident.Group, m *Message, since int64) bool {
 		return false
 	}
 	pull, refusal := r.kept.pulls.Parse(pullBody(m))
-	if refusal != "" || !outlastsOutages(m.Subject, &pull) {
+	if refusal != "" || !outlastsOutages(m.Subject, &pull, m.repeated) {
 		return false
 	}
 	groupBytes := 0
@@ -129,7 +108,7 @@ func (r *Relay) suspendReturned(now int64, group ident.Group, l *queue, m *Messa
 func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o := r.outages[group]
 	if o == nil {
-		o = &suspension{workers: map[worker]lastAsked{}, term: term}
+		o = &suspension{pulledAt: map[worker]int64{}, term: term}
 		r.outages[group] = o
 	}
 	r.queues[group].recovering = true
@@ -145,11 +124,11 @@ func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 // notePull takes note of a pull request that noteAsked has seen before its worker had a suspended one.
 func (o *suspension) notePull(m *Message) {
 	w := workerOf(m)
-	asked := o.workers[w]
+	latest := o.pulledAt[w]
 	if !m.repeated {
-		asked.pullAt = max(asked.pullAt, m.receivedAt())
+		latest = max(latest, m.receivedAt())
 	}
-	o.workers[w] = asked
+	o.pulledAt[w] = latest
 }
 
 // noteQueuedPulls follows the last return of a server. A request that suspendReturned has taken may have been replaced while it was away,
@@ -166,29 +145,15 @@ func (r *Relay) noteQueuedPulls(group ident.Group, l *queue) {
 	}
 }
 
-var consumerInfoPrefix = []byte("$JS.API.CONSUMER.INFO.")
-
 // noteAsked must see each API request for a group when it comes from a client of this server.
 func (r *Relay) noteAsked(group ident.Group, conn ident.Conn, subject []byte) {
 	o := r.outages[group]
-	if o == nil {
+	if o == nil || !bytes.HasPrefix(subject, pullPrefix) {
 		return
 	}
-	for _, prefix := range [...][]byte{pullPrefix, consumerInfoPrefix} {
-		if !bytes.HasPrefix(subject, prefix) {
-			continue
-		}
-		w := worker{conn: conn, consumer: string(consumerOf(subject, prefix))}
-		asked, suspended := o.workers[w]
-		switch {
-		case !suspended:
-			return
-		case bytes.Equal(prefix, pullPrefix):
-			asked.pullAt = r.env.Now()
-		default:
-			asked.infoAt = r.env.Now()
-		}
-		o.workers[w] = asked
+	w := workerOf(&Message{From: conn, Subject: subject})
+	if _, suspended := o.pulledAt[w]; suspended {
+		o.pulledAt[w] = r.env.Now()
 	}
 }
 
@@ -214,67 +179,69 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 	}
 	o.sweepAt = now + outageSweepNanos
 
-	var due []*keptRequest
-	workers := o.workers
-	remaining := map[worker]lastAsked{}
+	type duePull struct {
+		request *keptRequest
+		fate    fate
+	}
+	var due []duePull
+	remaining := map[worker]int64{}
 	for _, number := range o.pulls.numbers() {
 		k := o.pulls.byNumber[number]
-		w := workerOf(&k.Message)
-		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < int64(k.writeOffTime())
-		switch {
-		case r.writtenOff(group, k, workers[w]):
+		pull := r.describe(group, o, k)
+		switch f := pull.fate(now, served); f {
+		case fateWait:
+			remaining[workerOf(&k.Message)] = pull.workerPulledAt
+		case fateDrop:
 			o.bytes -= r.releaseRequest(&o.pulls, number)
-		case served && !justLapsed:
-			o.bytes -= k.cost()
-			due = append(due, r.takeRequest(&o.pulls, number))
 		default:
-			remaining[w] = workers[w]
+			o.bytes -= k.cost()
+			due = append(due, duePull{request: r.takeRequest(&o.pulls, number), fate: f})
 		}
 	}
-	o.workers = remaining
+	o.pulledAt = remaining
 	if len(remaining) == 0 {
 		delete(r.outages, group)
 	}
 
 	// A leader that was only out of reach still has the first attempts.
 	r.withdrawEndedPulls(group, l)
-	for _, k := range due {
-		r.continueSuspended(group, k, workers[workerOf(&k.Message)], o.term == r.env.LeaderTerm(group))
+	for _, d := range due {
+		k := d.request
+		switch d.fate {
+		case fateResume:
+			rest, owed := k.remainder(now, o.term == r.env.LeaderTerm(group), r.env.ClusterVersion())
+			assert.True(owed, "an expired request is not resumed", uint64(group))
+			r.Send(now, group, &rest)
+		case fateTimeOut:
+			r.env.SendStatus(&k.Message, k.timeoutStatus())
+		case fateEndLapsed:
+			r.endLapsed(k)
+		}
 	}
 }
 
-// writtenOff reports whether a client no longer counts on a suspended request.
-func (r *Relay) writtenOff(group ident.Group, k *keptRequest, asked lastAsked) bool {
-	// A library that reconnects keeps its inbox, but asks for a whole batch again.
-	disconnected := k.From != 0 && !r.env.Connected(k.From)
-	if disconnected || !r.env.HasInterest(&k.Message) {
-		return true
+// describe gathers the facts that decide the fate of a suspended request.
+func (r *Relay) describe(group ident.Group, o *suspension, k *keptRequest) suspendedPull {
+	return suspendedPull{
+		heartbeat:      k.heartbeat,
+		lapsesAt:       k.lapsesAt,
+		expiresAt:      k.expiresAt,
+		workerPulledAt: o.pulledAt[workerOf(&k.Message)],
+		indirect:       kindOf(group, &k.Message) != kindPull,
+		disconnected:   k.From != 0 && !r.env.Connected(k.From),
+		unsubscribed:   !r.env.HasInterest(&k.Message),
 	}
-	if kindOf(group, &k.Message) != kindPull {
-		return r.env.Now() >= k.lapsesAt // the client's next request may take another way, and not be seen here
-	}
-	return asked.pullAt >= k.lapsesAt
 }
 
-// continueSuspended sends the rest of a request to the leader, or ends the request if it has expired or lapsed.
-func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, asked lastAsked, sameTerm bool) {
-	now := r.env.Now()
-	rest, owed := k.remainder(now, sameTerm, r.env.ClusterVersion())
-	if owed && now < k.lapsesAt {
-		r.Send(now, group, &rest)
-		return
-	}
-
-	// A timeout would claim an empty queue that no leader has seen. This status is an error to a fetch, and Consume of nats.go counts it like
-	// a timeout.
+// endLapsed ends a lapsed request, so that a library which still counts on the request asks for its messages again.
+func (r *Relay) endLapsed(k *keptRequest) {
+	// A timeout could claim an empty queue that no leader has seen. This status is an error to a fetch, and Consume of nats.go counts it like
+	// a timeout. The count goes first, because the buffer of Messages may have room for only one status.
 	r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
 
-	// consume of nats.js counts that status too, but pulls again only after a timeout. If it has asked for the consumer's info, it has written
-	// the request off, and will ask for a whole batch by itself.
-	if asked.infoAt < k.lapsesAt {
-		k.owed = jsapi.PullRequest{} // nothing may be counted twice
-		r.env.SendStatus(&k.Message, k.timeoutStatus())
-	}
+	// consume of nats.js counts that status too, but pulls again only after a timeout.
+	k.owed = jsapi.PullRequest{} // nothing may be counted twice
+	r.env.SendStatus(&k.Message, k.timeoutStatus())
 }
 
 // forgetSuspended answers the suspended requests of a deleted group, as a new request for it would be answered.
@@ -286,7 +253,7 @@ func (r *Relay) forgetSuspended(group ident.Group) {
 	delete(r.outages, group)
 	for _, number := range o.pulls.numbers() {
 		k := r.takeRequest(&o.pulls, number)
-		if !r.writtenOff(group, k, o.workers[workerOf(&k.Message)]) {
+		if !r.describe(group, o, k).writtenOff(r.env.Now()) {
 			r.env.SendStatus(&k.Message, noResponders)
 		}
 	}

@@ -69,7 +69,7 @@ type Message struct {
 	slowBefore int64
 	// queuedAt is when the message last entered a queue; see lessQueuedTime.
 	queuedAt int64
-	// lapsesAt is when a pull request will have missed two heartbeats (outage.go). It is 0 until the request has been kept.
+	// lapsesAt is when a pull request will have missed two heartbeats (fate.go). It is 0 until the request has been kept.
 	lapsesAt int64
 	// heartbeat is the interval from which lapsesAt follows. The body of a repeated request may name a shorter one.
 	heartbeat time.Duration
