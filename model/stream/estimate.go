@@ -196,6 +196,15 @@ func (e *Estimator) storedSubject(to []byte) []byte {
 	return to
 }
 
+// CertainSubject returns the subject under which the present configuration stores a message, or nil if a transform chooses it at random.
+// The result is valid until the next call of the Estimator.
+func (e *Estimator) CertainSubject(to []byte) []byte {
+	if t := e.transforms.published; t != nil && t.Random() {
+		return nil
+	}
+	return e.storedSubject(to)
+}
+
 // shortScan is the number of subjects that a message may visit and still count as cheap.
 const shortScan = 1024
 

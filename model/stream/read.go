@@ -94,6 +94,9 @@ func (m *Machine) FastBatches() int { return m.fast.Len() }
 // Consumers returns the consumers in a new slice, sorted by name. The states are read-only.
 func (m *Machine) Consumers() []*consumer.State { return m.Locals().Merge(m.consumers.All()) }
 
+// HasConsumers reports whether Consumers would return any.
+func (m *Machine) HasConsumers() bool { return m.consumers.Len()+m.Locals().Unrecorded() > 0 }
+
 // Unconsumed counts the messages that limits have removed from a work queue or interest stream while no consumer had them to do. Like
 // consumer.Outcomes, it is only for monitoring.
 func (m *Machine) Unconsumed() consumer.Tally { return m.remover.Unconsumed() }

@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -70,16 +71,66 @@ func TestOtherEmptyPollsWaitForNoSync(t *testing.T) {
 }
 
 func TestNoWaitEndsIfItsOwnPublishCannotBeDelivered(t *testing.T) {
-	for _, fields := range []string{`,"filter_subject":"s.0"`, `,"max_ack_pending":1`} {
-		c := newLockstep(t, 1, "").caller(0)
-		c.createWorker(fields)
-		c.holdJob()
-		c.publish("s.1", "", "job")
-		begin := c.rig.now.Mono
-		got := c.ask(nextC, noWaitPull, foundNothing)
-		if took := time.Duration(c.rig.now.Mono - begin); got.syncs != 1 || took > 2*lockstepSync {
-			t.Errorf("with %s it waits for %d syncs and %v", fields, got.syncs, took)
+	c := newLockstep(t, 1, "").caller(0)
+	c.createWorker(`,"max_ack_pending":1`)
+	c.holdJob()
+	c.publish("s.1", "", "job")
+	begin := c.rig.now.Mono
+	got := c.ask(nextC, noWaitPull, foundNothing)
+	if took := time.Duration(c.rig.now.Mono - begin); got.syncs != 1 || took > 2*lockstepSync {
+		t.Errorf("it waits for %d syncs and %v", got.syncs, took)
+	}
+}
+
+func TestNoWaitWaitsOnlyForPublishesThatItsConsumerSelects(t *testing.T) {
+	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {
+		c.createWorker(`,"filter_subjects":["s.high","s.urgent"]`)
+		for _, reply := range []string{"", "confirmed"} {
+			c.publish("s.low", reply, "other")
+			c.publish("s.normal", reply, "other")
+			if got := c.ask(nextC, noWaitPull, foundNothing); got.syncs != 0 {
+				t.Errorf("with the reply subject %q, it waits for %d syncs", reply, got.syncs)
+			}
+
+			c.publish("s.urgent", reply, "job")
+			c.publish("s.low", reply, "other")
+			c.ask(nextC, noWaitPull, "job")
 		}
+	})
+}
+
+func TestNoWaitFindsItsPublishWhateverHidesTheSubject(t *testing.T) {
+	long := "s." + strings.Repeat("x", 300)
+	manySubjects := func(c *caller, count int) {
+		for i := range count {
+			c.publish(fmt.Sprint("s.", i), "", "")
+		}
+	}
+	for _, tc := range []struct {
+		name, transform, filter, subject string
+		// then happens between the publish and the fetch.
+		then func(c, other *caller)
+	}{
+		{name: "long subject", filter: long, subject: long},
+		{name: "transform", transform: "t.{{wildcard(1)}}", filter: "t.job", subject: "s.job"},
+		{name: "random transform", transform: "t.{{random(1)}}.{{wildcard(1)}}", filter: "t.*.job", subject: "s.job"},
+		{name: "many own subjects", filter: "s.job", subject: "s.job", then: func(c, _ *caller) { manySubjects(c, 1100) }},
+		{name: "many subjects of others", filter: "s.job", subject: "s.job", then: func(_, other *caller) { manySubjects(other, 4200) }},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			fields := ""
+			if tc.transform != "" {
+				fields = fmt.Sprintf(`,"subject_transform":{"src":"s.*","dest":%q}`, tc.transform)
+			}
+			c := newLockstep(t, 1, fields).caller(0)
+			other := c.neighbour()
+			c.createWorker(fmt.Sprintf(`,"filter_subject":%q`, tc.filter))
+			c.publish(tc.subject, "", "mine")
+			if tc.then != nil {
+				tc.then(c, other)
+			}
+			c.ask(nextC, noWaitPull, "mine")
+		})
 	}
 }
 

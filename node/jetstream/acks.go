@@ -86,7 +86,7 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		r.groups.Propose(g, &c, done)
 	}
 	if c.Kind == command.Nak && c.Delay == 0 {
-		r.noteWrite(g, m.Sender(), c.Consumer)
+		r.noteNak(g, m.Sender(), c.Consumer)
 	}
 	if next && len(m.Reply) > 0 {
 		pull := api.Request{Account: account.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Body: m.Payload, From: m.From}

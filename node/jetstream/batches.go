@@ -47,7 +47,12 @@ func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uin
 	case outcome.Refused != nil:
 		in.sendPubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
-		in.commit(g, confirmedSender(g, m), &command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}, m.Reply)
+		c := command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}
+		in.commit(g, confirmedSender(g, m), &c, m.Reply)
+		r := c.Members()
+		for subject, _, _, ok := r.Next(); ok; subject, _, _, ok = r.Next() {
+			in.notePublish(g, m.Sender(), subject)
+		}
 	case len(m.Reply) > 0 && !config.NoAck:
 		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
@@ -160,6 +165,7 @@ func (in *ingest) publishFast(g *multiraft.Group, m *bridge.Message, originalRep
 		}
 	}
 	in.groups.ProposeFor(g, confirmedSender(g, m), &c, reply, size)
+	in.notePublish(g, m.Sender(), m.Subject)
 	in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 }
 

@@ -1,13 +1,28 @@
 package jetstream
 
 import (
+	"bytes"
+	"slices"
+
+	"weir/model/subject"
 	"weir/node/internal/limits"
 	"weir/node/multiraft"
 	"weir/spec/ident"
 )
 
-// A fetch with no_wait has to see the publishes and NAKs of its own connection, and must not wait for those of others
-// (internal/delivery/nowait.go). So the leader remembers which batch holds the latest such write of each connection.
+// A fetch with no_wait has to see the publishes and NAKs of its own connection (internal/delivery/nowait.go). It must not wait for those of
+// others, nor for publishes that its consumer does not select. So the leader remembers which batch holds the latest such write of each
+// connection, and the subjects of the latest publishes. A publish whose subject is not known counts for every consumer.
+
+const (
+	// rememberedSubjects is the number of subjects that a server remembers, and rememberedBytes the greatest length of each.
+	rememberedSubjects = 4096
+	rememberedBytes    = 200
+	// fetchComparisons is how many pairs of a subject and a filter one fetch may compare.
+	fetchComparisons = 1024
+	// sweepWriters is the least number of new writers between two sweeps.
+	sweepWriters = 1024
+)
 
 // writer is a connection that writes to a stream.
 type writer struct {
@@ -18,47 +33,110 @@ type writer struct {
 	consumer uint64
 }
 
-// ownWrites holds the latest batch of each writer. Decided batches are swept out, so the backlogs of proposals bound its size.
-type ownWrites struct {
-	batches map[writer]uint64
-	// sweepAt is the size of batches at which the next sweep is due.
-	sweepAt int
-	// last and lastBatch repeat the latest entry, which spares a run of publishes the map.
-	last      writer
-	lastBatch uint64
+// write is the latest of a writer's consecutive publishes to one subject, or a NAK. The zero value stands for none.
+type write struct {
+	batch uint64
+	// subject is the number of its rememberedSubject, or 0 if it has none.
+	subject uint64
 }
 
-// sweepWriters is the least number of new writers between two sweeps.
-const sweepWriters = 1024
+// rememberedSubject is the stored subject of a write, and leads to the writer's write before that.
+type rememberedSubject struct {
+	previous write
+	length   int
+	buffer   [rememberedBytes]byte
+}
 
-// noteWrite follows the proposal of a publish or an undelayed NAK.
-func (s *shared) noteWrite(g *multiraft.Group, client, consumer uint64) {
+func (r *rememberedSubject) text() []byte { return r.buffer[:r.length] }
+
+// ownWrites holds the latest write of each writer. Decided batches are swept out, so the backlogs of proposals bound its size.
+type ownWrites struct {
+	latest map[writer]write
+	// sweepAt is the size of latest at which the next sweep is due.
+	sweepAt int
+	// last and lastWrite repeat the newest entry, which spares a run of publishes the map.
+	last      writer
+	lastWrite write
+	// subjects is a ring. Its entries are numbered from 1 to newestSubject.
+	subjects      []rememberedSubject
+	newestSubject uint64
+}
+
+// subjectOf returns the subject of a write, or nil if that is not known.
+func (o *ownWrites) subjectOf(w write) *rememberedSubject {
+	if w.subject == 0 || o.newestSubject-w.subject >= rememberedSubjects {
+		return nil
+	}
+	return &o.subjects[(w.subject-1)%rememberedSubjects]
+}
+
+// remember returns the number for the subject of a writer's next publish, or 0 if the subject is empty or too long.
+func (o *ownWrites) remember(w writer, text []byte) uint64 {
+	if len(text) == 0 || len(text) > rememberedBytes {
+		return 0
+	}
+	previous := o.lastWrite
+	if w != o.last {
+		previous = o.latest[w]
+	}
+	if r := o.subjectOf(previous); r != nil && bytes.Equal(r.text(), text) {
+		return previous.subject
+	}
+
+	if len(o.subjects) < rememberedSubjects {
+		o.subjects = append(o.subjects, rememberedSubject{})
+	}
+	r := &o.subjects[o.newestSubject%rememberedSubjects]
+	r.previous = previous
+	r.length = copy(r.buffer[:], text)
+	o.newestSubject++
+	return o.newestSubject
+}
+
+// notePublish follows the proposal of a message that a client has published to a subject.
+func (s *shared) notePublish(g *multiraft.Group, client uint64, to []byte) {
+	var stored []byte
+	mayBeTransformedAnew := g.Stream.ConfigVersion() < g.Entry.Version
+	if g.Stream.HasConsumers() && !mayBeTransformedAnew {
+		stored = g.Stream.Estimator().CertainSubject(to)
+	}
+	s.noteWrite(g, writer{group: g.ID, client: client}, stored)
+}
+
+// noteNak follows the proposal of an undelayed NAK.
+func (s *shared) noteNak(g *multiraft.Group, client, consumer uint64) {
+	s.noteWrite(g, writer{group: g.ID, client: client, consumer: consumer}, nil)
+}
+
+func (s *shared) noteWrite(g *multiraft.Group, w writer, storedSubject []byte) {
+	if w.client == 0 {
+		return
+	}
 	o := &s.ownWrites
-	w := writer{group: g.ID, client: client, consumer: consumer}
-	batch := g.Replica.Proposals.Newest()
-	if client == 0 || w == o.last && batch == o.lastBatch {
+	next := write{batch: g.Replica.Proposals.Newest(), subject: o.remember(w, storedSubject)}
+	if w == o.last && next == o.lastWrite {
 		return
 	}
 
-	if len(o.batches) >= o.sweepAt {
+	if len(o.latest) >= o.sweepAt {
 		s.sweepWrites()
 	}
-	o.batches[w] = batch
-	o.last, o.lastBatch = w, batch
+	o.latest[w] = next
+	o.last, o.lastWrite = w, next
 }
 
 // sweepWrites forgets the writers whose batches are decided.
 func (s *shared) sweepWrites() {
 	o := &s.ownWrites
-	if o.batches == nil {
-		o.batches = map[writer]uint64{}
+	if o.latest == nil {
+		o.latest = map[writer]write{}
 	}
-	for w, batch := range o.batches { // order-free: each entry is judged by itself
-		if !s.undecided(w.group, batch) {
-			delete(o.batches, w)
+	for w, latest := range o.latest { // order-free: each entry is judged by itself
+		if !s.undecided(w.group, latest.batch) {
+			delete(o.latest, w)
 		}
 	}
-	o.sweepAt = 2*len(o.batches) + sweepWriters
+	o.sweepAt = 2*len(o.latest) + sweepWriters
 }
 
 // undecided reports whether a batch of a stream that is led here has yet to be applied or dropped.
@@ -73,10 +151,30 @@ func (s *shared) undecided(id ident.Group, batch uint64) bool {
 
 func (d *deliveries) Undecided(id ident.Group, batch uint64) bool { return d.undecided(id, batch) }
 
-func (d *deliveries) LastWrite(id ident.Group, consumer, client uint64) uint64 {
-	publish := d.ownWrites.batches[writer{group: id, client: client}]
-	nak := d.ownWrites.batches[writer{group: id, client: client, consumer: consumer}]
-	return max(publish, nak)
+func (d *deliveries) LastWrite(id ident.Group, consumer, client uint64, filters []string) uint64 {
+	nak := d.ownWrites.latest[writer{group: id, client: client, consumer: consumer}]
+	return max(d.lastPublish(id, client, filters), nak.batch)
+}
+
+// lastPublish returns the latest batch with a publish of a client that filters may select. If there is none, it returns 0 or a decided batch.
+func (d *deliveries) lastPublish(id ident.Group, client uint64, filters []string) uint64 {
+	publish := d.ownWrites.latest[writer{group: id, client: client}]
+	if len(filters) == 0 {
+		return publish.batch
+	}
+
+	for range fetchComparisons / len(filters) {
+		stored := d.ownWrites.subjectOf(publish)
+		if stored == nil || !d.undecided(id, publish.batch) {
+			break
+		}
+		selected := slices.ContainsFunc(filters, func(filter string) bool { return subject.Matches(stored.text(), filter) })
+		if selected {
+			break
+		}
+		publish = stored.previous
+	}
+	return publish.batch
 }
 
 func (d *deliveries) TooManyParked(id ident.Group, consumer string) {

@@ -170,7 +170,6 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 	// Backpressure is applied last, so that the backlog includes this message.
 	defer in.slowDown(g, m)
 	if in.publishInBatch(g, m, size) {
-		in.noteWrite(g, m.Sender(), 0)
 		return true
 	}
 
@@ -183,7 +182,7 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
 		Publisher: from.Publisher, Sender: from.Sender,
 	})
-	in.noteWrite(g, m.Sender(), 0)
+	in.notePublish(g, m.Sender(), m.Subject)
 
 	// Applying some headers takes a scan of many subjects. The stream then pauses afterwards, to leave time for the other accounts.
 	if in.accounts.Shared() {

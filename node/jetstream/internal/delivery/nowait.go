@@ -11,8 +11,9 @@ import (
 // A client that publishes a message, or gives one back with a NAK, expects its next fetch to find that message. But the consumer shows the
 // message only after a sync, so a request with no_wait would get "No Messages", and a program that drains a queue would stop early.
 //
-// Such a request is therefore parked until the earlier writes of its own connection are applied. A parked request is not in the queue, and
-// no Deliver counts on it. So it can still get "No Messages" at any moment, without leaving a delivery behind that nobody takes.
+// Such a request is therefore parked until the earlier writes of its own connection are applied, if they could give its consumer a
+// message. A parked request is not in the queue, and no Deliver counts on it. So it can still get "No Messages" at any moment, without
+// leaving a delivery behind that nobody takes.
 //
 // If the writes bring messages, the request joins the queue. There it must not wait for anything but a Deliver, because its client would time
 // out where "No Messages" was a correct answer. So it gets that answer if the consumer is blocked, if its time is over, or if the leader changes.
@@ -26,9 +27,9 @@ const parkedMax = 512
 
 // WritesEnv is the part of Env that knows which writes are not applied yet.
 type WritesEnv interface {
-	// LastWrite returns the latest batch with a publish of a client, or with its undelayed NAK for the consumer. It may return 0 for a
-	// batch that is decided.
-	LastWrite(group ident.Group, id, client uint64) (batch uint64)
+	// LastWrite returns the latest batch with a publish of a client that filters may select, or with the client's undelayed NAK for the
+	// consumer. Without filters, every publish counts. It may return 0 for a batch that is decided.
+	LastWrite(group ident.Group, id, client uint64, filters []string) (batch uint64)
 	// Undecided reports whether a batch has yet to be applied or dropped.
 	Undecided(group ident.Group, batch uint64) bool
 	// TooManyParked reports that a request cannot wait for its write, because the consumer has reached its limit of parked requests.
@@ -43,8 +44,13 @@ type ownWrite struct {
 
 // ownWriteOf returns the write for a request that a client makes now.
 func (p *puller) ownWriteOf(client uint64) ownWrite {
-	k := p.consumer.key
-	return ownWrite{batch: p.env.LastWrite(k.group, k.id, client), until: after(p.now, int64(ownWriteWait))}
+	c := p.consumer
+	var filters []string
+	updating := c.credit.barred > 0 // the update may change the filters
+	if state := c.state(); state != nil && !updating {
+		filters = state.Filters()
+	}
+	return ownWrite{batch: p.env.LastWrite(c.key.group, c.key.id, client, filters), until: after(p.now, int64(ownWriteWait))}
 }
 
 // awaits reports whether a write is still worth waiting for.

@@ -179,7 +179,9 @@ func (w *fakeWorld) ProposeLazily(group ident.Group, c *command.Command) bool {
 
 func (w *fakeWorld) NewestBatch(ident.Group) uint64 { return w.index + 1 }
 
-func (w *fakeWorld) LastWrite(_ ident.Group, _, client uint64) uint64 { return w.writes[client] }
+func (w *fakeWorld) LastWrite(_ ident.Group, _, client uint64, _ []string) uint64 {
+	return w.writes[client]
+}
 
 func (w *fakeWorld) Undecided(_ ident.Group, batch uint64) bool { return batch > w.decided }
 
