@@ -22,6 +22,10 @@ import (
 // dividedMessages is the number of messages that are divided at a time. Requests without max_bytes have as many in flight.
 const dividedMessages = 2 * DeliverBatchMax
 
+// runsInFlightMax takes the place of InFlightMax while a bounded request waits. It is higher, because the runs of a large fleet are short.
+// The requests beyond it keep their shares, and get them with the next sync.
+const runsInFlightMax = 256
+
 // share is the number of messages that a request gets in a division.
 type share struct {
 	request *request
@@ -103,7 +107,7 @@ func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 		} else {
 			goOn = c.propose(nil, count, 0)
 		}
-		if !goOn || len(c.proposals) == InFlightMax {
+		if !goOn || len(c.proposals) == runsInFlightMax {
 			return
 		}
 		spare -= count
@@ -122,15 +126,12 @@ func (p *puller) divisible(state consumer.Ahead, available uint64) int {
 // divide shares out messages among the first requests of the queue. The result is valid until the next call.
 func (p *puller) divide(messages int) []share {
 	shares := p.shares[:0]
-	bounded := 0
 	for _, r := range p.waiting.all() {
-		if len(shares) == messages || bounded == InFlightMax {
+		if len(shares) == messages {
 			break
 		}
 		count := p.appetite(r)
-		if r.bounded {
-			bounded++
-		} else if p.waiting.bounded > WaitingDefaultMax {
+		if !r.bounded && p.waiting.bounded > WaitingDefaultMax {
 			count = 1 // each further message would have to search the whole queue for this request
 		}
 		shares = append(shares, share{request: r, count: count})

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -142,5 +143,33 @@ func TestNakInTheLogCostsHeadersOnlyNoConsumerSequence(t *testing.T) {
 	}
 	if used := w.states[0].Delivered().Consumer; used != 1 {
 		t.Errorf("one delivery has used %d consumer sequences", used)
+	}
+}
+
+func TestBurstReachesEveryWorkerOfAFleet(t *testing.T) {
+	for _, policy := range []string{"", "overflow", "prioritized"} {
+		for _, workers := range []int{InFlightMax + 1, runsInFlightMax + 50} {
+			config, body := `"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":-1`, `{"batch":1000,"max_bytes":100000}`
+			if policy != "" {
+				config += fmt.Sprintf(`,"priority_groups":["g"],"priority_policy":%q`, policy)
+				body = `{"batch":1000,"max_bytes":100000,"group":"g"}`
+			}
+			w := worldWith(t, config)
+			for i := range workers {
+				w.proposeFor(fmt.Sprint("worker", i), body)
+			}
+			for range workers {
+				w.publish(fakeMessage{subject: "a.b"})
+			}
+			w.commit()
+
+			busy := map[string]bool{}
+			for _, m := range w.sent {
+				busy[m.to] = m.reply != ""
+			}
+			if len(w.sent) != workers || len(busy) != workers {
+				t.Errorf("policy %q: %d messages reach %d of %d workers", policy, len(w.sent), len(busy), workers)
+			}
+		}
 	}
 }

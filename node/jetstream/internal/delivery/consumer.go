@@ -46,7 +46,7 @@ type activeConsumer struct {
 	survey  survey
 	// reservedChecked says that expediteReserved has dealt with the present reserved messages, under the present configurations.
 	reservedChecked bool
-	// proposals are those in flight, InFlightMax at most. Requests do not expire while there are any, because they may
+	// proposals are those in flight; see saturated. Requests do not expire while there are any, because they may
 	// bring messages for them.
 	proposals []proposal
 	// active is when a client last showed interest, or until when it may be busy with a message.
@@ -167,11 +167,11 @@ func (c *activeConsumer) promised() int {
 // saturated reports whether enough Delivers are under way.
 func (c *activeConsumer) saturated() bool {
 	n := len(c.proposals)
-	if n == InFlightMax {
-		return true
-	}
 	if c.pull.waiting.bounded > 0 {
-		return c.promised() >= dividedMessages
+		return n >= runsInFlightMax || c.promised() >= dividedMessages
+	}
+	if n >= InFlightMax {
+		return true
 	}
 	// Two are allowed whatever their size, so that the next Deliver can be proposed while the first is being committed.
 	return n >= 2 && c.promised() >= DeliverBatchMax

@@ -135,7 +135,7 @@ func (p *puller) proposeRuns(state consumer.Ahead, messages int) {
 	messages = c.allowed(state, messages)
 
 	var short *request // the latest request that wants more than its run
-	for range min(max(groupScanMax/p.waiting.len(), 1), InFlightMax) {
+	for range min(max(groupScanMax/p.waiting.len(), 1), runsInFlightMax) {
 		if messages <= 0 {
 			return
 		}
@@ -144,7 +144,6 @@ func (p *puller) proposeRuns(state consumer.Ahead, messages int) {
 			return
 		}
 
-		equals = min(equals, InFlightMax-len(c.proposals))
 		count := min((messages+equals-1)/equals, p.appetite(r), int(min(p.allowance(r), DeliverBatchMax)))
 		before := c.promised()
 		goOn := p.proposeAlone(r, count)
