@@ -7,9 +7,10 @@ import (
 	"weir/spec/assert"
 )
 
-// Audit asserts the invariants of the relay and of the local consumers.
+// Audit asserts the invariants of the relay, the dispatcher and the local consumers.
 func (s *Service) Audit() {
 	s.forwarder.Relay.Audit()
+	s.deliveries.dispatcher.Audit()
 	s.deliveries.locals.audit()
 }
 
