@@ -336,7 +336,7 @@ func TestContinuedPullGetsAHeartbeatAtOnce(t *testing.T) {
 
 func TestPullEndsIfNoLeaderCanBeElected(t *testing.T) {
 	f := newFailover(t, 3, "")
-	f.pull(`{"batch":1}`)
+	f.pull(pullWithExpiry)
 	third := f.bystander()
 	f.kill(third)
 	f.kill(f.leader)
