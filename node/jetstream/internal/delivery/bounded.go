@@ -72,7 +72,8 @@ func (p *puller) proposeTurn(state consumer.Ahead, r *request, count int) {
 func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 	c := p.consumer
 	promised := c.promised()
-	spare := p.divisible(state, available) - promised
+	divisible := p.divisible(state, available)
+	spare := min(divisible, dividedMessages) - promised
 	if p.waiting.len() == 1 && promised == 0 {
 		spare = DeliverBatchMax // nobody else waits, so the request may also have what is stored or acknowledged before its Deliver
 	}
@@ -82,7 +83,7 @@ func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 	spare = c.allowed(state, spare)
 
 	// The messages in flight are divided too. Otherwise a request that is about to get one message would lose its share of a burst.
-	shares := p.divide(promised + spare)
+	shares := p.divide(promised+spare, sharers(p.waiting.bounded, divisible))
 	common := -c.promisedInCommon()
 	for _, s := range shares {
 		if !s.request.bounded {
@@ -114,24 +115,33 @@ func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 	}
 }
 
-// divisible returns how many of the available messages to divide. It respects max_ack_pending, because the first request would otherwise
+// divisible returns how many of the available messages can be divided. It respects max_ack_pending, because the first request would otherwise
 // get all the messages that this limit allows, and leave the other workers idle.
 func (p *puller) divisible(state consumer.Ahead, available uint64) int {
 	c := p.consumer
 	redeliveries := max(state.NumQueued(), c.unblocked.due)
 	room := max(int(state.Room()), c.promised()+c.unblocked.room)
-	return int(min(available, uint64(redeliveries+room), dividedMessages))
+	return int(min(available, uint64(redeliveries+room)))
 }
 
-// divide shares out messages among the first requests of the queue. The result is valid until the next call.
-func (p *puller) divide(messages int) []share {
+// sharers returns how many of the waiting requests get a run in one division. If the messages last for more divisions, the others can wait
+// for those. That keeps the runs long, and so spares syncs.
+func sharers(waiting, divisible int) int {
+	return max(waiting*dividedMessages/max(divisible, dividedMessages), InFlightMax)
+}
+
+// divide shares out messages among the first requests of the queue, of which at most runs are bounded. The result is valid until the next
+// call.
+func (p *puller) divide(messages, runs int) []share {
 	shares := p.shares[:0]
 	for _, r := range p.waiting.all() {
-		if len(shares) == messages {
+		if len(shares) == messages || runs == 0 {
 			break
 		}
 		count := p.appetite(r)
-		if !r.bounded && p.waiting.bounded > WaitingDefaultMax {
+		if r.bounded {
+			runs--
+		} else if p.waiting.bounded > WaitingDefaultMax {
 			count = 1 // each further message would have to search the whole queue for this request
 		}
 		shares = append(shares, share{request: r, count: count})

@@ -146,30 +146,51 @@ func TestNakInTheLogCostsHeadersOnlyNoConsumerSequence(t *testing.T) {
 	}
 }
 
+// fleetWorld returns a consumer with a priority policy, whose workers with max_bytes wait when a burst of messages arrives.
+func fleetWorld(t *testing.T, policy string, workers, messages int) *fakeWorld {
+	config, body := `"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":-1`, `{"batch":1000,"max_bytes":100000}`
+	if policy != "" {
+		config += fmt.Sprintf(`,"priority_groups":["g"],"priority_policy":%q`, policy)
+		body = `{"batch":1000,"max_bytes":100000,"group":"g"}`
+	}
+	w := worldWith(t, config)
+	for i := range workers {
+		w.proposeFor(fmt.Sprint("worker", i), body)
+	}
+	for range messages {
+		w.publish(fakeMessage{subject: "a.b"})
+	}
+	return w
+}
+
 func TestBurstReachesEveryWorkerOfAFleet(t *testing.T) {
 	for _, policy := range []string{"", "overflow", "prioritized"} {
-		for _, workers := range []int{InFlightMax + 1, runsInFlightMax + 50} {
-			config, body := `"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":-1`, `{"batch":1000,"max_bytes":100000}`
-			if policy != "" {
-				config += fmt.Sprintf(`,"priority_groups":["g"],"priority_policy":%q`, policy)
-				body = `{"batch":1000,"max_bytes":100000,"group":"g"}`
-			}
-			w := worldWith(t, config)
-			for i := range workers {
-				w.proposeFor(fmt.Sprint("worker", i), body)
-			}
-			for range workers {
-				w.publish(fakeMessage{subject: "a.b"})
-			}
+		for _, c := range []struct{ workers, messages int }{
+			{workers: InFlightMax + 1, messages: InFlightMax + 1},
+			{workers: runsInFlightMax + 50, messages: runsInFlightMax + 50},
+			{workers: 200, messages: 2 * dividedMessages},
+		} {
+			w := fleetWorld(t, policy, c.workers, c.messages)
 			w.commit()
 
 			busy := map[string]bool{}
 			for _, m := range w.sent {
-				busy[m.to] = m.reply != ""
+				busy[m.to] = true
 			}
-			if len(w.sent) != workers || len(busy) != workers {
-				t.Errorf("policy %q: %d messages reach %d of %d workers", policy, len(w.sent), len(busy), workers)
+			if len(w.sent) != c.messages || len(busy) != c.workers {
+				t.Errorf("policy %q: %d of %d messages reach %d of %d workers", policy, len(w.sent), c.messages, len(busy), c.workers)
 			}
+		}
+	}
+}
+
+func TestBacklogOfAFleetFillsASync(t *testing.T) {
+	for _, policy := range []string{"", "overflow"} {
+		w := fleetWorld(t, policy, 500, 4*dividedMessages)
+		w.dispatcher.Flush(w.now)
+		w.applyEntry()
+		if len(w.sent) != dividedMessages {
+			t.Errorf("policy %q: one sync carries %d messages, want %d", policy, len(w.sent), dividedMessages)
 		}
 	}
 }

@@ -127,8 +127,9 @@ func (p *puller) pumpGroup(state consumer.Ahead, available uint64) {
 }
 
 // proposeRuns divides messages among the requests that the priority policy serves, and proposes a Deliver for each of them.
-func (p *puller) proposeRuns(state consumer.Ahead, messages int) {
+func (p *puller) proposeRuns(state consumer.Ahead, divisible int) {
 	c := p.consumer
+	messages := min(divisible, dividedMessages)
 	if !p.measureHeaders(state, messages) {
 		return
 	}
@@ -144,6 +145,8 @@ func (p *puller) proposeRuns(state consumer.Ahead, messages int) {
 			return
 		}
 
+		served := len(c.proposals)
+		equals = min(equals, max(sharers(served+equals, divisible)-served, 1))
 		count := min((messages+equals-1)/equals, p.appetite(r), int(min(p.allowance(r), DeliverBatchMax)))
 		before := c.promised()
 		goOn := p.proposeAlone(r, count)
