@@ -16,22 +16,24 @@ import (
 	"testing"
 	"time"
 
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
-// tutorialStep is a command of the tutorial, with the lines of output that the page shows.
-type tutorialStep struct {
+// shownCommand is a command of the tutorial or the README, with the lines of output that the page shows.
+type shownCommand struct {
 	command string
 	output  []string
 }
 
-func readTutorial(t *testing.T) (steps []tutorialStep) {
+// readCommands returns the commands of a page that follow a prompt.
+func readCommands(t *testing.T, page string) (steps []shownCommand) {
 	inOutput := false
-	for line := range strings.Lines(string(must(os.ReadFile("../../docs/tutorial.md"))(t))) {
+	for line := range strings.Lines(string(must(os.ReadFile(page))(t))) {
 		text := strings.TrimSpace(line)
 		switch {
 		case strings.HasPrefix(line, "    $ "):
-			steps = append(steps, tutorialStep{command: strings.TrimPrefix(text, "$ ")})
+			steps = append(steps, shownCommand{command: strings.TrimPrefix(text, "$ ")})
 			inOutput = true
 		case text == "" || text == "...":
 		case !strings.HasPrefix(line, "    "):
@@ -48,11 +50,11 @@ var (
 	// variesByRun finds dates, times of day, durations, server names, ports, process IDs and the lag of a replica.
 	variesByRun = regexp.MustCompile(`\d{4}-\d\d-\d\d|\d\d:\d\d:\d\d|([\d.]+(ns|µs|ms|s|m))+\b|\bn\d\b|:\d{4,5}|pid \d+|\d+ operations?`)
 	// variesByVersion finds the counts, times and hashes of a simulation.
-	variesByVersion = regexp.MustCompile(`\b[0-9a-f]{16}\b|\d[\dms]*`)
+	variesByVersion = regexp.MustCompile(`\b[0-9a-f]{16}\b|\d[\d.ms]*`)
 )
 
 // missingLine returns a line that the page shows and the real output lacks, or "". The order is free, because that of replicas varies.
-func (s *tutorialStep) missingLine(output string) string {
+func (s *shownCommand) missingLine(output string) string {
 	varies := variesByRun
 	if strings.HasPrefix(s.command, "weir sim ") {
 		varies = variesByVersion
@@ -123,6 +125,26 @@ func (term *shellSession) run(command string) (output string, succeeded bool) {
 	}
 }
 
+// writeTutorialPlan saves the plan of the tutorial, as its reader does.
+func writeTutorialPlan(t *testing.T, dir string) {
+	_, plan, _ := strings.Cut(string(must(os.ReadFile("../../docs/tutorial.md"))(t)), "```yaml\n")
+	plan, _, _ = strings.Cut(plan, "```")
+	succeed(t, os.WriteFile(filepath.Join(dir, "failover.yaml"), []byte(plan), 0o600))
+}
+
+func TestTutorialSimulatesAFailover(t *testing.T) {
+	gate.Only(t, "simulates a whole run")
+	dir := t.TempDir()
+	writeTutorialPlan(t, dir)
+	steps := readCommands(t, "../../docs/tutorial.md")
+	step := steps[len(steps)-1]
+
+	output, succeeded := openTerminal(t, dir).run(step.command)
+	if missing := step.missingLine(output); !succeeded || missing != "" {
+		t.Errorf("%s\nsucceeded: %v; missing line: %q; output:\n%s", step.command, succeeded, missing, output)
+	}
+}
+
 // TestManualTutorial types the commands of the tutorial, and compares their output with the page. Only the ports are different.
 func TestManualTutorial(t *testing.T) {
 	soak.Only(t, soak.Elections)
@@ -130,7 +152,7 @@ func TestManualTutorial(t *testing.T) {
 		t.Skip("the nats tool is not installed; run make manual")
 	}
 
-	steps := readTutorial(t)
+	steps := readCommands(t, "../../docs/tutorial.md")
 	if len(steps) < 2 || steps[0].command != "weir cluster" {
 		t.Fatalf("the tutorial does not begin with weir cluster: %q", steps)
 	}
@@ -142,6 +164,7 @@ func TestManualTutorial(t *testing.T) {
 	dir := t.TempDir()
 	succeed(t, os.Mkdir(filepath.Join(dir, "data"), 0o755))
 	succeed(t, os.Symlink(cluster.dir, filepath.Join(dir, "data", "cluster")))
+	writeTutorialPlan(t, dir)
 	term := openTerminal(t, dir)
 	urls := strings.NewReplacer("nats://127.0.0.1:4222", cluster.urls[0], "nats://127.0.0.1:4223", cluster.urls[1], "nats://127.0.0.1:4224", cluster.urls[2])
 
@@ -160,7 +183,7 @@ func TestManualTutorial(t *testing.T) {
 			}
 		}
 	}
-	if page := must(os.ReadFile(filepath.Join(dir, "run.html")))(t); !strings.Contains(string(page), "<title>Weir, seed 17</title>") {
-		t.Error("run.html does not show seed 17")
+	if page := must(os.ReadFile(filepath.Join(dir, "run.html")))(t); !strings.Contains(string(page), "<title>Weir, seed 2</title>") {
+		t.Error("run.html does not show seed 2")
 	}
 }

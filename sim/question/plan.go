@@ -12,7 +12,7 @@ import (
 )
 
 // Setup is the time that servers get to form a cluster and create the streams. The clock of a question begins at the first multiple of it at
-// which all streams are served, so that its times are easy to find in the explorer.
+// which all streams are served.
 const Setup = 10 * time.Second
 
 // SetupTimeout ends a set-up that is stuck. On the slowest network and disks, each stream and consumer takes several seconds.

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
@@ -96,6 +97,30 @@ func TestExplorerOpensAFailedPlanAtItsFaults(t *testing.T) {
 			t.Errorf("OpensAtFaults is not %t for\n%s", want, text)
 		}
 	}
+}
+
+func TestExplorerHasTheClockOfTheTimeline(t *testing.T) {
+	gate.Only(t, "simulates a whole run")
+	q, err := question.Parse([]byte("servers: 1\nduration: 2s\nclients: [{publish: A, start: 1s, messages: 1}]"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	recorded, _ := recording.Run(q.Plan(0), sim.Options{})
+	calls := recorded.Calls.Call
+	if shown := time.Duration(calls[len(calls)-1] - recorded.Zero); shown.Truncate(time.Second) != time.Second {
+		t.Errorf("the publish of a client that starts at 1s is shown at %v", shown)
+	}
+}
+
+func TestTimelineNamesTheFirstExhaustedJob(t *testing.T) {
+	const plan = `
+servers: 1
+duration: 2s
+clients:
+  - {publish: A, start: 1s, messages: 3}
+  - {consume: A, nak: 100%, max_deliver: 2}`
+	expectOutput(t, Options{Plan: planFile(t, plan), Replay: "0"}, 0, `missed because of max_deliver +3\n`,
+		` 1\.\d+s +consume A +message 1 of publish A is the first to exhaust max_deliver \(deliveries: 2 ended [^\n]*, 0 lost on the way\)\n\n`)
 }
 
 func TestAnswerNamesReplicasAndClientsAndFoldsRepeatedErrors(t *testing.T) {

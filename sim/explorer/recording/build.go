@@ -66,6 +66,7 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	b.calls(result.Seen)
 	if answer, ok := result.Seen.Answer.(*question.Answer); ok {
 		b.callsOfQuestion(answer)
+		out.Zero = int64(answer.Began)
 		failedAtEnd := len(out.Findings) > 0 && (out.Findings[0].At == 0 || out.Findings[0].At == out.End)
 		out.OpensAtFaults = failedAtEnd && answer.Figures != nil && answer.Struck > 0
 	}

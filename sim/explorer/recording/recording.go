@@ -39,6 +39,8 @@ type Recording struct {
 	Logs     Logs       `json:"logs"`
 	Calls    Calls      `json:"calls"`
 
+	// Zero is the virtual time that the page shows as 0. The clock of a user's plan starts there, after the cluster is set up.
+	Zero int64 `json:"zero,omitempty"`
 	// OpensAtFaults is set for a user's plan that has failed only in its final count, where there is nothing to see.
 	OpensAtFaults bool `json:"opensAtFaults,omitempty"`
 	// Renumbered is nil if all terms are the real ones.

@@ -93,11 +93,11 @@ function hover(page, tip, event) {
     const lost = m.arrives[i] < 0, took = lost ? "lost" : `${((m.arrives[i] - m.sent[i]) / MS).toFixed(2)} ms`;
     tip.replaceChildren(make("b", {}, `${run.laneName(m.from[i])} → ${run.laneName(m.to[i])}`), ` ${took}`, make("br"), run.texts[m.text[i]]);
   } else if (found.faults) {
-    tip.replaceChildren(...found.faults.map(f => make("div", {}, make("b", {}, clockText(f.at)), ` ${f.text}`)));
+    tip.replaceChildren(...found.faults.map(f => make("div", {}, make("b", {}, run.clock(f.at)), ` ${f.text}`)));
   } else if (found.call) {
-    tip.replaceChildren(make("b", {}, run.laneName(found.call.lane)), ` ${clockText(found.call.call, 6)}`, make("br"), found.call.text);
+    tip.replaceChildren(make("b", {}, run.laneName(found.call.lane)), ` ${run.clock(found.call.call, 6)}`, make("br"), found.call.text);
   } else {
-    tip.replaceChildren(make("b", {}, run.laneName(run.lane[found.event])), ` ${clockText(run.at[found.event], 6)}`, make("br"), run.eventText(found.event));
+    tip.replaceChildren(make("b", {}, run.laneName(run.lane[found.event])), ` ${run.clock(run.at[found.event], 6)}`, make("br"), run.eventText(found.event));
   }
   tip.style.left = `${Math.min(event.offsetX + 14, view.width - 330)}px`;
   tip.style.top = `${event.offsetY + 16}px`;

@@ -55,8 +55,9 @@ class Diagram {
   axis() {
     const c = this.context, { view, colours } = this, step = niceStep(view.span / Math.max((view.width - LANE.label) / 130, 1));
     const digits = Math.max(0, Math.min(6, Math.ceil(-Math.log10(step / SECOND) - 1e-9)));
+    const { zero } = view.run;
     c.textAlign = "center";
-    for (let t = Math.ceil(Math.max(view.from, 0) / step) * step; t <= view.to; t += step) {
+    for (let t = zero + Math.ceil((Math.max(view.from, 0) - zero) / step) * step; t <= view.to; t += step) {
       const x = Math.round(view.x(t)) + 0.5;
       if (x < LANE.label) continue;
       c.strokeStyle = colours.line;
@@ -66,7 +67,7 @@ class Diagram {
       c.lineTo(x, view.height);
       c.stroke();
       c.fillStyle = colours.soft;
-      if (x > LANE.label + 20 && x < view.width - 24) c.fillText(clockText(t, digits), x, 12);
+      if (x > LANE.label + 20 && x < view.width - 24) c.fillText(view.run.clock(t, digits), x, 12);
     }
   }
 

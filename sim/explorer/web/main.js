@@ -21,7 +21,15 @@ class Page {
     this.resize();
     if (this.run.findings.some(f => f.at)) this.jump();
     else if (before?.run.plan.seed === this.run.plan.seed) this.compare(before);
+    else if (this.run.zero && this.run.calls.length) this.showClients();
     else this.seek(this.run.end);
+  }
+
+  // showClients shows the time in which the clients of a user's plan work, without the set-up and the final checks.
+  showClients() {
+    const { zero, calls } = this.run, ended = calls.reduce((latest, call) => Math.max(latest, call.end), zero), edge = (ended - zero) * 0.12;
+    this.view.look(zero - edge, ended + edge);
+    this.seek(ended);
   }
 
   // compare shows the same moment as another run of nearly the same plan.
@@ -77,7 +85,7 @@ class Page {
       this.wanted = null;
       this.diagram.draw();
       this.overview.draw();
-      $("clock").textContent = clockText(this.view.time, 6);
+      $("clock").textContent = this.run.clock(this.view.time, 6);
       for (const box of document.querySelectorAll(".pane:not([hidden]) .replicas")) showReplicas(box, this.view);
       this.list.draw();
     });

@@ -34,7 +34,7 @@ class Run {
   constructor(raw) {
     Object.assign(this, { plan: raw.plan, hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
       lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered,
-      opensAtFaults: raw.opensAtFaults });
+      opensAtFaults: raw.opensAtFaults, zero: raw.zero ?? 0 });
     // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
     if (this.findings.length && !this.findings.some(f => f.at)) this.findings[0].at = this.end;
     const e = raw.events, m = raw.messages;
@@ -204,6 +204,9 @@ class Run {
   termText(term) { return this.renumbered && term >= this.renumbered.first ? `${term}*` : String(term); }
 
   about(group) { return group < 0 ? "" : `, ${this.groups[group].name}`; }
+
+  // clock writes a moment as the timeline of a user's plan does, so the set-up of such a plan has negative times.
+  clock(time, digits) { return clockText(time - this.zero, digits); }
 
   laneName(lane) { return lane < 0 ? "the world" : this.lanes[lane].name; }
 }

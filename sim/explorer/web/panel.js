@@ -28,7 +28,7 @@ function showReplicas(box, view) {
   const from = Math.max(end - entriesShown(shown.width, end) + 1, 1);
   for (let lane = 0; lane < run.servers; lane++) rows.push(replica(view, lane, event, [from, Math.max(end, from)]));
   const name = run.groups[view.group]?.name ?? "";
-  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${clockText(view.time, 6)}`)), ...rows, termNote(view, event));
+  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${run.clock(view.time, 6)}`)), ...rows, termNote(view, event));
 }
 
 // termNote explains the asterisk, while a replica is in a renumbered term.
@@ -94,7 +94,7 @@ function showDetail(box, view, go) {
   only.checked = view.only;
   const told = view.chain.filter(i => i === e || ![CODE.toPeer, CODE.toClient, CODE.diskStart].includes(run.code[i]));
   const steps = told.map(i => make("li", { class: i === e ? "chosen" : null },
-    make("button", { type: "button", onclick: () => go(i, true) }, make("time", {}, clockText(run.at[i], 6)), make("b", {}, run.laneName(run.lane[i])),
+    make("button", { type: "button", onclick: () => go(i, true) }, make("time", {}, run.clock(run.at[i], 6)), make("b", {}, run.laneName(run.lane[i])),
       make("span", {}, run.eventText(i)))));
   box.replaceChildren(make("h2", {}, "What led to this"), make("label", { class: "only" }, only, " Show nothing else in the diagram"),
     make("ol", { class: "story" }, steps));

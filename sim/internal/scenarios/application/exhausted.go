@@ -103,6 +103,26 @@ func (r *run) watchHandoffs() {
 	}
 }
 
+// handoffOf returns the record of the n-th delivery of a message.
+func (r *run) handoffOf(g *group, consumerID uint64, m *message, n int) (h handoff, recorded bool) {
+	h, recorded = r.handoffs[attempt{r.groupOf(g.stream), consumerID, m.seq, uint64(n), g.stream.stored[m.seq].timestamp}]
+	return h, recorded
+}
+
+// tellExhausted puts the last delivery of a message that no worker has finished into the timeline.
+func (r *run) tellExhausted(g *group, consumerID uint64, m *message) {
+	arrived := 0
+	for n := 1; n <= g.MaxDeliver; n++ {
+		if g.consumer.arrived[delivery{m, uint64(n)}] {
+			arrived++
+		}
+	}
+	last, _ := r.handoffOf(g, consumerID, m, g.MaxDeliver)
+	r.tell(last.at, r.q.ClientName(g.index),
+		"message %d of %s is the first to exhaust max_deliver (deliveries: %d ended by a NAK or a worker's death, %d lost on the way)",
+		m.number, m.from.name, arrived, g.MaxDeliver-arrived)
+}
+
 // exhaustedByFaults reports whether a message has had all its deliveries, and faults explain the loss of those that did not arrive. Call it
 // once for each message, oldest first.
 func (r *run) exhaustedByFaults(g *group, consumerID uint64, m *message) bool {
@@ -110,7 +130,7 @@ func (r *run) exhaustedByFaults(g *group, consumerID uint64, m *message) bool {
 		if g.consumer.arrived[delivery{m, uint64(n)}] {
 			continue
 		}
-		h, recorded := r.handoffs[attempt{r.groupOf(g.stream), consumerID, m.seq, uint64(n), g.stream.stored[m.seq].timestamp}]
+		h, recorded := r.handoffOf(g, consumerID, m, n)
 		if !recorded || !r.chargeLostDelivery(g, h.at) {
 			return false
 		}

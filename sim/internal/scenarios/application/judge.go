@@ -142,6 +142,9 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 			waiting++
 			r.noteStillWaiting(g, m)
 		case state != nil && r.exhaustedByFaults(g, state.ID(), m):
+			if exhausted == 0 {
+				r.tellExhausted(g, state.ID(), m)
+			}
 			exhausted++
 		default:
 			skipped++
