@@ -86,8 +86,8 @@ uninstall:
 quick:
 	.ci/quick
 
-gate: test
-	.ci/gate
+gate:
+	.ci/gate .ci/test
 
 soak:
 	DURATION=$(DURATION) SEED=$(SEED) .ci/soak $(PARTS)

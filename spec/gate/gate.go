@@ -6,7 +6,7 @@ package gate
 
 import "flag"
 
-// notice ends the message of a skipped or shortened test. .ci/gate runs the tests that have printed it, and needs no list of them.
+// notice ends the message of a skipped or shortened test. `make test` counts the skipped tests that have printed it.
 const notice = "make gate or -run selects it"
 
 // T is the part of testing.TB that this package uses.
@@ -25,7 +25,7 @@ func Only(t T, why string) {
 }
 
 // Sample returns how many of its random cases a test should try: all of them if -run has selected the test, and otherwise a tenth,
-// rounded up. The gate runs a shortened test again, with all cases.
+// rounded up. The gate selects every test.
 func Sample(t T, cases uint64) uint64 {
 	t.Helper()
 	if selected() {

@@ -49,7 +49,7 @@ func TestASampleIsATenthRoundedUp(t *testing.T) {
 	}
 }
 
-// If the script looked for another text, the gate would pass without the long tests.
+// If the script looked for another text, `make test` would not say how many tests it has left to the gate.
 func TestTheGateFindsSkippedTests(t *testing.T) {
 	script, err := os.ReadFile("../../.ci/gotest")
 	if err != nil {
@@ -64,7 +64,7 @@ func TestTheGateFindsSkippedTests(t *testing.T) {
 	Sample(&r, 60)
 	for _, message := range []string{r.skipped, r.logged} {
 		if wanted == "" || !strings.Contains(message, wanted) {
-			t.Errorf(".ci/gate looks for %q, and a long test says %q", wanted, message)
+			t.Errorf(".ci/gotest looks for %q, and a long test says %q", wanted, message)
 		}
 	}
 }
