@@ -3,6 +3,7 @@ package oracle
 import (
 	"math"
 	"slices"
+	"sort"
 
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -161,12 +162,23 @@ func (c *Consumer) undelivered() []uint64 {
 
 // NumPending is the number of messages still to be handed out for the first time.
 func (c *Consumer) NumPending() (n uint64) {
-	for i := range c.stream.Messages {
-		if c.awaits(&c.stream.Messages[i]) {
+	candidates := c.candidates()
+	for i := range candidates {
+		if c.awaits(&candidates[i]) {
 			n++
 		}
 	}
 	return n
+}
+
+// candidates returns a suffix of the stored messages that has all those which the consumer awaits.
+func (c *Consumer) candidates() []Message {
+	stored := c.stream.Messages
+	if len(c.chosen) > 0 {
+		return stored // chosen messages can lie before the cursor
+	}
+	passed := sort.Search(len(stored), func(i int) bool { return stored[i].Seq >= c.cursor })
+	return stored[passed:]
 }
 
 // awaits reports whether a stored message is still to be handed out for the first time.

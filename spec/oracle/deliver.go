@@ -24,6 +24,10 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 		if stop != effect.StopCount {
 			return out, stop
 		}
+		h.Pending = c.NumPending()
+		if firstDelivery := c.find(h.Seq) == nil; firstDelivery {
+			h.Pending--
+		}
 		if h.Seq >= c.cursor {
 			// The cursor moves past unmatched messages for good: a later filter change does not bring them back.
 			c.cursor = h.Seq
@@ -45,12 +49,13 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 	return out, effect.StopCount
 }
 
-// next returns the next handoff. The Stop is StopCount if there is one.
+// next returns the next handoff. The Stop is StopCount if there is one. It leaves Pending to Deliver, because counting a backlog is slow,
+// and the simulator often asks only whether there is a handoff.
 func (c *Consumer) next() (Handoff, effect.Stop) {
 	if c.paused {
 		return Handoff{}, effect.StopPaused
 	}
-	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1, Pending: c.NumPending()}
+	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1}
 	var due *Pending
 	for i, p := range c.Pending {
 		if p.Queued && p.Failed == "" && (due == nil || p.Since < due.Since) && !c.blocked(p.Seq) {
@@ -61,15 +66,15 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 		h.Seq, h.Deliveries = due.Seq, due.Deliveries+1
 		return h, effect.StopCount
 	}
-	if h.Pending == 0 {
+	candidates := c.candidates()
+	first := slices.IndexFunc(candidates, func(m Message) bool { return c.awaits(&m) })
+	if first < 0 {
 		return h, effect.StopEmpty
 	}
 	if c.Config.AckPolicy != jsapi.AckNone && c.Config.MaxAckPending > 0 && c.inFlight() >= c.Config.MaxAckPending {
 		return h, effect.StopPending
 	}
-	first := slices.IndexFunc(c.stream.Messages, func(m Message) bool { return c.awaits(&m) })
-	h.Seq, h.Deliveries = c.stream.Messages[first].Seq, 1
-	h.Pending--
+	h.Seq, h.Deliveries = candidates[first].Seq, 1
 	return h, effect.StopCount
 }
 

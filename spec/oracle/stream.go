@@ -196,6 +196,9 @@ func split(subject string) []string { return strings.Split(subject, ".") }
 
 // matches compares token by token.
 func matches(subject, pattern string) bool {
+	if literal := !strings.Contains(pattern, "*") && !strings.HasSuffix(pattern, ">"); literal {
+		return subject == pattern
+	}
 	for pattern != ">" {
 		token, tokens, moreTokens := strings.Cut(subject, ".")
 		want, wanted, moreWanted := strings.Cut(pattern, ".")
