@@ -81,6 +81,9 @@ function pick(page, event) {
   for (let i = run.eventAt(at); i >= 0 && run.at[i] > at - 1; i--) {
     if (run.lane[i] === call.lane && codes.includes(run.code[i])) return page.go(i, false);
   }
+  // The calls of a user's plan end without an event, so the sending of the answer stands for it.
+  const { to, arrives, cause } = run.messages, answer = arrives.findIndex((time, i) => time === at && to[i] === call.lane);
+  if (answer >= 0) page.go(cause[answer], false);
 }
 
 function hover(page, tip, event) {
