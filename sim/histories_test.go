@@ -113,13 +113,12 @@ func TestAFalsifiedAnswerIsRejected(t *testing.T) {
 			continue
 		}
 		for _, s := range savedHistories(t, p) {
-			if s.Final == nil || s.Rules.ExpiresOutOfOrder {
-				continue
-			}
-			if result := (forgery{stream: s}).decide(); result.Verdict != check.Linearizable {
+			if result, _ := s.Decide(check.Options{}); result.Verdict != check.Linearizable {
 				t.Fatalf("seed %d, %s: %v", seed, s.Rules.Name, result)
 			}
-			forge(s, forgeries)
+			if s.Final != nil && !s.Rules.ExpiresOutOfOrder {
+				forge(s, forgeries)
+			}
 		}
 	}
 

@@ -106,7 +106,8 @@ func (j *judge) mayBeRemoved(w *history.Record) bool {
 
 // limits checks that no more messages are left than the limits allow.
 func (j *judge) limits(bySubject map[string][]uint64) {
-	if limit := j.rules.MaxMsgs; limit != 0 && len(j.final.Messages) > limit {
+	mayBeOverdrawn := slices.ContainsFunc(j.records, func(r history.Record) bool { return r.Overdraft }) // Only the search can tell.
+	if limit := j.rules.MaxMsgs; limit != 0 && len(j.final.Messages) > limit && !mayBeOverdrawn {
 		j.fail(Limit, 0, "%d messages are left, max_msgs is %d", len(j.final.Messages), limit)
 	}
 	limit := j.rules.MaxMsgsPerSubject
@@ -120,13 +121,10 @@ func (j *judge) limits(bySubject map[string][]uint64) {
 	}
 }
 
-// assigned returns the highest sequence that answers have shown by each time, if Rules.Remembers needs that.
-func (j *judge) assigned() (highest maxima[uint64]) {
-	if j.rules.Remembers <= 0 {
-		return nil
-	}
-	for i := range j.records {
-		if r := &j.records[i]; r.Outcome == history.OK {
+// highestShown returns the highest sequence that answers have shown by each time.
+func highestShown(records []history.Record) (highest maxima[uint64]) {
+	for i := range records {
+		if r := &records[i]; r.Outcome == history.OK {
 			highest.add(r.Return, r.Seq)
 		}
 	}
@@ -148,7 +146,11 @@ func (j *judge) messageIDs() {
 		}
 		stored[m.MsgID] = m
 	}
-	acked, assigned := make(map[string]uint64), j.assigned()
+	var assigned maxima[uint64]
+	if j.rules.Remembers > 0 {
+		assigned = highestShown(j.records)
+	}
+	acked := make(map[string]uint64)
 	for _, seq := range slices.Sorted(maps.Keys(j.bySeq)) {
 		w := j.bySeq[seq]
 		if w.MsgID == "" {

@@ -1,6 +1,6 @@
 // Package check decides whether a history of one stream could have come from a correct server.
 //
-// Porcupine searches the whole history for an order that the specification in package models allows. Only such an order makes a history
+// Porcupine searches the whole history for an order that the model in package models allows. Only such an order makes a history
 // linearizable. A search that fails says little about the cause, so the package also applies rules of its own, which name it: sequences
 // respect real time (package seqlin), and a message is what its publisher wrote, is stored once, and is still there in the end unless
 // something may have removed it. A violation of these rules stands whatever the search finds.
@@ -67,6 +67,8 @@ type Rules struct {
 	// AcksRemove says that a message may leave once its first Ack has been called, and is gone once one is confirmed, as in a work queue.
 	// The history must have every ack and term, also those without an answer, and no nak.
 	AcksRemove bool
+	// WorkQueue narrows AcksRemove: the stream does not have interest retention, which drops a message that nobody wants as it arrives.
+	WorkQueue bool
 	// Vanishes says that messages may go by age or bytes: the oldest ones at any time, unless MaxAge or MaxBytes say when.
 	Vanishes bool
 	// MaxAge, in nanoseconds, and MaxBytes are the limits by which messages vanish; 0 is none. Either implies Vanishes, and a caller that

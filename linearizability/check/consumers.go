@@ -2,7 +2,7 @@ package check
 
 import (
 	"cmp"
-	"maps"
+	"math"
 	"slices"
 
 	"weir/linearizability/history"
@@ -13,8 +13,8 @@ func ofConsumer(r history.Record) bool {
 	return r.Delivers() || r.Kind == history.Ack || r.Kind == history.ConsumerInfo || r.Kind == history.ResetConsumer
 }
 
-// hindsight gathers what the model needs to know of a whole history. records are resolved.
-func (r *Rules) hindsight(records []history.Record) *models.Hindsight {
+// hindsight gathers what the model needs to know of a whole history. records are resolved, and show no sequence above highest.
+func (r *Rules) hindsight(records []history.Record, highest uint64) *models.Hindsight {
 	h := &models.Hindsight{}
 	if r.AcksRemove {
 		h.Acked = map[uint64]int64{}
@@ -24,31 +24,42 @@ func (r *Rules) hindsight(records []history.Record) *models.Hindsight {
 			}
 		}
 	}
-	if slices.ContainsFunc(records, func(op history.Record) bool { return op.Via != nil && op.Via.LastPerSubject }) {
-		h.Superseded = superseded(records)
+	if slices.ContainsFunc(records, func(op history.Record) bool { return op.Via != nil && (op.Via.LastPerSubject || op.Via.UpdatesOnly) }) {
+		h.StoredFrom = storedFrom(records, highest)
 	}
 	return h
 }
 
-// superseded computes models.Hindsight.Superseded.
-func superseded(records []history.Record) map[uint64]int64 {
-	writers, newer := map[uint64]*history.Record{}, map[string]int64{}
+// storedFrom computes models.Hindsight.StoredFrom.
+func storedFrom(records []history.Record, highest uint64) []int64 {
+	times := slices.Repeat([]int64{math.MinInt64}, int(highest)+2)
 	for i := range records {
-		if op := &records[i]; op.Stored() {
-			writers[op.Seq] = op
-		} else if optionalPublish(op) {
-			keepEarliest(newer, op.Subject, op.Call) // It may have got any sequence.
+		switch op := &records[i]; {
+		case op.Stored():
+			times[op.Seq] = max(times[op.Seq], op.Call)
+		case op.Kind == history.Info && op.Outcome == history.OK:
+			times[op.Seq+1] = max(times[op.Seq+1], op.Call)
 		}
 	}
-
-	times := make(map[uint64]int64, len(writers))
-	for _, seq := range slices.Backward(slices.Sorted(maps.Keys(writers))) {
-		w := writers[seq]
-		keepEarliest(newer, w.Subject, history.Never)
-		times[seq] = newer[w.Subject]
-		keepEarliest(newer, w.Subject, w.Call)
+	for seq := 1; seq < len(times); seq++ {
+		times[seq] = max(times[seq], times[seq-1])
 	}
 	return times
+}
+
+// mayBeginWithUpdates returns the first deliveries of the watches that may have left out older messages on purpose: their deliver policy
+// is not known, and their first message may be newer than they are.
+func mayBeginWithUpdates(records []history.Record) (firsts []*history.Record) {
+	for i := range records {
+		if r := &records[i]; r.Kind == history.Watch && r.At == 0 && r.Seq > 1 && r.Via != nil && r.Via.MayBeUpdatesOnly {
+			firsts = append(firsts, r)
+		}
+	}
+	if firsts == nil {
+		return nil
+	}
+	shown := highestShown(records)
+	return slices.DeleteFunc(firsts, func(r *history.Record) bool { return shown.exceeds(r.Via.CreatedAfter-1, r.Seq-1) })
 }
 
 func keepEarliest[K comparable](times map[K]int64, key K, time int64) {

@@ -50,6 +50,8 @@ type Result struct {
 	NotSearched bool
 	// Unchecked has a clause for each thing that a verdict other than Violated does not cover. Show them with the verdict.
 	Unchecked []string
+	// Remarks has a clause for each further question that the history leaves open. Unlike Unchecked, they do not make a verdict incomplete.
+	Remarks []string
 	// HTML is Porcupine's picture, or nil. Of a long history it shows the part where the search got stuck, or else the end.
 	HTML []byte
 }
@@ -72,12 +74,40 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	records = ofStream(records, rules.Name)
 	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
 
-	setsLimit := func(r history.Record) bool { return r.Limits != nil && r.Limits.MaxMsgs > 0 }
-	if rules.Discard != "" || !slices.ContainsFunc(records, setsLimit) {
+	result := decideForEitherPolicy(records, final, rules, options)
+	if result.exhausted() && slices.ContainsFunc(records, func(r history.Record) bool { return r.Adds }) {
+		// To find the unanswered additions that make up a total is the subset sum problem. The rest may still be decided.
+		records = slices.Clone(records)
+		for i := range records {
+			records[i].Adds, records[i].Incr = false, 0
+		}
+		result = decideForEitherPolicy(records, final, rules, options)
+		result.remark(totalsUnchecked)
+	}
+	if len(mayBeginWithUpdates(records)) > 0 {
+		result.remark(beginningUnchecked)
+	}
+	return result
+}
+
+// exhausted reports whether the budget has not sufficed for the whole history.
+func (r *Result) exhausted() bool {
+	return r.Verdict == Undecided && !r.NotSearched || slices.Contains(r.Unchecked, DeliveriesUnchecked)
+}
+
+func (r *Result) remark(clause string) {
+	if r.Verdict == Linearizable {
+		r.Remarks = append(r.Remarks, clause)
+	}
+}
+
+func decideForEitherPolicy(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
+	mayExceedLimit := func(r history.Record) bool { return r.Limits != nil && r.Limits.MaxMsgs > 0 || r.Overdraft }
+	if rules.Discard != "" || !slices.ContainsFunc(records, mayExceedLimit) {
 		return decideWithinBudget(records, final, rules, options)
 	}
 
-	// With DiscardNew, an update leaves the messages that exceed its limit. The policy is not known, so either may explain the history.
+	// With DiscardNew, an update or the overdraft can leave too many messages. The policy is not known, so either may explain the history.
 	result := decideWithinBudget(records, final, rules, options)
 	if result.Verdict == Violated {
 		refusing := *rules

@@ -122,32 +122,25 @@ func relax(p search.Problem, g *gaps) search.Problem {
 		}
 	}
 
-	// The model lets a message go from Call + MaxAge - ClockError on, so ClockError can give each message a time of its own.
-	const maxAge = 1
+	hindsight := *p.Limits.Hindsight
+	hindsight.Expiry = map[uint64]int64{}
 	relaxed := p
-	relaxed.Records, relaxed.RemovedAfter = nil, nil
-	relaxed.Limits.MaxAge, relaxed.Limits.ExpiresAnyTime = maxAge, false
+	relaxed.Records, relaxed.RemovedAfter = slices.Clone(g.writers), nil
+	relaxed.Limits.Hindsight, relaxed.Limits.ExpiresAnyTime = &hindsight, false
 	relaxed.Limits.ExpiresOutOfOrder, relaxed.Limits.StaysExpired = true, true
 	relaxed.Limits.LastInOrder = !p.Limits.ExpiresOutOfOrder
 	relaxed.Limits.SubjectsInOrder = !p.Limits.ExpiresOutOfOrder && !p.Limits.ExpiresAnyTime
-	add := func(r history.Record, expiry int64) {
-		r.ClockError = r.Call + maxAge - expiry
-		relaxed.Records = append(relaxed.Records, &r)
-	}
 
-	for _, r := range g.writers {
-		add(*r, r.Call)
-	}
 	for _, r := range p.Records {
-		expiry := r.Call
 		if r.Stored() {
-			expiry = min(expiryOf(r, p.Limits), g.from[r.Seq])
+			expiry := min(expiryOf(r, p.Limits), g.from[r.Seq])
 			if at, read := lastRead[r.Seq]; read {
 				expiry = max(expiry, at)
 			}
+			hindsight.Expiry[r.Seq] = expiry
 		}
 		if weaker, constrains := g.weaken(*r); constrains {
-			add(weaker, expiry)
+			relaxed.Records = append(relaxed.Records, &weaker)
 		}
 	}
 	return relaxed
@@ -168,6 +161,9 @@ func expiryOf(r *history.Record, limits models.Limits) int64 {
 // weaken takes from an operation what depends on the subject or the id of a gap, and reports whether anything is left.
 func (g *gaps) weaken(r history.Record) (history.Record, bool) {
 	afterGap := len(g.writers) > 0 && g.writers[0].Call <= r.Return
+	if afterGap {
+		r.Adds = false // The gap may have added to the same counter.
+	}
 	switch {
 	case r.Duplicate:
 		return r, !g.has(r.Seq)

@@ -37,7 +37,6 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	}
 	records = history.Resolve(records, &endless, false)
 
-	evicts := rules.MaxMsgs > 0 || slices.ContainsFunc(records, evictsAnySubject)
 	var stored, optional uint64
 	for i := range records {
 		r := &records[i]
@@ -49,10 +48,6 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 		}
 
 		rules.fillIn(r)
-		if evicts && r.Batch != nil && r.Batch.Seq > 1 {
-			// A server looks at the subject before the batch, but in the model an earlier member may have evicted its last message.
-			r.ExpectSubject, r.Counter = history.Expected{}, nil
-		}
 		if r.Kind == history.Watch {
 			delivery := *r
 			delivery.Kind, delivery.At = history.Deliver, 0
@@ -73,7 +68,16 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 		return p, fmt.Errorf("the stream has reached sequence %d, but the publishes of the history can have stored only %d", highest, stored+optional)
 	}
 
-	p.Records, p.Limits.Hindsight = backdateDeliveries(p.Records), rules.hindsight(records)
+	if !rules.Complete {
+		// The publish of such a message may not have been recorded.
+		p.Records = slices.DeleteFunc(p.Records, func(r *history.Record) bool { return r.Kind == history.Ack && r.At > highest })
+	}
+
+	for _, first := range mayBeginWithUpdates(records) {
+		first.Via = new(*first.Via)
+		first.Via.UpdatesOnly = true
+	}
+	p.Records, p.Limits.Hindsight = backdateDeliveries(p.Records), rules.hindsight(records, highest)
 	if rules.leavesInAnyOrder(records) {
 		p.Limits.ExpiresOutOfOrder, p.Limits.StaysExpired = true, true
 	}
@@ -116,7 +120,7 @@ func (r *Rules) limits() models.Limits {
 		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, Forgets: r.Forgets, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
 		ExpiresAnyTime:    r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0,
 		ExpiresOutOfOrder: r.ExpiresOutOfOrder && r.vanishes(),
-		FirstRecorded:     true, Discard: r.Discard, Remembers: r.Remembers,
+		FirstRecorded:     true, Discard: r.Discard, Remembers: r.Remembers, WorkQueue: r.WorkQueue,
 	}
 }
 
@@ -200,7 +204,12 @@ func (r *Rules) readsOf(final *history.Final, end int64, limits models.Limits) (
 	// If the stream stood still, one count before the gets shows that it held nothing else. max_bytes acts only during a publish.
 	mayExpire := r.MaxAge != 0 || limits.ExpiresOutOfOrder
 	if r.ReadBackAt == 0 && !mayExpire && len(r.Unread) == 0 {
-		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), end+1, end+1
+		// The count comes as late as it can, because an unanswered retry may have been stored only after its duplicate window.
+		counted := min(ended, history.Never-2)
+		for _, get := range reads {
+			get.Call, get.Return = counted+1, counted+1
+		}
+		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), counted, counted
 		return reads
 	}
 	for seq := uint64(1); seq <= final.Last; seq++ {

@@ -9,6 +9,12 @@ import (
 // DeliveriesUnchecked is in Result.Unchecked if the verdict is that of the history without its deliveries.
 const DeliveriesUnchecked = "the deliveries were left out, because the search used up its budget with them"
 
+// Clauses for Result.Remarks.
+const (
+	totalsUnchecked    = "the total of a counter after an addition that reported none, because the search used up its budget with them"
+	beginningUnchecked = `whether a watch should have begun with older messages, because its consumer has no "deliver_policy"`
+)
+
 // uncheckedLosses names the limits that excuse any loss in a history, only because the caller has left out an optional field.
 func uncheckedLosses(records []history.Record, final *history.Final, rules *Rules) (notes []string) {
 	if final != nil && uint64(len(final.Messages)) == final.Last {

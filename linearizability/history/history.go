@@ -135,6 +135,9 @@ type Consumer struct {
 	// Filter selects its subjects; "" is all. LastPerSubject says that it begins with the last message of each.
 	Filter         string
 	LastPerSubject bool
+	// UpdatesOnly says that it begins with the first message after its creation, and MayBeUpdatesOnly that it either does so or begins with
+	// the oldest message.
+	UpdatesOnly, MayBeUpdatesOnly bool `json:",omitempty"`
 }
 
 // Record is one operation. Fields that its kind does not use are zero.
@@ -173,6 +176,11 @@ type Record struct {
 	// Batch is set for a Publish in an atomic batch, and Counter for one to a counter whose new total is known.
 	Batch   *Member  `json:",omitempty"`
 	Counter *Counter `json:",omitempty"`
+	// Adds says that a Publish without a Counter adds Incr to a counter. Its answer was lost, or it is not the last member of its batch.
+	Adds bool  `json:",omitempty"`
+	Incr int64 `json:",omitempty"`
+	// Overdraft says that a Publish may exceed the limits of a full stream if its subject has a message, as Weir allows a delete marker to.
+	Overdraft bool `json:",omitempty"`
 	// Limits are those of an Update.
 	Limits *Limits `json:",omitempty"`
 	// Via is the consumer of a Deliver or a Watch. nil stands for one without a filter that is as old as the stream.

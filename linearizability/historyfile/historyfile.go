@@ -1,5 +1,6 @@
-// Package historyfile reads and writes histories as lines of JSON. docs/histories.md defines the format, which programs in any language write,
-// so a field keeps its name and its meaning.
+// Package historyfile reads and writes histories as lines of JSON, and gives the verdict on them (Stream.Decide).
+//
+// docs/histories.md defines the format, which programs in any language write, so a field keeps its name and its meaning.
 package historyfile
 
 import (
@@ -125,6 +126,7 @@ type operationLine struct {
 	BatchSeq      uint64  `json:"batch_seq,omitempty"`
 	Commit        bool    `json:"commit,omitempty"`
 	Incr          *int64  `json:"incr,omitempty"`
+	Overdraft     bool    `json:"overdraft,omitempty"`
 
 	MaxMsgs           int `json:"max_msgs,omitempty"`
 	MaxMsgsPerSubject int `json:"max_msgs_per_subject,omitempty"`
@@ -161,9 +163,9 @@ func showsMessage(kind history.Kind) bool {
 	return kind == history.GetLast || kind == history.GetSeq || kind == history.Deliver || kind == history.Watch
 }
 
-// span returns the time from the first call to the last call or answer.
+// span returns the time from the first call to the last call or answer, which may be that of the read-back.
 func (s *Stream) span() int64 {
-	first, last := history.Never, int64(0)
+	first, last := history.Never, max(s.Rules.ReadBackAt, s.Rules.ReadBackBy)
 	for _, op := range s.Ops {
 		first, last = min(first, op.Call), max(last, op.Call)
 		if op.Return != history.Never {

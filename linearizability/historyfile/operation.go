@@ -101,6 +101,7 @@ func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, 
 		{"batch", l.Batch != 0, l.BatchSeq != 0 || l.Commit, publish},
 		{"batch_seq", l.BatchSeq != 0, l.Batch != 0, publish},
 		{"incr", l.Incr != nil, publish && l.Total != nil, publish},
+		{"overdraft", l.Overdraft, false, publish},
 		{"total", l.Total != nil, false, publish},
 		{"max_msgs", l.MaxMsgs != 0, false, kind == history.Update},
 		{"max_msgs_per_subject", l.MaxMsgsPerSubject != 0, false, kind == history.Update},
@@ -145,6 +146,10 @@ func (l *operationLine) operation(kind history.Kind, outcome history.Outcome) *w
 	}
 	r.Batch = when(l.Batch != 0, history.Member{ID: l.Batch, Seq: l.BatchSeq, Commit: l.Commit})
 	r.Counter = when(l.Total != nil, history.Counter{Incr: valueOr(l.Incr, 0), Total: valueOr(l.Total, 0)})
+	if l.Incr != nil && l.Total == nil {
+		r.Adds, r.Incr = true, *l.Incr
+	}
+	r.Overdraft = l.Overdraft
 	r.Limits = when(kind == history.Update, history.Limits{MaxMsgs: max(l.MaxMsgs, 0), MaxMsgsPerSubject: max(l.MaxMsgsPerSubject, 0)})
 
 	switch {

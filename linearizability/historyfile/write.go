@@ -72,6 +72,7 @@ func (s *Stream) operationLine(op *witness.Op) operationLine {
 	if op.Batch != nil {
 		line.Batch, line.BatchSeq, line.Commit = op.Batch.ID, op.Batch.Seq, op.Batch.Commit
 	}
+	line.Overdraft, line.Incr = op.Overdraft, when(op.Adds, op.Incr)
 	if op.Counter != nil {
 		line.Incr, line.Total = &op.Counter.Incr, &op.Counter.Total
 	}

@@ -1,5 +1,8 @@
-// Package models holds the sequential specifications that Porcupine searches with: a stream and a key. Begin with
-// stream.go, which is the specification of a stream.
+// Package models holds the models that Porcupine searches with: a stream and a key. Package specification states the rules of a stream
+// more plainly, so read that first.
+//
+// stream.go has the requests, counters.go and deliveries.go add counters and consumers, and expiry.go says when a message may leave by itself.
+// shortcuts.go keeps the search small, and partial.go makes allowances for histories that lack something.
 //
 // Each model says which answers a correct server may give in which state. The package promises pure steps (but for the
 // counting of a Budget) and states that can be hashed. It does not decide histories; see package check.

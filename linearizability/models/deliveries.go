@@ -13,7 +13,13 @@ type Hindsight struct {
 	// Acked is when the first ack of a message was sent. It is nil unless acks remove messages.
 	Acked map[uint64]int64
 	// Superseded is the earliest time at which a newer message can have been stored on the same subject, or history.Never.
+	// The model uses it only without StoredFrom, and lets a watch of last values skip a message that has no entry.
 	Superseded map[uint64]int64
+	// StoredFrom is the earliest time at which each sequence can have been assigned. Its last element also holds for all later sequences.
+	// Only watches need it.
+	StoredFrom []int64
+	// Expiry, unless it is nil, says when each message may leave, in place of its age and its TTL. One without an entry may leave at once.
+	Expiry map[uint64]int64
 }
 
 // delivers reports whether the stream holds the message of a delivery, and whether its consumer wants that message.
@@ -23,10 +29,10 @@ func (s *State) delivers(r *history.Record) bool {
 	return holds && (r.Via == nil || selects(r.Via.Filter, m) && !s.outdated(r, m))
 }
 
-// outdated reports whether a consumer that begins with the last values has found a newer message on the subject of m.
+// outdated reports whether a message is too old for the deliver policy of a consumer.
 func (s *State) outdated(r *history.Record, m *message) bool {
 	if !r.Via.LastPerSubject {
-		return false
+		return r.Via.UpdatesOnly && m.Return < r.Via.CreatedAfter
 	}
 	newer := s.nextOnSubject(m)
 	return newer != nil && newer.Return < r.Via.CreatedAfter && !s.mayBeGone(newer, r.Return)
@@ -39,9 +45,55 @@ func (s *State) continuesWatch(r *history.Record) bool {
 
 // owes reports whether a watch has no reason to leave out a message of its filter.
 func (s *State) owes(watch *history.Record, m *message) bool {
-	superseded, known := s.limits.Hindsight.Superseded[m.seq]
-	mayBeOutdated := watch.Via.LastPerSubject && (!known || superseded <= watch.Via.CreatedBy)
-	return !mayBeOutdated && !s.mayBeGone(m, watch.Return)
+	switch c := watch.Via; {
+	case s.mayBeGone(m, watch.Return):
+		// The claim of a watch changes nothing and only becomes easier to meet, so its moment may as well be its return.
+		return false
+	case c.LastPerSubject:
+		superseded := s.supersededFrom(m)
+		return superseded == history.Never || superseded > c.CreatedBy
+	case c.UpdatesOnly && watch.At == 0:
+		return s.storedFrom(m) > c.CreatedBy
+	default:
+		return true
+	}
+}
+
+// storedFrom returns the earliest time at which a message can have been stored.
+func (s *State) storedFrom(m *message) int64 {
+	times := s.limits.Hindsight.StoredFrom
+	if len(times) == 0 {
+		return m.Call
+	}
+	return max(m.Call, times[min(m.seq, uint64(len(times)-1))])
+}
+
+// supersededFrom returns the earliest time at which a newer message can have been stored on the subject of m, or history.Never. It goes by
+// the state, so a publish without an answer counts only in the orders in which it has taken effect.
+func (s *State) supersededFrom(m *message) int64 {
+	if h := s.limits.Hindsight; h.StoredFrom == nil {
+		if superseded, known := h.Superseded[m.seq]; known {
+			return superseded
+		}
+		return always
+	}
+	if newer := s.nextOnSubject(m); newer != nil {
+		return min(m.superseded, s.storedFrom(newer))
+	}
+	return m.superseded
+}
+
+// removeSingle removes a message although older ones of its subject may stay. A watch that was created meanwhile still leaves those out.
+func (s *State) removeSingle(m *message) {
+	s.remove(m)
+	if s.limits.Hindsight.StoredFrom == nil {
+		return
+	}
+	if older := s.previousOnSubject(m); older != nil && older.superseded == history.Never {
+		marked := *older
+		marked.superseded = s.storedFrom(m)
+		s.replace(&marked)
+	}
 }
 
 // skippedBy returns a message that a watch should have delivered since its previous one, or nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"slices"
 	"strings"
 
 	"weir/linearizability/history"
@@ -14,6 +15,15 @@ type message struct {
 	*history.Record
 	seq       uint64
 	displaced bool // see State.doubt
+	// superseded is the earliest time at which the next message of the subject was stored, if that has left already, or else history.Never.
+	superseded int64
+	// computedTotals are as in State.computeTotals.
+	computedTotals []int64
+}
+
+func (m *message) equal(other *message) bool {
+	return m.Record == other.Record && m.seq == other.seq && m.displaced == other.displaced && m.superseded == other.superseded &&
+		slices.Equal(m.computedTotals, other.computedTotals)
 }
 
 // sequence returns 0 for nil.
@@ -33,17 +43,21 @@ type State struct {
 	last uint64
 	// batch is the last message's place in an atomic batch that has more members, and otherwise zero.
 	batch history.Member
+	// deferred counts the last members of that batch whose limits have not acted yet.
+	deferred uint64
 	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id.
 	messages, subjects, ids *tree
 
 	// max_bytes may have removed the messages up to the sequence overflow. bytes is the size of the others.
 	overflow, bytes uint64
-	// notBefore is a time that has passed, because a message has expired.
+	// notBefore is a time that has passed, because a message or its id has expired. Only Step needs it.
 	notBefore int64
 
-	// changed and removed describe the step that led here.
-	changed bool
-	removed []uint64
+	// The following describe the step that led here. beforeBatch is the last sequence before the step, or before the batch that it continues.
+	now         int64
+	beforeBatch uint64
+	changed     bool
+	removed     []uint64
 }
 
 // Work counts how many messages the steps of a model have looked at, and how many they have added or removed.
@@ -82,7 +96,7 @@ func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.
 func (s *State) Equal(other *State) bool {
 	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore && s.batch == other.batch &&
 		s.limits.MaxMsgs == other.limits.MaxMsgs && s.limits.MaxMsgsPerSubject == other.limits.MaxMsgsPerSubject &&
-		s.messages.equal(other.messages) && s.ids.equal(other.ids)
+		s.deferred == other.deferred && s.messages.equal(other.messages) && s.ids.equal(other.ids)
 }
 
 // fork returns a copy that the unexported methods may change.
@@ -92,10 +106,10 @@ func (s *State) fork() State {
 	return next
 }
 
-func (s *State) append(r *history.Record) {
+// assign gives a publish the next sequence, and returns its message, which is not stored yet.
+func (s *State) assign(r *history.Record) *message {
 	s.last++
-	m := &message{Record: r, seq: s.last}
-	s.add(m)
+	m := &message{Record: r, seq: s.last, superseded: history.Never, computedTotals: s.computeTotals(r)}
 	if r.MsgID != "" {
 		s.ids = s.ids.with(m, byID)
 	}
@@ -104,6 +118,7 @@ func (s *State) append(r *history.Record) {
 	if r.Batch != nil && !r.Batch.Commit {
 		s.batch = *r.Batch
 	}
+	return m
 }
 
 func (s *State) add(m *message) {
@@ -123,6 +138,12 @@ func (s *State) remove(messages ...*message) {
 		s.removed = append(s.removed, m.seq)
 		s.noteEdit()
 	}
+}
+
+// replace puts a changed copy in the place of a message.
+func (s *State) replace(m *message) {
+	s.remove(m)
+	s.add(m)
 }
 
 func (s *State) noteEdit() {
@@ -164,6 +185,13 @@ func (s *State) lastOn(filter string) *message {
 func (s *State) nextOnSubject(m *message) *message {
 	if next := s.subjects.nth(s.subjects.rank(sortKey{m.Subject, m.seq + 1}, bySubject)); next != nil && next.Subject == m.Subject {
 		return next
+	}
+	return nil
+}
+
+func (s *State) previousOnSubject(m *message) *message {
+	if previous := s.subjects.nth(s.subjects.rank(bySubject(m), bySubject) - 1); previous != nil && previous.Subject == m.Subject {
+		return previous
 	}
 	return nil
 }

@@ -1,9 +1,13 @@
 package models
 
-import "weir/linearizability/history"
+import (
+	"slices"
 
-// This file is the specification of a stream: what one server with one copy of the data, which takes one request at a time, may answer.
-// It shares no code with the server. expiry.go adds the messages that leave without a request, and deliveries.go adds consumers.
+	"weir/linearizability/history"
+)
+
+// This file says which answers a stream may give in which state. It follows package specification, which is the place to learn the rules,
+// and shares no code with that package or with the server.
 
 // Discard says what a stream does at MaxMsgs. The zero value allows what either policy does with a publish, and applies an update as
 // DiscardOld does.
@@ -36,6 +40,8 @@ type Limits struct {
 	// SubjectsInOrder narrows ExpiresOutOfOrder: the messages of any one subject still expire oldest first.
 	// LastInOrder assumes that only for answers that name the last message of a subject.
 	SubjectsInOrder, LastInOrder bool
+	// WorkQueue says that a stream whose acks remove messages does not have interest retention, so it stores each message that it accepts.
+	WorkQueue bool
 	// FirstRecorded says that a zero in Record.First is what the server answered. Otherwise it means history.NotRecorded.
 	FirstRecorded bool
 	// Hindsight may be nil. Acks that remove messages need ExpiresOutOfOrder and StaysExpired, and so does Record.TTL.
@@ -44,8 +50,28 @@ type Limits struct {
 
 // Step returns the state after an operation, or nil if a stream in this state cannot give the operation's answer. It returns s itself if
 // nothing changes. For an operation without an answer, it returns the state after the operation has taken effect, or nil if it cannot.
+//
+// Step knows of the time only that the operation has not returned yet. StepAt is stricter.
 func (s *State) Step(r *history.Record) *State {
+	if r.Return < s.notBefore {
+		return nil
+	}
+	return s.step(r, r.Return)
+}
+
+// StepAt is Step for a caller that keeps the clock: the operation takes effect at the time now. A later time allows all that an earlier time
+// allows, so a search should pass the earliest return among the operations that it has yet to place.
+func (s *State) StepAt(r *history.Record, now int64) *State {
+	next := s.step(r, now)
+	if next != nil {
+		next.notBefore = s.notBefore // A second clock would only tell equal states apart.
+	}
+	return next
+}
+
+func (s *State) step(r *history.Record, now int64) *State {
 	next := s.fork()
+	next.now, next.beforeBatch = now, s.last-s.batch.Seq
 	if !s.keepsBatchWhole(r) || !next.expireFor(r) || !next.apply(r) {
 		return nil
 	}
@@ -86,7 +112,7 @@ func (s *State) apply(r *history.Record) bool {
 	case history.Watch:
 		return r.Via != nil && s.continuesWatch(r)
 	case history.Ack:
-		return !s.acksRemove() || !s.Holds(r.At)
+		return !s.acksRemove() || r.At <= s.last && !s.Holds(r.At)
 	default:
 		return false
 	}
@@ -114,7 +140,7 @@ func (s *State) publish(r *history.Record) bool {
 		return s.refuses(r)
 	case r.Duplicate:
 		return original != nil && r.Seq == original.seq
-	case original != nil && s.remembers(original, r.Return):
+	case original != nil && s.remembers(original):
 		return false
 	case !r.Optional() && r.Seq != s.last+1:
 		return false
@@ -122,8 +148,52 @@ func (s *State) publish(r *history.Record) bool {
 		return false
 	}
 
-	before := s.messages.len()
-	s.append(r)
+	if original != nil && s.limits.Remembers > 0 {
+		s.notBefore = max(s.notBefore, original.Call+s.limits.Remembers)
+	}
+	m := s.assign(r)
+	if s.defersLimits(r) {
+		s.add(m)
+		s.deferred++
+		return true
+	}
+	return s.storeDeferred() && s.store(m)
+}
+
+// defersLimits reports whether what a member of a batch removes must wait for the commit. The conditions and the counters of later members
+// refer to the stream before any such removal.
+func (s *State) defersLimits(r *history.Record) bool {
+	if r.Batch == nil || r.Batch.Commit {
+		return false
+	}
+	evicts := s.limits.MaxMsgs > 0 && s.messages.len() >= s.limits.MaxMsgs && s.limits.Discard != DiscardNew
+	return evicts || r.RollupAll || s.deferred > 0
+}
+
+// storeDeferred stores the members of a batch again whose limits were deferred, and reports whether they have room.
+func (s *State) storeDeferred() bool {
+	if s.deferred == 0 {
+		return true
+	}
+	members := slices.Collect(s.above(s.last-1-s.deferred, ""))
+	s.remove(members...)
+	s.deferred = 0
+	for _, m := range members {
+		if !s.store(m) {
+			return false
+		}
+	}
+	return true
+}
+
+// store adds a message, and removes those that it displaces. It reports whether the stream has room.
+func (s *State) store(m *message) bool {
+	r := m.Record
+	if lacking := s.lacksRoom(r); lacking > 0 && s.stays(r, m) && !s.mayFreeRoom(r, lacking) {
+		return false
+	}
+
+	s.add(m)
 	s.limitSubject(r, r.Subject)
 	s.noteFullness()
 	if r.Rollup {
@@ -133,24 +203,37 @@ func (s *State) publish(r *history.Record) bool {
 		s.remove(s.allButLast(1, "", 0)...)
 	}
 	s.limitStream(r)
-	return s.limits.Discard != DiscardNew || s.messages.len() <= before || s.mayFit(r)
+	return true
 }
 
-// remembers reports whether the id of a message is sure to be in the duplicate window until a time.
-func (s *State) remembers(m *message, until int64) bool {
-	return !s.limits.Forgets || s.limits.Remembers > 0 && until-s.limits.Remembers < m.Call
+// The overdraft is this part of MaxMsgs, or the least number of messages if that is more.
+const overdraftShare, leastOverdraft = 16, 16384
+
+// lacksRoom returns how many messages must leave before a stream with DiscardNew accepts a publish.
+func (s *State) lacksRoom(r *history.Record) int {
+	l := s.limits
+	lacking := s.messages.len() + 1 - l.MaxMsgs
+	if l.Discard != DiscardNew || l.MaxMsgs == 0 || lacking <= 0 {
+		return 0
+	}
+
+	_, from, to := s.candidates(r.Subject, 0)
+	onSubject := to - from
+	subjectFull := l.MaxMsgsPerSubject > 0 && onSubject >= l.MaxMsgsPerSubject
+	switch {
+	case subjectFull, r.Rollup && onSubject > 0, r.RollupAll:
+		return 0 // It takes the place of another message.
+	case r.Overdraft && onSubject > 0:
+		return max(lacking-max(l.MaxMsgs/overdraftShare, leastOverdraft), 0)
+	default:
+		return lacking
+	}
 }
 
-// addsUp reports whether the total of a counter is right, as far as the previous total is known.
-func (s *State) addsUp(r *history.Record) bool {
-	if r.Counter == nil {
-		return true
-	}
-	previous := s.lastOn(r.Subject)
-	if previous == nil {
-		return r.Counter.Total == r.Counter.Incr
-	}
-	return previous.Counter == nil || r.Counter.Total == previous.Counter.Total+r.Counter.Incr
+// remembers reports whether the id of a message is sure to be in the duplicate window still.
+func (s *State) remembers(m *message) bool {
+	window, inSameBatch := s.limits.Remembers, m.seq > s.beforeBatch
+	return !s.limits.Forgets || window > 0 && (inSameBatch || s.now-window < m.Call)
 }
 
 func (s *State) limitSubject(r *history.Record, subject string) {
@@ -234,7 +317,7 @@ func (s *State) delete(r *history.Record) bool {
 		return m == nil
 	}
 	if m != nil {
-		s.remove(m)
+		s.removeSingle(m)
 	}
 	return m != nil
 }

@@ -137,5 +137,5 @@ func (t *tree) equal(other *tree) bool {
 	if t == other || t == nil || other == nil {
 		return t == other
 	}
-	return *t.message == *other.message && t.left.equal(other.left) && t.right.equal(other.right)
+	return t.message.equal(other.message) && t.left.equal(other.left) && t.right.equal(other.right)
 }

@@ -77,6 +77,7 @@ func (s *search) findDisorder() {
 			s.report(Conflict, first, op)
 		case op.wrote():
 			s.checkWrite(op, ids)
+		case op.Batch != nil: // The sequence in the refusal of a batch may concern another member.
 		case ok && op.Kind == history.GetLast, op.Observed && op.ExpectSubject.Set:
 			s.checkMissed(s.successor(op.Seq, op), op)
 		case ok && op.Kind == history.Info, op.Observed && op.ExpectLast.Set:

@@ -8,6 +8,7 @@ import (
 	"weir/linearizability/check"
 	"weir/linearizability/history"
 	"weir/linearizability/historyfile"
+	"weir/linearizability/narrate"
 	"weir/linearizability/witness"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/recorder"
@@ -19,6 +20,19 @@ type streamHistory struct {
 	records []history.Record
 	final   *history.Final
 	rules   *check.Rules
+}
+
+// file returns the history in the form in which it is checked and saved.
+func (h streamHistory) file() *historyfile.Stream {
+	file := &historyfile.Stream{Rules: *h.rules, Final: h.final}
+	for _, r := range h.records {
+		op := &witness.Op{Record: r}
+		if r.Via != nil {
+			op.Consumer = r.Via.Name
+		}
+		file.Ops = append(file.Ops, op)
+	}
+	return file
 }
 
 // Coverage says how much of a run Porcupine has searched.
@@ -50,7 +64,7 @@ func (c *Coverage) Add(other Coverage) {
 
 // decide returns the findings of a history, and notes the verdict in o. An undecided history is a finding, because the run proves nothing.
 func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
-	result := check.Decide(h.records, h.final, h.rules, check.Options{})
+	result, proofs := h.file().Decide(check.Options{})
 	if o.Verdicts == nil {
 		o.Verdicts = map[string]check.Result{}
 	}
@@ -59,6 +73,12 @@ func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
 	found = storedRefusals(h.records, h.rules)
 	for _, v := range lossesFirst(slices.Clone(result.Violations)) {
 		found = append(found, Finding{Class: string(v.Class), Detail: v.Detail, At: v.At, HTML: v.HTML})
+	}
+	if len(result.Violations) == 0 { // Otherwise the proofs would repeat them.
+		for _, f := range proofs {
+			detail := sprintf("%s: %s: %s", h.rules.Name, f.Class, narrate.Sentence(f))
+			found = append(found, Finding{Class: string(check.NotLinearizable), Detail: detail, At: f.Proof[len(f.Proof)-1].Return})
+		}
 	}
 	// A user's plan may have a queue of any length, and its own checker follows every job. The summary still counts the history.
 	usersQueue := o.Answer != nil && h.rules.AcksRemove
@@ -72,6 +92,9 @@ func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
 func plannedHistory(p *plan.Plan, o *workload.Observations, stream int) streamHistory {
 	h := streamHistory{rules: Rules(p, stream)}
 	h.rules.StoredAt, h.rules.RemovedAfter = o.StoredAt, o.RemovedAfter[h.rules.Name]
+	if !WrongClocks(p, o) {
+		h.rules.Remembers = h.rules.Window
+	}
 	if final := o.Finals[stream]; served(final) {
 		h.final, h.rules.Unread = &final.Final, map[uint64]bool{}
 		h.rules.ReadBackAt, h.rules.ReadBackBy = final.At, final.At+readBackNanos
@@ -248,14 +271,8 @@ func countOperations(records []history.Record, stream string) (publishes, reads 
 // Files returns the histories of the plan's streams, and those of scenarios that the model covers, to be saved.
 func Files(p *plan.Plan, o *workload.Observations) (files []*historyfile.Stream) {
 	add := func(h streamHistory) {
-		file := &historyfile.Stream{Rules: *h.rules, Final: h.final}
-		// A file measures the window in true time, which says nothing about servers whose clocks are wrong.
-		if WrongClocks(p, o) {
-			file.Rules.Window = 0
-		}
-		for _, r := range h.records {
-			file.Ops = append(file.Ops, &witness.Op{Record: r})
-		}
+		file := h.file()
+		file.Rules.Window = file.Rules.Remembers // A file measures the window in true time, and not by the timestamps of servers.
 		files = append(files, file)
 	}
 

@@ -46,7 +46,7 @@ func (s *Search) place(f *frontier, i int, state *models.State) *frontier {
 	}
 
 	misfits := 0
-	if i == f.forced {
+	if i == f.forced && !s.reachesReadBack(f, &next) {
 		misfits, _ = slices.BinarySearch(f.open, i)
 	}
 	s.settle(&next, misfits)
@@ -57,14 +57,20 @@ func (s *Search) place(f *frontier, i int, state *models.State) *frontier {
 	return &next
 }
 
-// settle admits the operations that need not wait any more, and finds the forced step. The first misfits open operations are known not to
-// be that step.
+// reachesReadBack reports whether a step has moved the clock to the end of the read-back. Many of its gets may fit only now, because they
+// miss messages that were not due before.
+func (s *Search) reachesReadBack(f, next *frontier) bool {
+	return next.due < len(s.byReturn) && s.Records[s.byReturn[next.due]].ID == 0 && s.deadline(next) > s.deadline(f)
+}
+
+// settle admits the operations that need not wait any more, and finds the forced step. The first misfits open operations have not fitted
+// this state before, and are not tried again.
 func (s *Search) settle(f *frontier, misfits int) {
 	if f.due == len(s.byReturn) {
 		return
 	}
 
-	deadline := s.Records[s.byReturn[f.due]].Return
+	deadline := s.deadline(f)
 	var open, optional []int
 	for ; f.next < f.end && s.Records[f.next].Call <= deadline; f.next++ {
 		if s.Records[f.next].Optional() {
@@ -77,7 +83,7 @@ func (s *Search) settle(f *frontier, misfits int) {
 
 	for _, i := range f.open[misfits:] {
 		if r := s.Records[i]; onlyObserves(r) && s.Steps > 0 && !tooEarly(f, r) && !s.showsDeparture(f, r) {
-			if state, _ := s.try(f.state, r); state == f.state {
+			if state, _ := s.try(f, r); state == f.state {
 				f.forced = i
 				return
 			}
@@ -89,6 +95,10 @@ func (s *Search) settle(f *frontier, misfits int) {
 		f.forced = marker
 	}
 }
+
+// deadline returns the latest time at which the next operation can take effect, because every operation that follows it must do so before
+// its own return. This is the model's clock. The return of the next operation itself may be much later, or never come.
+func (s *Search) deadline(f *frontier) int64 { return s.Records[s.byReturn[f.due]].Return }
 
 // tooEarly reports whether an operation delivers a message that is yet to be stored.
 func tooEarly(f *frontier, r *history.Record) bool { return r.Delivers() && r.Seq > f.state.Last() }

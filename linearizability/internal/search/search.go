@@ -209,7 +209,7 @@ func (s *Search) step(f *frontier, i int) *frontier {
 	if r.Delivers() && f.forced != i || i != s.byReturn[f.due] && s.showsDeparture(f, r) {
 		return nil
 	}
-	state, edits := s.try(f.state, r)
+	state, edits := s.try(f, r)
 	if state == nil || r.Optional() && !s.worthKeeping(f, state) {
 		return nil
 	}
@@ -234,10 +234,10 @@ func (s *Search) nextPiece(f *frontier) *frontier {
 }
 
 // try takes a step of the model, and pays for it. It also returns how many messages the step has added or removed.
-func (s *Search) try(state *models.State, r *history.Record) (next *models.State, edits int) {
-	before := state.Work()
-	next = state.Step(r)
-	after := state.Work()
+func (s *Search) try(f *frontier, r *history.Record) (next *models.State, edits int) {
+	before := f.state.Work()
+	next = f.state.StepAt(r, s.deadline(f))
+	after := f.state.Work()
 
 	edits = after.Edits - before.Edits
 	s.Steps -= stepsPerTry + stepsPerVisit*(after.Visits-before.Visits) + stepsPerEdit*edits

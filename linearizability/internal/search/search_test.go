@@ -21,19 +21,28 @@ const rounds = 30
 
 // plainSearch gives Porcupine the whole history and the bare model.
 func plainSearch(p search.Problem) bool {
+	type progress struct {
+		*models.State
+		placed uint64 // one bit for each operation
+	}
 	var ops []porcupine.Operation
-	for _, r := range p.Records {
-		ops = append(ops, porcupine.Operation{Input: r, Call: r.Call, Return: r.Return})
+	for i, r := range p.Records {
+		ops = append(ops, porcupine.Operation{Input: i, Call: r.Call, Return: r.Return})
 	}
 	return porcupine.CheckOperations(porcupine.Model{
-		Init: func() any { return models.NewState(p.Limits) },
+		Init: func() any { return progress{State: models.NewState(p.Limits)} },
 		Step: func(state, input, _ any) (bool, any) {
-			s, r := state.(*models.State), input.(*history.Record)
-			next := s.Step(r)
-			return next != nil || r.Optional(), cmp.Or(next, s)
+			s, r, now := state.(progress), p.Records[input.(int)], history.Never
+			for i, other := range p.Records {
+				if s.placed>>i&1 == 0 {
+					now = min(now, other.Return)
+				}
+			}
+			next := s.StepAt(r, now)
+			return next != nil || r.Optional(), progress{cmp.Or(next, s.State), s.placed | 1<<input.(int)}
 		},
-		Equal: func(a, b any) bool { return a.(*models.State).Equal(b.(*models.State)) },
-		Hash:  func(state any) uint64 { return state.(*models.State).Hash() },
+		Equal: func(a, b any) bool { return a.(progress).Equal(b.(progress).State) },
+		Hash:  func(state any) uint64 { return state.(progress).Hash() },
 	}, ops)
 }
 

@@ -63,6 +63,9 @@ func (r *Report) summary() string {
 		for _, clause := range h.Unchecked {
 			lines = append(lines, "  But "+clause+".")
 		}
+		for _, clause := range h.Remarks {
+			lines = append(lines, "  Not checked: "+clause+".")
+		}
 	}
 	lines = append(lines, r.Notes...)
 	var classes []string

@@ -8,11 +8,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/linearizability/check"
-	"weir/linearizability/history"
 	"weir/linearizability/historyfile"
 	"weir/linearizability/models"
 	"weir/linearizability/witness"
-	"weir/model/subject"
 )
 
 var discards = map[jetstream.DiscardPolicy]models.Discard{jetstream.DiscardOld: models.DiscardOld, jetstream.DiscardNew: models.DiscardNew}
@@ -44,9 +42,9 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 		h.Retention = historyfile.Interest
 	case s.rules.Retention == witness.DropsAny:
 		h.Retention = historyfile.Other
-	case s.rules.Retention > retentionOf(h) && s.rules.Retention == witness.DropsOldest:
+	case s.rules.Retention > h.Removes() && s.rules.Retention == witness.DropsOldest:
 		h.Rules.Vanishes = true // It has had a limit that is lifted now.
-	case s.rules.Retention > retentionOf(h) && h.Partial:
+	case s.rules.Retention > h.Removes() && h.Partial:
 		h.Rules.MaxMsgsPerSubject = 1 // Only the last message of a subject is safe from the rollups of others.
 	}
 
@@ -64,20 +62,6 @@ func (s *stream) history(e *Evidence) *historyfile.Stream {
 	return h
 }
 
-// retentionOf returns which messages a stream may remove without a purge or a delete.
-func retentionOf(h *historyfile.Stream) witness.Retention {
-	switch rules := &h.Rules; {
-	case h.Retention != "" && h.Retention != historyfile.Limits, rules.ExpiresOutOfOrder, h.RemovesAny():
-		return witness.DropsAny
-	case rules.Vanishes || rules.MaxAge > 0 || rules.MaxBytes > 0 || rules.MaxMsgs > 0:
-		return witness.DropsOldest
-	case rules.MaxMsgsPerSubject > 0 || slices.ContainsFunc(h.Ops, func(op *witness.Op) bool { return op.Rollup }):
-		return witness.KeepsLast
-	default:
-		return witness.KeepsAll
-	}
-}
-
 // searchBytes returns the memory that is left for a search, if a process that holds so many operations is to stay within 1 GiB.
 func searchBytes(operations int) int {
 	const heapBytes, bytesPerOperation = 700 << 20, 700
@@ -93,28 +77,23 @@ func DecideSaved(streams []*historyfile.Stream) *Verdict {
 
 	v := &Verdict{}
 	for _, h := range streams {
-		v.checkHistory(h, retentionOf(h), &Evidence{Pictures: true, SearchBytes: searchBytes(operations)})
+		v.checkHistory(h, &Evidence{Pictures: true, SearchBytes: searchBytes(operations)})
 	}
 	return v
 }
 
-// checkHistory looks for short proofs in a history, and lets Porcupine search it if the model covers it.
-func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retention, e *Evidence) {
-	proven := v.findProofs(h, retention)
-
-	result := check.Result{Stream: h.Rules.Name, Verdict: check.Undecided, NotSearched: true, Reason: h.Uncovered()}
-	if result.Reason == "" {
-		result = check.Decide(h.Records(), h.Final, &h.Rules, check.Options{Bytes: e.SearchBytes, Picture: e.Pictures})
+// checkHistory adds the verdict on a history.
+func (v *Verdict) checkHistory(h *historyfile.Stream, e *Evidence) {
+	result, proofs := h.Decide(check.Options{Bytes: e.SearchBytes, Picture: e.Pictures})
+	for _, f := range proofs {
+		v.add(Violation{Class: string(f.Class), At: f.Proof[len(f.Proof)-1].Return, proof: f.Proof})
 	}
 
 	// After a proof, the other checkers would mostly say the same less clearly.
-	if !proven || e.EveryOpinion {
+	if len(proofs) == 0 || e.EveryOpinion {
 		for _, found := range result.Violations {
 			v.add(Violation{Class: string(found.Class), At: found.At, HTML: found.HTML, detail: found.Detail})
 		}
-	}
-	if proven {
-		result.Verdict, result.Unchecked = check.Violated, nil
 	}
 	v.Histories, v.streams = append(v.Histories, result), append(v.streams, h)
 }
@@ -154,29 +133,6 @@ func (v *Verdict) Unchecked() (lines []string) {
 		}
 	}
 	return lines
-}
-
-// findProofs applies the rules that hold in any part of a history, and reports whether one is broken.
-func (v *Verdict) findProofs(h *historyfile.Stream, retention witness.Retention) bool {
-	facts := witness.Stream{Retention: retention, WindowNanos: h.Rules.Window, Drained: h.Drained, Pull: h.Pull, AckWaitNanos: h.AckWait}
-	if len(h.Rules.Unread) == 0 {
-		facts.Final = h.Final
-	}
-
-	ops := slices.DeleteFunc(slices.Clone(h.Ops), func(op *witness.Op) bool {
-		// Package witness takes the subject of a read for that of its message, and knows deliveries by their sequence.
-		readsFilter := op.Kind == history.GetLast && op.Seq != 0 && subject.HasWildcard(op.Subject)
-		unnumbered := op.Kind == history.Deliver && op.Seq == 0
-		return readsFilter || unnumbered
-	})
-
-	findings := slices.DeleteFunc(witness.Find(ops, facts), func(f witness.Finding) bool {
-		return f.Class == witness.Recounted && f.Proof[0].Attempt == 0 // The delivery counts were not recorded.
-	})
-	for _, f := range findings {
-		v.add(Violation{Class: string(f.Class), At: f.Proof[len(f.Proof)-1].Return, proof: f.Proof})
-	}
-	return len(findings) > 0
 }
 
 // Save writes the histories that were judged to a file.

@@ -104,7 +104,7 @@ type stream struct {
 
 func (s *stream) judge(e *Evidence) {
 	h := s.history(e)
-	s.verdict.checkHistory(h, s.rules.Retention, e)
+	s.verdict.checkHistory(h, e)
 	result := &s.verdict.Histories[len(s.verdict.Histories)-1]
 	if e.EveryOpinion {
 		s.searchKeys(h, result)
@@ -124,6 +124,8 @@ func (s *stream) judge(e *Evidence) {
 	}
 	if s.hasDurables(e) && (result.Verdict != check.Violated || e.EveryOpinion) {
 		s.checkDurables(e.Durables)
+		// Those rules know more about the consumers than the history does.
+		result.Remarks = slices.DeleteFunc(result.Remarks, func(clause string) bool { return clause == historyfile.ConsumersUnchecked })
 	}
 }
 

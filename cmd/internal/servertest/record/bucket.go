@@ -42,7 +42,7 @@ func (c *Client) Update(ctx context.Context, kv jetstream.KeyValue, key string, 
 // Delete deletes or purges a key. It publishes the marker itself, because nats.go hides the marker's sequence.
 func (c *Client) Delete(ctx context.Context, kv jetstream.KeyValue, key string, purge bool) error {
 	op := c.beginKey(history.Publish, kv, key)
-	op.DeletesKey, op.Rollup = true, purge
+	op.DeletesKey, op.Overdraft, op.Rollup = true, true, purge
 
 	marker := nats.NewMsg(op.Subject)
 	marker.Header.Set(valueHeader, string(Payload(op.ID, 0)))

@@ -1,0 +1,70 @@
+package historyfile
+
+import (
+	"bytes"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"weir/linearizability/check"
+)
+
+// decideLines returns the result for the lines of one stream, which must be the same after they have been saved again.
+func decideLines(t *testing.T, lines string) check.Result {
+	t.Helper()
+	file := bytes.NewBufferString(strings.ReplaceAll(lines, `{"kind"`, `{"stream":"S","kind"`))
+	var results [2]check.Result
+	for i := range results {
+		streams, err := Read(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		results[i], _ = streams[0].Decide(check.Options{})
+		if err := Write(file, streams); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if results[0].Verdict != results[1].Verdict {
+		t.Errorf("saving turns %q into %q:\n%s", results[0], results[1], lines)
+	}
+	return results[0]
+}
+
+func TestOneValueDecidesTheVerdict(t *testing.T) {
+	text, err := os.ReadFile("testdata/verdicts.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	choice := regexp.MustCompile(`<(.+?)\|(.+?)>`)
+	for _, paragraph := range strings.Split(string(text), "\n\n")[1:] {
+		rule, lines, _ := strings.Cut(paragraph, "\n")
+		if result := decideLines(t, choice.ReplaceAllString(lines, "$1")); result.Verdict != check.Linearizable {
+			t.Errorf("%s The right history is %v.", rule, result)
+		}
+		if result := decideLines(t, choice.ReplaceAllString(lines, "$2")); result.Verdict != check.Violated {
+			t.Errorf("%s The wrong history is %v.", rule, result)
+		}
+	}
+}
+
+func TestAVerdictSaysWhatItLeavesOpenAboutConsumers(t *testing.T) {
+	const beginning = `{"kind":"stream"}
+		{"kind":"publish","id":1,"call":0,"return":0,"outcome":"ok","subject":"a","seq":1}
+		{"kind":"consumer","consumer":"c","call":1,"return":1}
+		{"kind":"publish","id":2,"call":2,"return":2,"outcome":"ok","subject":"a","seq":2}
+	`
+	if result := decideLines(t, beginning); result.Remarks != nil {
+		t.Errorf("without a delivery: %q", result.Remarks)
+	}
+
+	for kind, want := range map[string]string{"deliver": ConsumersUnchecked, "watch": "deliver_policy"} {
+		result := decideLines(t, beginning+`{"kind":"`+kind+`","id":3,"call":3,"return":3,"outcome":"ok","consumer":"c","at":0,"seq":2,"value":2}`)
+		remarked := slices.ContainsFunc(result.Remarks, func(clause string) bool { return strings.Contains(clause, want) })
+		if result.Verdict != check.Linearizable || result.Unchecked != nil || !remarked {
+			t.Errorf("%s: %v, unchecked %q, remarks %q", kind, result, result.Unchecked, result.Remarks)
+		}
+	}
+}
