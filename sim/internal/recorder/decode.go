@@ -23,6 +23,9 @@ const (
 	headerSize     = "Nats-Msg-Size"
 	headerSource   = "Nats-Stream-Source"
 
+	headerExpectLast    = "Nats-Expected-Last-Sequence"
+	headerExpectSubject = "Nats-Expected-Last-Subject-Sequence"
+
 	// messageOverhead is more than a message counts against max_bytes beside what its client has sent.
 	messageOverhead = 64
 )
@@ -156,7 +159,7 @@ func (st *Stream) begin(r history.Record, q *request) *Call {
 	}
 
 	r.Client, r.Call, r.Return = q.Client, st.site.world.Now(), history.Never
-	op := &operation{st, st.add(r, contentOf(q.Subject, q.Header, q.Body))}
+	op := &operation{st, st.add(r, contentOf(q.Subject, q.Header, q.Body)), hasMalformedCondition(q.Header)}
 	return &Call{end: op.end}
 }
 
@@ -227,8 +230,9 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 
 // operation is a request in the history of a stream.
 type operation struct {
-	stream   *Stream
-	position int
+	stream             *Stream
+	position           int
+	malformedCondition bool
 }
 
 // end records the first answer that decides the operation.
@@ -249,6 +253,10 @@ func (op *operation) end(header, payload []byte) {
 	}
 	if r.Outcome != history.Unknown {
 		r.Return = op.stream.site.world.Now()
+	}
+	if r.Outcome == history.Rejected && op.malformedCondition {
+		// The record lacks the condition that may have caused the refusal, so the other condition must not get the blame.
+		r.ExpectLast, r.ExpectSubject = history.Expected{}, history.Expected{}
 	}
 }
 

@@ -59,11 +59,8 @@ func (st *Stream) decodePublish(m *Message) history.Record {
 	}
 	r.MsgID, r.Rollup, r.RollupAll = field(headerMsgID), rollsUp(m.Header, "sub"), rollsUp(m.Header, "all")
 
-	// The model has no condition on another subject, and none that is not a number. A refusal may be due to such a condition.
-	const last, lastOfSubject = "Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence"
-	malformed := func(name string) bool { return field(name) != "" && !expected(name).Set }
-	if field("Nats-Expected-Last-Subject-Sequence-Subject") == "" && !malformed(last) && !malformed(lastOfSubject) {
-		r.ExpectLast, r.ExpectSubject = expected(last), expected(lastOfSubject)
+	if field(headerExpectSubject+"-Subject") == "" { // The model has no condition on another subject.
+		r.ExpectLast, r.ExpectSubject = expected(headerExpectLast), expected(headerExpectSubject)
 	}
 	if st.allowsSchedules && aboutSchedule(m.Header) {
 		st.leaveOut(Schedules)
@@ -72,6 +69,26 @@ func (st *Stream) decodePublish(m *Message) history.Record {
 		st.joinBatch(&r, id, expected(headerBatchSeq).Seq, field(headerCommit))
 	}
 	return r
+}
+
+// hasMalformedCondition reports whether a publish expects a sequence that is not a number.
+func hasMalformedCondition(header []byte) bool {
+	malformed := func(name string) bool {
+		text := response.Field(header, name)
+		if text == "" {
+			return false
+		}
+		_, err := strconv.ParseUint(text, 10, 64)
+		return err != nil
+	}
+	return malformed(headerExpectLast) || malformed(headerExpectSubject)
+}
+
+// deletesKey reports whether a message is the delete marker of a key. The renewal of a lock and the marker of an object may use the
+// overdraft too, but only for their bytes, because they replace a message. The model refuses no publish for its bytes.
+func deletesKey(header, payload []byte) bool {
+	operation := response.Field(header, "KV-Operation")
+	return len(payload) == 0 && (operation == "DEL" || operation == "PURGE")
 }
 
 func rollsUp(header []byte, scope string) bool {

@@ -104,6 +104,10 @@ func TestAWrongAnswerReachesTheSearch(t *testing.T) {
 			s.now += time.Second
 			s.publish("Nats-Expected-Last-Subject-Sequence: 0", `"seq":2`)
 		},
+		"a broken condition beside a malformed one": func(s *script, off int) {
+			s.publish("", `"seq":1`)
+			s.publish(fmt.Sprint("Nats-Expected-Last-Sequence: x\r\nNats-Expected-Last-Subject-Sequence: ", 1-off), `"seq":2`)
+		},
 		"an early marker": func(s *script, off int) {
 			s.publish(fmt.Sprint("Nats-TTL: ", 1+off), `"seq":1`)
 			s.now += time.Second

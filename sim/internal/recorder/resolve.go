@@ -31,7 +31,7 @@ type message struct {
 	// marker says that a server has written it when the last message of its subject expired.
 	marker bool
 
-	rollup, rollupAll, inBatch, commit, aboutSchedule, copied bool
+	rollup, rollupAll, inBatch, commit, aboutSchedule, copied, deletesKey bool
 }
 
 func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
@@ -50,7 +50,7 @@ func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
 		storedAt: s.world.Now(), ttl: ttlOf(stored.Header), bytes: Bytes(subject, stored.Header, stored.Payload),
 		rollup: rollsUp(stored.Header, "sub"), rollupAll: rollsUp(stored.Header, "all"), commit: field(headerCommit) != "",
 		marker: field("Nats-Marker-Reason") == "MaxAge", aboutSchedule: aboutSchedule(stored.Header), copied: field(headerSource) != "",
-		inBatch: field(headerBatchID) != "",
+		inBatch: field(headerBatchID) != "", deletesKey: deletesKey(stored.Header, stored.Payload),
 	}
 	if m.incr != "" {
 		m.counter = counterOf(m.incr, totalIn(stored.Payload))
@@ -210,7 +210,7 @@ func (x *resolver) addUnwanted(seq uint64) bool {
 // complete adds to a publish what the server decides: a TTL may be inherited, and a client that got no answer knows no total.
 func (x *resolver) complete(position int, m *message) {
 	r := &x.Records[position]
-	r.TTL, r.Bytes = m.ttl, max(r.Bytes, m.bytes)
+	r.TTL, r.Bytes, r.Overdraft = m.ttl, max(r.Bytes, m.bytes), m.deletesKey
 	if x.wrongClocks && r.TTL != 0 && r.TTL != history.Never {
 		r.TTL = anyTime
 	}
