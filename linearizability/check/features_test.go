@@ -204,3 +204,24 @@ func TestALossThatAMissingFieldExcusesIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func details(found []check.Violation) []string {
+	var out []string
+	for i := range found {
+		out = append(out, string(found[i].Class)+": "+found[i].Detail)
+	}
+	return out
+}
+
+func TestUnansweredAdditionsDoNotMakeAHistoryUndecided(t *testing.T) {
+	const lost = 30
+	records := inTurn(append(slices.Repeat([]history.Record{put("a", 0)}, lost), add(lost/2+1, 0, 1<<lost-1<<(lost/2)))...)
+	for i := range lost {
+		records[i].Adds, records[i].Incr = true, 1<<i
+		unanswered(i, records)
+	}
+	result := check.Decide(records, nil, &check.Rules{Complete: true}, check.Options{Steps: 100_000})
+	if result.Verdict != check.Linearizable || len(result.Remarks) != 1 {
+		t.Errorf("%v, with the remarks %q", result, result.Remarks)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/spec/oracle"
+	_ "weir/spec/testseed"
 )
 
 // oracleClient records what the oracle answers. The simulator compares the server with the oracle, so the model must allow all of that.

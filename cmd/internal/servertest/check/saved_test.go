@@ -30,6 +30,13 @@ func checkSavedCopy(t *testing.T, live *Report) {
 func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
 	manual := strings.ReplaceAll(string(must(os.ReadFile("../../../../docs/histories.md"))), "\n    ", "\n")
 	lines := regexp.MustCompile(`(?m)^\{"kind".*\n`).FindAllString(manual, -1)
+	withWorker := checkText(t, strings.Join(lines, ""))
+	withWorker.RequireDecisions()
+	if withWorker.Incomplete || !strings.Contains(withWorker.String(), "PRICES: linearizable.\n  Not checked: whether a consumer") {
+		t.Errorf("with the worker:\n%s", withWorker)
+	}
+
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, `"consumer"`) })
 	right := strings.Join(lines, "")
 	lines[4] = strings.Replace(lines[4], `"seq":2,"value":2`, `"seq":1,"value":1`, 1)
 
