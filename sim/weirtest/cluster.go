@@ -41,6 +41,8 @@ type Cluster struct {
 	written   [][]*conn  // connections whose clients have read something, by server
 	greetings [][]byte   // what servers send to new clients; nil: the server does not run
 	timeline  timeline
+	messages  timeline // what faults did to messages
+	faultsMet int
 	over      bool   // no more connections
 	clients   uint64 // how many dialers there are
 	draws     uint64 // how many schedules were drawn
@@ -59,9 +61,10 @@ type Cluster struct {
 	mesh      *network.Mesh        // nil for a single server
 	byID      map[ident.Server]int // servers by the identity on their disks
 	nextConn  ident.Conn
-	delivered []delivery // for clients, after the turn
-	faults    []*Fault   // in force
-	played    []*Fault   // of schedules, by number; nil: dropped
+	delivered []delivery    // for clients, after the turn
+	faults    []*Fault      // in force
+	played    []*Fault      // of schedules, by number; nil: dropped
+	aimed     []*aimedFault // of schedules, until their message comes
 	cuts      []direction
 	refused   error  // why a server does not start
 	digest    uint64 // of what clients have sent, how much they have received, and when
@@ -135,6 +138,9 @@ func (c *Cluster) end() {
 	c.restoreNames()
 	if c.t.Failed() {
 		c.t.Logf("weirtest: seed %d, seconds since the start:\n%s", c.options.seed, c.Timeline())
+		if messages := c.format(&c.messages); messages != "" {
+			c.t.Logf("weirtest: faults that met a message:\n%s", messages)
+		}
 	}
 }
 

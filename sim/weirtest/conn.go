@@ -39,6 +39,11 @@ type conn struct {
 	toServer int64 // when the newest bytes arrive
 	toClient int64
 
+	// The loop also owns these fields, which serve aimed faults.
+	conversation conversation
+	broken       bool          // a message was lost, so nothing more arrives in either direction
+	held         []event.Input // parsed, but the server was paused before it read them
+
 	// The fields below are guarded by Cluster.mu; changed signals updates.
 	changed sync.Cond
 	in      []byte
@@ -223,11 +228,52 @@ func (s *server) open(l *conn) {
 
 // feed brings bytes of a client to the node.
 func (s *server) feed(l *conn, data []byte) {
-	if l != nil && l.packets != nil {
-		s.feedPackets(l, data)
+	if l == nil {
 		return
 	}
-	for l != nil && len(data) > 0 && !l.refused {
+	held := l.held
+	l.held = nil
+	for _, in := range held {
+		s.receive(l, in)
+	}
+
+	if l.packets != nil {
+		data = s.feedPackets(l, data)
+	} else {
+		data = s.feedOps(l, data)
+	}
+	if s.paused {
+		// An aimed fault has paused the server in the middle of these bytes.
+		s.held = append(s.held, sched.Event{Kind: evFeed, Node: uint32(s.index), Gen: s.life, Conn: uint64(l.id), Bytes: data})
+	}
+}
+
+// reads reports whether the server takes more input from a connection now.
+func (s *server) reads(l *conn) bool { return !l.refused && !l.broken && !s.paused }
+
+// receive passes parsed input to the node, or holds it during a pause. The input stays valid, because nothing is parsed meanwhile.
+func (s *server) receive(l *conn, in event.Input) {
+	if s.paused {
+		l.held = append(l.held, in)
+		return
+	}
+	s.step(in)
+}
+
+// describe returns a message for each operation or packet of a client. Until a schedule is played they are zero, because nobody reads them.
+func describe[Op any](c *Cluster, ops []Op, one func(*Op) message) []message {
+	messages := make([]message, len(ops))
+	if len(c.played) > 0 {
+		for i := range ops {
+			messages[i] = one(&ops[i])
+		}
+	}
+	return messages
+}
+
+// feedOps brings bytes of a NATS client to the node, and returns those that the server has not read.
+func (s *server) feedOps(l *conn, data []byte) (rest []byte) {
+	for len(data) > 0 && s.reads(l) {
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
 		if s.c.virtual {
@@ -236,17 +282,20 @@ func (s *server) feed(l *conn, data []byte) {
 		}
 		if len(ops) > 0 {
 			s.introduce(l, &ops[0])
-			s.step(event.Input{Kind: event.Ops, Conn: l.id, Ops: ops})
 		}
-		if err != nil {
+		s.c.pass(l, describe(s.c, ops, l.conversation.fromClient), func(from, to int) {
+			s.receive(l, event.Input{Kind: event.Ops, Conn: l.id, Ops: ops[from:to]})
+		})
+		if err != nil && !l.broken {
 			failure, ok := err.(wire.Failure)
 			if !ok {
 				failure = wire.FailureVerb
 			}
 			l.refused = true
-			s.step(event.Input{Kind: event.Refused, Conn: l.id, Failure: failure})
+			s.receive(l, event.Input{Kind: event.Refused, Conn: l.id, Failure: failure})
 		}
 	}
+	return data
 }
 
 // introduce records the client's name if op is its CONNECT.
@@ -361,10 +410,31 @@ func (c *Cluster) pace(l *conn, o *event.ConnOut) {
 
 // toClient queues bytes for delivery to the client at the end of the turn. No bytes means a close.
 func (c *Cluster) toClient(s *server, e *sched.Event) {
-	if l := s.conns[ident.Conn(e.Conn)]; l != nil && l.life == e.Gen {
-		c.delivered = append(c.delivered, delivery{to: l, bytes: e.Bytes, end: e.Bytes == nil})
-		c.digest += memfs.Hash(l.client, "received", uint64(c.now), uint64(len(e.Bytes)))
+	l := s.conns[ident.Conn(e.Conn)]
+	if l == nil || l.life != e.Gen || l.broken {
+		return
 	}
+	deliver := func(data []byte) {
+		c.delivered = append(c.delivered, delivery{to: l, bytes: data, end: data == nil})
+		c.digest += memfs.Hash(l.client, "received", uint64(c.now), uint64(len(data)))
+	}
+	if e.Bytes == nil || len(c.played) == 0 {
+		deliver(e.Bytes)
+		return
+	}
+
+	first := l.conversation.toClient
+	if l.packets != nil {
+		first = l.conversation.toMQTTClient
+	}
+	var messages []message
+	offsets := []int{0}
+	for offset := 0; offset < len(e.Bytes); {
+		m, size := first(e.Bytes[offset:])
+		offset += size
+		messages, offsets = append(messages, m), append(offsets, offset)
+	}
+	c.pass(l, messages, func(from, to int) { deliver(e.Bytes[offsets[from]:offsets[to]]) })
 }
 
 // hangUp closes a connection at the end of the turn, whatever it has not read.

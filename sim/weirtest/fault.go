@@ -1,7 +1,9 @@
 package weirtest
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +48,9 @@ func (k Kind) constant() string {
 	return name
 }
 
+// endsConnections reports whether the clients of a server that is hit lose their connections.
+func (k Kind) endsConnections() bool { return k == Disconnect || k == PowerOff || k == SilentPowerOff }
+
 // Fault is a temporary failure.
 type Fault struct {
 	// Kind is the kind of fault.
@@ -58,6 +63,8 @@ type Fault struct {
 	By time.Duration
 	// BitsPerSecond is the bandwidth of a ThinLink; 0 is unlimited.
 	BitsPerSecond int64
+	// Aim, unless it is zero, makes the fault wait for a message between At and At+For.
+	Aim Aim
 }
 
 // String describes the fault in words.
@@ -69,11 +76,33 @@ func (f Fault) String() string {
 	if f.By > 0 {
 		text += fmt.Sprintf(" by %v", f.By)
 	}
-	if len(f.Servers) == 0 {
-		return text + " of all servers"
+	text += " of " + f.target()
+	if f.Aim.Message == 0 {
+		return text
 	}
-	for i, s := range f.Servers {
-		text += []string{" of ", ", "}[min(i, 1)] + name(s)
+	if f.Aim.Lasts > 0 {
+		text += fmt.Sprintf(" for %v,", f.Aim.Lasts)
+	}
+	return text + " " + f.Aim.moment()
+}
+
+// target says what the fault hits.
+func (f Fault) target() string {
+	var names []string
+	for _, s := range f.Servers {
+		names = append(names, name(s))
+	}
+	servers := strings.Join(names, ", ")
+	if !f.followsMessage() {
+		return cmp.Or(servers, "all servers")
+	}
+
+	text := "the client's server"
+	if f.Kind == Disconnect {
+		text = "the client"
+	}
+	if servers != "" {
+		text += " (only " + servers + ")"
 	}
 	return text
 }
@@ -94,6 +123,9 @@ func (f Fault) literal() string {
 	if f.BitsPerSecond != 0 {
 		fields = append(fields, fmt.Sprintf("BitsPerSecond: %d", f.BitsPerSecond))
 	}
+	if f.Aim.Message != 0 {
+		fields = append(fields, "Aim: "+f.Aim.literal())
+	}
 	return "{" + strings.Join(fields, ", ") + "}"
 }
 
@@ -106,6 +138,8 @@ func durationExpression(d time.Duration) string {
 		return fmt.Sprintf("%d * time.Second", d/time.Second)
 	case d%time.Millisecond == 0:
 		return fmt.Sprintf("%d * time.Millisecond", d/time.Millisecond)
+	case d%time.Microsecond == 0:
+		return fmt.Sprintf("%d * time.Microsecond", d/time.Microsecond)
 	}
 	return fmt.Sprintf("%d * time.Nanosecond", d)
 }
@@ -159,14 +193,26 @@ func (c *Cluster) Play(schedule Schedule) {
 	c.t.Helper()
 	for _, f := range schedule {
 		c.check(f.Servers)
+		if f.Aim.Skip < 0 || f.Aim.Delay < 0 || f.Aim.Lasts < 0 {
+			c.t.Fatalf("weirtest: Skip, Delay and Lasts cannot be negative in %#v", f)
+		}
 	}
 	c.do(func() {
 		for _, f := range schedule {
 			c.played = append(c.played, &f)
 			n := uint64(len(c.played) - 1)
-			c.queue.Push(sched.Event{At: c.now + int64(f.At), Kind: evFault, N: n})
+			from, until := c.now+int64(f.At), int64(math.MaxInt64)
 			if f.For > 0 {
-				c.queue.Push(sched.Event{At: c.now + int64(f.At+f.For), Kind: evFaultEnd, N: n})
+				until = from + int64(f.For)
+			}
+
+			if f.Aim.Message == 0 {
+				c.queue.Push(sched.Event{At: from, Kind: evFault, N: n})
+			} else {
+				c.aimed = append(c.aimed, &aimedFault{Fault: &f, number: n, from: from, until: until, seen: map[subjectKey]bool{}})
+			}
+			if f.For > 0 {
+				c.queue.Push(sched.Event{At: until, Kind: evFaultEnd, N: n})
 			}
 		}
 	})
@@ -184,6 +230,8 @@ const (
 
 // RandomFaults draws a schedule of the given length from the seed: about one fault every four seconds, mostly on a single server. All
 // faults end within that time. Each call returns a different schedule.
+//
+// The faults are placed by the clock, so they seldom meet a request. Package faultgen also aims faults at messages.
 func (c *Cluster) RandomFaults(during time.Duration) Schedule {
 	c.mu.Lock()
 	c.draws++

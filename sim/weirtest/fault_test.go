@@ -28,3 +28,15 @@ func TestSchedulePrintsAsItIsWritten(t *testing.T) {
 		t.Errorf("got %s, want %s", got, alone)
 	}
 }
+
+func TestAimPrintsAsItIsWritten(t *testing.T) {
+	schedule := weirtest.Schedule{{Kind: weirtest.Pause, Aim: weirtest.Aim{
+		Message: weirtest.Request | weirtest.Ack, Skip: 2, NewSubject: true, ItsServer: true, Delay: 10 * time.Microsecond, Lasts: time.Second,
+	}}}
+	const want = "weirtest.Schedule{\n\t{Kind: weirtest.Pause, At: 0, For: 0, Aim: weirtest.Aim{Message: weirtest.Request | weirtest.Ack, " +
+		"Skip: 2, NewSubject: true, ItsServer: true, Delay: 10 * time.Microsecond, Lasts: 1 * time.Second}}, " +
+		"// pause of the client's server for 1s, 10µs after request or ack 3 with a new subject\n}"
+	if got := fmt.Sprintf("%#v", schedule); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}

@@ -103,6 +103,7 @@ func (c *Cluster) Heal() {
 	c.do(func() {
 		c.note("heal")
 		c.faults, c.played = nil, slices.Repeat([]*Fault{nil}, len(c.played))
+		c.aimed = nil
 		c.apply()
 	})
 	c.settle()

@@ -13,15 +13,16 @@ import (
 
 // The kinds of events; those of the mesh have higher numbers.
 const (
-	evOpened   uint8 = iota + 1 // a client has connected
-	evFeed                      // bytes of a client
-	evHangup                    // a client is gone
-	evDropped                   // the server has closed a connection
-	evToClient                  // bytes for a client, or the end
-	evWake                      // the timer of a server
-	evDisk                      // a lane of a disk is done
-	evSync                      // time for a lazy sync
-	evFault                     // a fault of a schedule begins
+	evOpened     uint8 = iota + 1 // a client has connected
+	evFeed                        // bytes of a client
+	evHangup                      // a client is gone
+	evDropped                     // the server has closed a connection
+	evToClient                    // bytes for a client, or the end
+	evWake                        // the timer of a server
+	evDisk                        // a lane of a disk is done
+	evSync                        // time for a lazy sync
+	evFault                       // a fault of a schedule begins
+	evAimedFault                  // the delay of an aimed fault is over
 	evFaultEnd
 )
 
@@ -129,7 +130,7 @@ func (c *Cluster) handle(e *sched.Event) {
 	case network.Connect, network.Transmit:
 		c.mesh.Handle(e)
 		return
-	case evFault, evFaultEnd:
+	case evFault, evAimedFault, evFaultEnd:
 		c.play(e)
 		return
 	case evToClient:
@@ -171,7 +172,10 @@ func (c *Cluster) play(e *sched.Event) {
 	switch f := c.played[e.N]; {
 	case f == nil:
 	case e.Kind == evFault:
+		c.noteUnanswered(f)
 		c.begin(f)
+	case e.Kind == evAimedFault:
+		c.beginAt(f, c.servers[e.Node].conns[ident.Conn(e.Conn)])
 	default:
 		c.finish(f)
 	}

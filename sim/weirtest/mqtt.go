@@ -46,9 +46,9 @@ func (c *Cluster) MQTTDialer() func(address string) (net.Conn, error) {
 // mqttLimits are those of a server with the default max_payload.
 var mqttLimits = mqttwire.LimitsFor(payloadBytes)
 
-// feedPackets brings bytes of an MQTT client to the node.
-func (s *server) feedPackets(l *conn, data []byte) {
-	for len(data) > 0 && !l.refused {
+// feedPackets brings bytes of an MQTT client to the node, and returns those that the server has not read.
+func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
+	for len(data) > 0 && s.reads(l) {
 		packets, used, failure := l.packets.Feed(data, nil)
 		if s.c.virtual {
 			s.c.digest += memfs.Hash(l.client, string(data[:used]), uint64(s.c.now), uint64(l.server))
@@ -58,12 +58,13 @@ func (s *server) feedPackets(l *conn, data []byte) {
 			l.name = fmt.Sprintf("MQTT client %q", packets[0].Connect.ClientID)
 			s.c.note("%s connected to %s", l.name, name(s.index))
 		}
-		if len(packets) > 0 {
-			s.step(event.Input{Kind: event.Packets, Conn: l.id, Packets: packets})
-		}
-		if failure != nil {
+		s.c.pass(l, describe(s.c, packets, l.conversation.fromMQTTClient), func(from, to int) {
+			s.receive(l, event.Input{Kind: event.Packets, Conn: l.id, Packets: packets[from:to]})
+		})
+		if failure != nil && !l.broken {
 			l.refused = true
-			s.step(event.Input{Kind: event.Malformed, Conn: l.id, Malformed: failure})
+			s.receive(l, event.Input{Kind: event.Malformed, Conn: l.id, Malformed: failure})
 		}
 	}
+	return data
 }

@@ -254,9 +254,13 @@ func (h *history) disturb(do func() error, commits bool) error {
 		time.Sleep(7 * time.Second)
 		return do()
 	case n < 7 && !h.lazy: // a lazy server would change the moment
-		h.Play(weirtest.Schedule{{
-			Kind: weirtest.PowerOff, Servers: []int{h.random.IntN(h.servers)}, At: time.Duration(h.random.IntN(3000)) * time.Microsecond, For: time.Second,
-		}})
+		fault := weirtest.Fault{Kind: weirtest.PowerOff, Servers: []int{h.random.IntN(h.servers)}, For: time.Second}
+		if moment := h.random.IntN(3000); n == 5 {
+			fault.At = time.Duration(moment) * time.Microsecond
+		} else {
+			fault.Aim = weirtest.Aim{Message: weirtest.Request | weirtest.Answer | weirtest.Delivery, Skip: moment % 8}
+		}
+		h.Play(weirtest.Schedule{fault})
 		return do()
 	default:
 		return do()

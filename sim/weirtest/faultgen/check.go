@@ -2,6 +2,7 @@ package faultgen
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -31,12 +32,15 @@ const clusterSeeds = 64
 // While it shrinks, rapid asks for the same few cases hundreds of times. Check runs each case once and remembers the result, so the property
 // must depend only on its arguments. Inputs are compared by their contents, also behind pointers; one that holds a function or a channel runs
 // every time. The last counterexample always runs again, and Check says so if it passes then.
+//
+// If the property passes, Check logs how many faults met a message. The flag -v of go test shows that line.
 func Check[V any](t *testing.T, servers int, during time.Duration, inputs *rapid.Generator[V],
 	property func(t T, c *weirtest.Cluster, faults weirtest.Schedule, input V), options ...weirtest.Option,
 ) {
 	t.Helper()
 	schedules := rapid.Map(schedulesOf(append(slices.Clip(kinds), weirtest.SilentPowerOff), servers, during), withRoundLengths)
 	results := map[fingerprint]any{}
+	var total coverage
 
 	rapid.Check(t, func(rt *rapid.T) {
 		rt.Helper()
@@ -51,7 +55,9 @@ func Check[V any](t *testing.T, servers int, during time.Duration, inputs *rapid
 		if !known || !complete || confirming {
 			failure = runCase(rt, func(rt *rapid.T) {
 				drawn := []weirtest.Option{weirtest.Servers(servers), weirtest.Seed(seed)}
-				property(rt, weirtest.Start(rt, append(drawn, options...)...), faults, input)
+				c := weirtest.Start(rt, append(drawn, options...)...)
+				property(rt, c, faults, input)
+				total.add(len(faults), c.FaultsMet())
 			})
 			results[key] = failure
 		}
@@ -63,6 +69,25 @@ func Check[V any](t *testing.T, servers int, during time.Duration, inputs *rapid
 			rt.Log("faultgen: this case failed once, but passed when it ran again; the property depends on more than its arguments")
 		}
 	})
+	t.Logf("faultgen: %v", total)
+}
+
+// coverage counts the cases that have run and their faults, and how many of each met a message.
+type coverage struct{ cases, casesMet, faults, faultsMet int }
+
+func (c *coverage) add(faults, met int) {
+	c.cases++
+	c.casesMet += min(met, 1)
+	c.faults += faults
+	c.faultsMet += met
+}
+
+func (c coverage) String() string {
+	if c.faultsMet == 0 {
+		return fmt.Sprintf("no fault met a message that it was aimed at, so these %d cases say little about lost messages; "+
+			"call c.Play(faults) just before the application sends its messages, and c.Heal() only afterwards", c.cases)
+	}
+	return fmt.Sprintf("%d of %d faults met a message that they were aimed at, in %d of %d cases", c.faultsMet, c.faults, c.casesMet, c.cases)
 }
 
 // withRoundLengths rounds the lengths and delays of faults down to one digit. A bug seldom depends on more, and most attempts at shrinking
@@ -76,7 +101,12 @@ func withRoundLengths(faults weirtest.Schedule) weirtest.Schedule {
 		return d.Truncate(unit)
 	}
 	for i := range faults {
-		faults[i].For, faults[i].By = round(faults[i].For), round(faults[i].By)
+		f := &faults[i]
+		f.By = round(f.By)
+		// An aimed fault has to wait for its message until the window ends.
+		if f.Aim.Message == 0 {
+			f.For = round(f.For)
+		}
 	}
 	return faults
 }

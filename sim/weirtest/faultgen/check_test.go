@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,9 +19,18 @@ type secret struct{ n *int }
 
 func (secret) GoString() string { return "secret" }
 
+const child = "FAULTGEN_CHILD"
+
+// runAsChild runs the test again in a process of its own, in which the variable child is set, and returns the output.
+func runAsChild(t *testing.T, flags ...string) (string, error) {
+	command := exec.CommandContext(t.Context(), os.Args[0], append(flags, "-test.run=^"+t.Name()+"$", "-rapid.seed=1")...)
+	command.Env = append(os.Environ(), child+"=1")
+	out, err := command.CombinedOutput()
+	return string(out), err
+}
+
 // failingCheck runs a property that fails in a process of its own, and returns the output. Each case that runs prints a line.
 func failingCheck(t *testing.T, fails func(n int) bool) string {
-	const child = "FAULTGEN_CHILD"
 	if testing.Short() {
 		t.Skip("starts a process")
 	}
@@ -37,13 +47,11 @@ func failingCheck(t *testing.T, fails func(n int) bool) string {
 		t.SkipNow()
 	}
 
-	command := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-rapid.seed=1", "-rapid.checks=100", "-rapid.shrinktime=5m")
-	command.Env = append(os.Environ(), child+"=1")
-	out, err := command.CombinedOutput()
+	out, err := runAsChild(t, "-rapid.checks=100", "-rapid.shrinktime=5m")
 	if err == nil {
 		t.Fatalf("the property passed:\n%s", out)
 	}
-	return string(out)
+	return out
 }
 
 func TestCheckTellsInputsApartAndConfirmsTheCounterexample(t *testing.T) {
@@ -62,5 +70,29 @@ func TestCheckReportsACounterexampleThatDoesNotFailAgain(t *testing.T) {
 	out := failingCheck(t, func(int) bool { return !t.Failed() })
 	if !strings.Contains(out, "passed when it ran again") {
 		t.Errorf("the output does not mention it:\n%s", out)
+	}
+}
+
+func TestCheckSaysWhetherFaultsMetMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
+	if os.Getenv(child) != "" {
+		for _, messages := range []int{0, 10} {
+			faultgen.Check(t, 1, during, rapid.Just(messages), func(_ faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, n int) {
+				nc := c.Connect()
+				c.Play(faults)
+				for range n {
+					_, _ = nc.Request("$JS.API.INFO", nil, during/10) // faults are in force
+				}
+			})
+		}
+		return
+	}
+
+	out, err := runAsChild(t, "-test.v", "-rapid.checks=10")
+	want := regexp.MustCompile(`(?s)faultgen: no fault met a message.*faultgen: [1-9]\d* of \d+ faults met a message`)
+	if err != nil || !want.MatchString(out) {
+		t.Errorf("got %v:\n%s", err, out)
 	}
 }

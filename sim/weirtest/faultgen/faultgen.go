@@ -1,5 +1,8 @@
 // Package faultgen generates schedules of faults for property tests with pgregory.net/rapid.
 //
+// About half of the faults are placed by the clock. The others are aimed at a request, an answer, a delivery or an ack (see weirtest.Aim).
+// They break the message's connection, or hit servers at that moment.
+//
 // When a property fails, rapid shrinks the case: fewer faults that begin earlier, end sooner and hit only server 0. Only the faults needed
 // for the failure remain. Check runs such a property in virtual time. To draw and run the cases yourself, use Schedules:
 //
@@ -30,18 +33,63 @@ var kinds = []weirtest.Kind{
 }
 
 // Schedules generates up to FaultsMax faults for a cluster with a number of servers. They begin and end within the given time, and each hits one
-// server or all.
+// connection, one server or all servers.
 func Schedules(servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
 	return schedulesOf(kinds, servers, during)
 }
 
-func schedulesOf(kinds []weirtest.Kind, servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
-	fault := rapid.Custom(func(t *rapid.T) weirtest.Fault { return draw(t, kinds, servers, during) })
-	return rapid.Custom(func(t *rapid.T) weirtest.Schedule { return rapid.SliceOfN(fault, 0, FaultsMax).Draw(t, "faults") })
+// A schedule is drawn as a list of entries. The first choice of an entry is either the kind of a single fault that is placed by the clock,
+// or a larger number, which stands for a group of faults that may be aimed. Many aimed faults never meet their message, so groups also make
+// the schedules longer than rapid would.
+const (
+	lastChoice = 255
+	groupSize  = 6 // at most
+)
+
+// entry is a single fault or a group.
+type entry struct {
+	faults  []weirtest.Fault
+	isGroup bool
 }
 
-func draw(t *rapid.T, kinds []weirtest.Kind, servers int, during time.Duration) weirtest.Fault {
-	f := weirtest.Fault{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
+// schedulesOf generates schedules with some kinds of faults.
+//
+// Users commit rapid's failure files as regression tests. Such a file holds the random bits of each draw, so another order, number or range
+// of draws would silently turn it into another case. The files of releases up to 0.8.0 have no groups, so a schedule without a group must
+// draw nothing else than they hold.
+func schedulesOf(kinds []weirtest.Kind, servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
+	members := rapid.Custom(func(t *rapid.T) weirtest.Fault {
+		kind := rapid.SampledFrom(kinds).Draw(t, "kind")
+		return drawAim(t, drawByClock(t, kind, servers, during), during)
+	})
+	entries := rapid.Custom(func(t *rapid.T) entry {
+		choice := int(rapid.UintRange(0, lastChoice).Draw(t, "choice"))
+		// rapid has a code for "the largest value", which is the same for all ranges of up to eight bits. In old files it means the last kind.
+		if choice == lastChoice {
+			choice = len(kinds) - 1
+		}
+		if choice < len(kinds) {
+			return entry{faults: []weirtest.Fault{drawByClock(t, kinds[choice], servers, during)}}
+		}
+		return entry{faults: rapid.SliceOfN(members, 1, groupSize).Draw(t, "group"), isGroup: true}
+	})
+
+	return rapid.Custom(func(t *rapid.T) weirtest.Schedule {
+		faults, hasGroup := weirtest.Schedule{}, false
+		for _, e := range rapid.SliceOfN(entries, 0, FaultsMax).Draw(t, "faults") {
+			faults = append(faults, e.faults...)
+			hasGroup = hasGroup || e.isGroup
+		}
+		if hasGroup {
+			drawFocus(t, faults, during)
+		}
+		return faults[:min(len(faults), FaultsMax)]
+	})
+}
+
+// drawByClock draws a fault that begins at a certain time.
+func drawByClock(t *rapid.T, kind weirtest.Kind, servers int, during time.Duration) weirtest.Fault {
+	f := weirtest.Fault{Kind: kind}
 	f.At = span(during-time.Millisecond).Draw(t, "at")
 	f.For = time.Millisecond + span(during-f.At-time.Millisecond).Draw(t, "for")
 	if f.Kind == weirtest.SlowDisk {

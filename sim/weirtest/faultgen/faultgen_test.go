@@ -106,3 +106,36 @@ func TestSchedulesShrink(t *testing.T) {
 		t.Errorf("the smallest schedule with a pause is\n%swant\n%s", got, want)
 	}
 }
+
+func TestSchedulesKeepTheirBoundsAndAimAboutHalfOfTheFaults(t *testing.T) {
+	for _, window := range []time.Duration{time.Millisecond, 17 * time.Millisecond, during, time.Hour} {
+		all, aimed, late, atServers := 0, 0, 0, 0
+		schedules := faultgen.Schedules(3, window)
+		for seed := range 200 {
+			faults := schedules.Example(seed)
+			if len(faults) > faultgen.FaultsMax {
+				t.Fatalf("a schedule has %d faults", len(faults))
+			}
+			for _, f := range faults {
+				inWindow := f.At >= 0 && f.For > 0 && f.At+f.For <= window
+				if !inWindow || len(f.Servers) > 1 || f.Kind > weirtest.Disconnect {
+					t.Fatalf("a schedule for %v has %#v", window, f)
+				}
+				all++
+				if f.Aim.Message == 0 {
+					continue
+				}
+				aimed++
+				if f.At >= (window / 2).Truncate(time.Millisecond) {
+					late++
+				}
+				if f.Kind != weirtest.Disconnect {
+					atServers++
+				}
+			}
+		}
+		if aimed < all*2/5 || aimed > all*13/20 || late < aimed/10 || atServers < aimed/4 {
+			t.Errorf("in %v, %d of %d faults are aimed: %d at the second half, and %d at servers", window, aimed, all, late, atServers)
+		}
+	}
+}

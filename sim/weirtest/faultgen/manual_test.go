@@ -44,7 +44,7 @@ func TestManualShowsTheExampleWithItsBugAndTheFix(t *testing.T) {
 
 // shrunkExample matches the report of a counterexample that has one order and one fault.
 var shrunkExample = regexp.MustCompile(`(?s)draw input: 1\n.*draw faults: weirtest\.Schedule\{\n\s*\{Kind: weirtest\.\w+,[^\n]*\n\s*\}\n` +
-	`.*orders sent: 1, messages stored: 2`)
+	`.*orders sent: 1, messages stored: 2.*the answer to the publish of "order-0" to ORDERS is lost`)
 
 func TestExampleFindsTheMissingMessageIDAndShrinksTheCase(t *testing.T) {
 	soak.Only(t, soak.Builds)

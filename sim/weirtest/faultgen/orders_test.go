@@ -38,6 +38,7 @@ func TestEachOrderIsStoredOnce(t *testing.T) {
 		c.Play(faults)
 		for n := range orders {
 			sendOrder(t.Context(), js, fmt.Sprint("order-", n))
+			time.Sleep(500 * time.Millisecond)
 		}
 		c.Heal()
 
