@@ -397,3 +397,10 @@ const (
 	// read. Before, the leader confirmed every read with a round of heartbeats.
 	FollowerConfirmsRead Change = 12
 )
+
+// Version 13.
+const (
+	// DeliveriesGivenBack: the Response with a delivery can have a token, with which the worker's server returns the delivery in a frame
+	// GiveBack if the worker has gone. Before, the message waited for its ack wait.
+	DeliveriesGivenBack Change = 13
+)

@@ -15,6 +15,7 @@ import (
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
+	"weir/transport/peerwire"
 )
 
 // acknowledge proposes a consumer acknowledgement, or forwards it to the stream's leader. It returns false if there is no such consumer.
@@ -95,6 +96,26 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		}
 	}
 	return true
+}
+
+// takeBack handles a frame of kind GiveBack. Unlike an ack, the frame is never passed on to another leader, which may have released the
+// same delivery already.
+func (r *requests) takeBack(f *peerwire.Frame) {
+	g := r.groups.Get(f.Group)
+	ack, ok := r.acks.Parse(f.Reply)
+	if !ok || g == nil || g.Stream == nil {
+		return
+	}
+	state := g.Stream.ConsumerByName(ack.Consumer)
+	// A release would follow a proposed reset in the log, and there it could undo a new delivery of the same message.
+	if state == nil || r.resetting[consumerKey{g.ID, state.ID()}] > 0 {
+		return
+	}
+
+	r.dispatcher.TakeBack(r.step.Mono, delivery.GivenBack{
+		Group: g.ID, Consumer: state.ID(), Token: f.Token, Inbox: f.Subject,
+		Delivery: consumer.Delivery{StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered},
+	})
 }
 
 // predatesConsumer reports whether a repeated ack may be older than the present run of its consumer. An ack names a message only by its

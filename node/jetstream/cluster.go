@@ -26,7 +26,9 @@ func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		s.forwarder.HandleForwarded(p, f)
 	case peerwire.Response:
 		s.peers.Passed(p, f)
-		s.forwarder.HandleResponse(f)
+		s.forwarder.HandleResponse(p.ID, f)
+	case peerwire.GiveBack:
+		s.requests.takeBack(f)
 	case peerwire.NotLeader:
 		return s.forwarder.HandleReturned(p, f)
 	case peerwire.Ask:

@@ -246,6 +246,7 @@ func (d *deliveries) barCredit(g *multiraft.Group, c *command.Command) (resume f
 func (d *deliveries) beginReset(key consumerKey) (ended func()) {
 	d.resetting[key]++
 	return func() {
+		d.dispatcher.ResetEnded(key.group, key.consumer)
 		d.resetting[key]--
 		if d.resetting[key] == 0 {
 			delete(d.resetting, key)

@@ -73,10 +73,13 @@ const (
 	// sender's voters at the start of the session, otherwise those of unreplicated streams anywhere.
 	Positions Kind = 26
 	// Response answers a Publish or Request whose Reply was a return address: Account, Subject (that address), MsgSubject, Reply, Header,
-	// Payload. Index is the index up to which the sender has applied the stream's log, or 0.
+	// Payload. Index is the index up to which the sender has applied the stream's log, or 0. A delivery that may be given back has a Token.
 	Response Kind = 27
+	// GiveBack says that the delivery in a Response has reached no client: Group, and the Token, Subject and Reply of that Response. It is
+	// sent at most once, and in the same session.
+	GiveBack Kind = 28
 
-	kindMax = Response
+	kindMax = GiveBack
 
 	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
 	Known Kind = 128
@@ -87,7 +90,7 @@ var kindNames = map[Kind]string{
 	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
 	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
 	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Positions: "Positions", Response: "Response",
-	Known: "Known",
+	GiveBack: "GiveBack", Known: "Known",
 }
 
 // String implements fmt.Stringer.

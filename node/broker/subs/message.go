@@ -34,6 +34,8 @@ type Message struct {
 	Relayed bool
 	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
 	Stream ident.Group
+	// GiveBackToken lets the server of a worker return a delivery that reaches no client. It is 0 for messages that cannot be returned.
+	GiveBackToken uint64
 	// AnswersLink is the leaf connection on which the publish came that this message answers, or 0. It is never passed to another server.
 	AnswersLink ident.Conn
 	// Own marks a request that the server makes on its own behalf, like a client.

@@ -48,7 +48,7 @@ var frameNames = map[peerwire.Kind]string{
 	peerwire.NotLeader: "it does not lead that group", peerwire.Ask: "question", peerwire.Answer: "answer", peerwire.Digest: "digest of its state",
 	peerwire.Join: "news of itself", peerwire.Propose: "proposal for the catalog", peerwire.Taken: "what it has taken", peerwire.Follow: "request of a mirror",
 	peerwire.Copies: "messages for a mirror", peerwire.Use: "bytes used", peerwire.Piece: "piece of a large frame", peerwire.SnapGet: "request for a part of a snapshot",
-	peerwire.SnapPart: "part of a snapshot", peerwire.SnapEnd: "end of a snapshot",
+	peerwire.SnapPart: "part of a snapshot", peerwire.SnapEnd: "end of a snapshot", peerwire.GiveBack: "delivery that reached no client",
 }
 
 // describeFrame says what a frame between servers is about.

@@ -79,6 +79,7 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 			return false
 		}
 		it.proposedAt = p.proposedAt
+		it.giveBackToken = p.giveBackToken
 	}
 
 	if c.push == nil {

@@ -44,6 +44,8 @@ type activeConsumer struct {
 	credit  credit
 	outlets outlets
 	survey  survey
+	// giveBackToken goes with the deliveries that are proposed now, or is 0 if they cannot be given back; see giveback.go.
+	giveBackToken uint64
 	// reservedChecked says that expediteReserved has dealt with the present reserved messages, under the present configurations.
 	reservedChecked bool
 	// proposals are those in flight; see saturated. Requests do not expire while there are any, because they may
@@ -76,6 +78,7 @@ func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer 
 	// This leader has asked for no credit yet, so any credit in the state belongs to an earlier leader.
 	c.credit.inherited = state.Credit() > 0
 	c.adoptOutlets(state)
+	c.renewGiveBackToken(state.Config())
 	return c
 }
 
@@ -127,6 +130,8 @@ type proposal struct {
 	// exclusive is the only request that the proposal serves, or nil if the waiting requests without max_bytes share its messages.
 	exclusive  *request
 	proposedAt int64
+	// giveBackToken is that of the consumer at proposedAt.
+	giveBackToken uint64
 	// recalled says that its deliveries are to be taken back as soon as they are applied.
 	recalled bool
 	// void says that its messages are to be released; see voidProposals.
@@ -287,6 +292,7 @@ func (c *activeConsumer) addProposal(p proposal) uint64 {
 	c.lastToken++
 	p.token = c.lastToken
 	p.proposedAt = c.now
+	p.giveBackToken = c.giveBackToken
 	c.unblocked.use(p.count)
 	c.proposals = append(c.proposals, p)
 	c.noteBusy()

@@ -198,8 +198,10 @@ type shared struct {
 
 	uncheckedMax          int // UncheckedBytesMax, except in tests
 	lastToken, lastTicket uint64
-	sending               int // depth of the calls to Env.Send in progress
-	stopping              bool
+	// lastGiveBackToken is the newest activeConsumer.giveBackToken.
+	lastGiveBackToken uint64
+	sending           int // depth of the calls to Env.Send in progress
+	stopping          bool
 
 	handoffs effect.List
 	subjects [][]byte
@@ -219,8 +221,9 @@ func New(env Env, random *step.Random, config Config) *Dispatcher {
 		groups: make(map[ident.Group]*ledStream), consumers: make(map[key]*activeConsumer),
 		shared: shared{
 			env: env, random: random, tickets: make(map[uint64]*activeConsumer), flows: make(map[string]*activeConsumer),
-			parking:   make(map[ident.Group][]*activeConsumer),
-			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax, self: consumer.Outlet{Server: config.Server, Boot: config.Boot},
+			parking:           make(map[ident.Group][]*activeConsumer),
+			lastGiveBackToken: config.Boot << 32,
+			lastToken:         config.Boot << 32, uncheckedMax: UncheckedBytesMax, self: consumer.Outlet{Server: config.Server, Boot: config.Boot},
 		},
 	}
 }

@@ -47,6 +47,8 @@ type item struct {
 	timeNanos                                   int64
 	// proposedAt and handedAt are when its Deliver was proposed and applied.
 	proposedAt, handedAt int64
+	// giveBackToken is that of its proposal.
+	giveBackToken uint64
 }
 
 // outbox sends the messages and statuses of one consumer in order, reading messages from the disk where necessary.
@@ -350,6 +352,8 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 		}
 		return
 	}
+
+	o.message.GiveBackToken = it.giveBackToken
 
 	// A pinned client learns its pin from a header of its messages.
 	if it.request.terms.pin != "" && o.consumer.config.PriorityPolicy == jsapi.PriorityPinnedClient {

@@ -71,6 +71,7 @@ type sent struct {
 	to, subject, reply, header string
 	size                       int
 	at                         int64
+	giveBackToken              uint64
 }
 
 // text is the message as the transcripts of testdata show it.
@@ -248,7 +249,7 @@ func (w *fakeWorld) Send(_ ident.Group, to []byte, m *bridge.Message) int {
 	if w.listeners[string(to)] == 0 {
 		return 0
 	}
-	w.sent = append(w.sent, sent{string(to), string(m.Subject), string(m.Reply), string(m.Header), len(m.Payload), w.now})
+	w.sent = append(w.sent, sent{string(to), string(m.Subject), string(m.Reply), string(m.Header), len(m.Payload), w.now, m.GiveBackToken})
 	return 1
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/peers"
 	"weir/spec/ident"
@@ -92,10 +93,13 @@ func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int
 
 	fw.account = append(fw.account[:0], a.Name()...)
 	f := &fw.responseFrame
-	f.Kind, f.Index = peerwire.Response, 0
+	f.Kind, f.Index, f.Token = peerwire.Response, 0, 0
 	f.Account, f.Subject, f.Reply, f.Header, f.Payload = fw.account, to, m.Reply, m.Header, m.Payload
 	if isDelivery(m) {
 		f.MsgSubject = m.Subject
+	}
+	if m.GiveBackToken != 0 && fw.speaks(at.server, rules.DeliveriesGivenBack) {
+		f.Token = m.GiveBackToken
 	}
 	if g := fw.Groups.Get(at.group); g != nil && g.Stream != nil {
 		f.Index = g.Stream.Applied()
@@ -122,8 +126,9 @@ func keeperGone(p *peers.Peer, at *address) bool {
 	return restarted || mayExit
 }
 
-// HandleResponse passes the response to a message that this server has kept on to its client.
-func (fw *Forwarder) HandleResponse(f *peerwire.Frame) {
+// HandleResponse passes the response to a message that this server has kept on to its client. If the response is a delivery whose
+// worker has gone, it is given back to the sender instead.
+func (fw *Forwarder) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	var at address
 	a := fw.Accounts.Account(string(f.Account))
 	if a == nil || !at.parse(f.Subject) {
@@ -134,7 +139,16 @@ func (fw *Forwarder) HandleResponse(f *peerwire.Frame) {
 	if at.kind == kindPull {
 		m.Stream = at.group
 	}
-	fw.passToClient(withoutAddresses(a.Account), &at, f.Index, &m)
+
+	// Any subscriber counts, also on another server or behind a link or an import, because nobody reports whether it gets the message.
+	account := withoutAddresses(a.Account)
+	if f.Token != 0 && !account.HasInterest(at.reply) {
+		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.GiveBack, Group: at.group, Token: f.Token, Subject: f.Subject, Reply: f.Reply})
+		// The delivery still counts against its request, as it does at the leader. But it is neither published nor recorded as passed on,
+		// so the next leader may release it if this one fails to.
+		at.reply = nil
+	}
+	fw.passToClient(account, &at, f.Index, &m)
 	fw.flushIfStopping()
 }
 

@@ -1,0 +1,69 @@
+package delivery
+
+import (
+	"bytes"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+// A worker on another server can unsubscribe while deliveries are on their way to it. Their messages would wait for the ack wait, and use
+// up an attempt of max_deliver. So the worker's server gives such a delivery back, once, and the leader releases it.
+//
+// A Release goes by the stream sequence and the delivery count. A redelivery raises the count, so a late Release has no effect on it. But
+// the same count is used again after a reset, by a consumer that is created again, and after a new leader has released the delivery
+// (unreceived.go). So each delivery carries a token, which each of these events makes invalid.
+
+// GivenBack is a delivery that another server has passed to no client, and never will.
+type GivenBack struct {
+	Group    ident.Group
+	Consumer uint64
+	consumer.Delivery
+	// Token is the GiveBackToken of the message, and Inbox is where the message was sent.
+	Token uint64
+	Inbox []byte
+}
+
+// renewGiveBackToken keeps the deliveries that have been proposed so far from being taken back.
+func (c *activeConsumer) renewGiveBackToken(config *jsapi.ConsumerConfig) {
+	// Without acks nothing can be released, and a cumulative ack may cover a released message before it comes again.
+	if config.AckPolicy == jsapi.AckExplicit {
+		c.lastGiveBackToken++
+		c.giveBackToken = c.lastGiveBackToken
+	}
+}
+
+// ResetEnded reports that the reset of a consumer may have been applied.
+func (d *Dispatcher) ResetEnded(group ident.Group, id uint64) {
+	if c := d.find(group, id); c != nil {
+		c.renewGiveBackToken(c.config)
+	}
+}
+
+// TakeBack releases a delivery, unless that could undo another one. It must be called at most once for a delivery, and not between the
+// proposal of a reset and ResetEnded.
+func (d *Dispatcher) TakeBack(now int64, back GivenBack) {
+	d.now = now
+	c := d.find(back.Group, back.Consumer)
+	if c == nil || back.Token != c.giveBackToken {
+		return
+	}
+	// A mirror that starts over uses its stream sequences again, and moves the ack floor past all earlier deliveries.
+	if state := c.state(); state == nil || back.ConsumerSeq <= state.AckFloor().Consumer {
+		return
+	}
+
+	// This server cannot see that an inbox behind an import has gone, and would send the message there again and again.
+	waiting := c.pull.waiting.all()
+	at := slices.IndexFunc(waiting, func(r *request) bool { return bytes.Equal(r.inbox, back.Inbox) })
+	if at >= 0 {
+		waiting[at].lost = true
+		c.pull.remove(waiting[at])
+		c.mark()
+	}
+
+	// The record of a delivery on credit may not be applied yet, but it precedes the Release in the log.
+	c.out.release(&item{streamSeq: back.StreamSeq, consumerSeq: back.ConsumerSeq, deliveries: back.Deliveries})
+}
