@@ -9,6 +9,7 @@ import (
 	"weir/sim/internal/scenarios/clocksteps"
 	"weir/sim/internal/scenarios/devices"
 	"weir/sim/internal/scenarios/disks"
+	"weir/sim/internal/scenarios/drains"
 	"weir/sim/internal/scenarios/exchanges"
 	"weir/sim/internal/scenarios/failover"
 	"weir/sim/internal/scenarios/fastcopy"
@@ -90,6 +91,7 @@ var Rows = []*scenario.Row{
 	&lists.Row,
 	&rivals.Row,
 	&rivals.CutOffRow,
+	&drains.Row,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
