@@ -167,6 +167,7 @@ type layout struct {
 // appendMessage appends m.
 func appendMessage(dst []byte, l layout, m *Msg) []byte {
 	if l.compress && len(m.Payload) >= compressFromBytes {
+		//lint:ignore SA1019 S2 is part of the stored format.
 		if smaller := s2.Encode(nil, m.Payload); len(smaller) < len(m.Payload) {
 			return l.appendFrame(dst, m, smaller, flagCompressed)
 		}

@@ -27,6 +27,7 @@ type Precompressed struct {
 func Precompress(payloads []*Precompressed) {
 	var scratch []byte
 	for _, p := range payloads {
+		//lint:ignore SA1019 S2 is part of the stored format.
 		scratch = s2.Encode(scratch[:cap(scratch)], p.Payload)
 		if len(scratch) < len(p.Payload) {
 			p.smaller = bytes.Clone(scratch)

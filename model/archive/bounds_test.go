@@ -62,6 +62,7 @@ func TestEntriesAroundTheirBounds(t *testing.T) {
 func TestFramesAroundTheirBound(t *testing.T) {
 	for n := frameBytesMax - 1; n <= frameBytesMax+1; n++ {
 		plain := bytes.Repeat([]byte("x"), n)
+		//lint:ignore SA1019 S2 is part of the stored format.
 		for kind, body := range [][]byte{frameCompressed: s2.Encode(nil, plain), framePlain: plain} {
 			frame := binary.LittleEndian.AppendUint32(nil, uint32(kind|(frameSumBytes+len(body))<<8))
 			frame = append(binary.LittleEndian.AppendUint32(frame, frameSum(plain)), body...)

@@ -63,6 +63,7 @@ func appendFrame(dst, plain []byte) []byte {
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, frameSum(plain))
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
+	//lint:ignore SA1019 S2 is part of the stored format.
 	packed := s2.Encode(dst[len(dst):cap(dst)], plain) // in place
 	if len(packed) >= len(plain) {
 		kind, packed = framePlain, plain
