@@ -106,7 +106,9 @@ func (j *judge) mayBeRemoved(w *history.Record) bool {
 
 // limits checks that no more messages are left than the limits allow.
 func (j *judge) limits(bySubject map[string][]uint64) {
-	mayBeOverdrawn := slices.ContainsFunc(j.records, func(r history.Record) bool { return r.Overdraft }) // Only the search can tell.
+	// Only the search can tell whether markers have used the overdraft. A stream that discards old messages needs none.
+	hasMarkers := slices.ContainsFunc(j.records, func(r history.Record) bool { return r.Overdraft })
+	mayBeOverdrawn := hasMarkers && j.rules.Discard != models.DiscardOld
 	if limit := j.rules.MaxMsgs; limit != 0 && len(j.final.Messages) > limit && !mayBeOverdrawn {
 		j.fail(Limit, 0, "%d messages are left, max_msgs is %d", len(j.final.Messages), limit)
 	}

@@ -74,20 +74,36 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	records = ofStream(records, rules.Name)
 	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
 
-	result := decideForEitherPolicy(records, final, rules, options)
-	if result.exhausted() && slices.ContainsFunc(records, func(r history.Record) bool { return r.Adds }) {
-		// To find the unanswered additions that make up a total is the subset sum problem. The rest may still be decided.
-		records = slices.Clone(records)
-		for i := range records {
-			records[i].Adds, records[i].Incr = false, 0
-		}
-		result = decideForEitherPolicy(records, final, rules, options)
-		result.remark(totalsUnchecked)
-	}
-	if len(mayBeginWithUpdates(records)) > 0 {
+	// Nothing here may use the records after the decision, or the collector could not free those of a long history during it.
+	beginningOpen := len(mayBeginWithUpdates(records)) > 0
+	result := decideWithCounters(records, final, rules, options)
+	if beginningOpen {
 		result.remark(beginningUnchecked)
 	}
 	return result
+}
+
+// decideWithCounters leaves out what the additions without a total add, if that lets the search get further. To find the unanswered
+// additions that make up a total is the subset sum problem.
+func decideWithCounters(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
+	if !slices.ContainsFunc(records, func(r history.Record) bool { return r.Adds }) {
+		return decideForEitherPolicy(records, final, rules, options)
+	}
+	withTotals := decideForEitherPolicy(records, final, rules, options)
+	if !withTotals.exhausted() {
+		return withTotals
+	}
+
+	records = slices.Clone(records)
+	for i := range records {
+		records[i].Adds, records[i].Incr = false, 0
+	}
+	withoutTotals := decideForEitherPolicy(records, final, rules, options)
+	if withTotals.Verdict == Linearizable && withoutTotals.exhausted() {
+		return withTotals // The deliveries were too much, and the totals were not.
+	}
+	withoutTotals.remark(totalsUnchecked)
+	return withoutTotals
 }
 
 // exhausted reports whether the budget has not sufficed for the whole history.

@@ -225,3 +225,13 @@ func TestUnansweredAdditionsDoNotMakeAHistoryUndecided(t *testing.T) {
 		t.Errorf("%v, with the remarks %q", result, result.Remarks)
 	}
 }
+
+func TestTooManyDeliveriesDoNotLeaveTheTotalsUnchecked(t *testing.T) {
+	records := inTurn(append([]history.Record{put("a", 1), add(2, 3, 5)}, slices.Repeat([]history.Record{deliver(0, 1)}, 100)...)...)
+	records[0].Adds, records[0].Incr = true, 2
+
+	result := check.Decide(records, nil, &check.Rules{Complete: true}, check.Options{Bytes: 20_000})
+	if !slices.Equal(result.Unchecked, []string{check.DeliveriesUnchecked}) || result.Remarks != nil {
+		t.Errorf("%v, unchecked %q, remarks %q", result, result.Unchecked, result.Remarks)
+	}
+}

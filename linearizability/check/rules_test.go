@@ -43,6 +43,8 @@ func TestEachRuleIsEnforced(t *testing.T) {
 		{name: "newest message is gone by the limit", want: check.Lost, rules: check.Rules{MaxMsgsPerSubject: 2},
 			spoil: func(_ *[]history.Record, f *history.Final) { f.Messages = f.Messages[:2] }},
 		{name: "limit is off by one", want: check.Limit, rules: check.Rules{MaxMsgsPerSubject: 2}},
+		{name: "marker exceeds a limit that discards old messages", want: check.Limit, rules: check.Rules{MaxMsgs: 2, Discard: "old"},
+			spoil: func(records *[]history.Record, _ *history.Final) { (*records)[0].Overdraft = true }},
 		{name: "message without a writer", want: check.Invented, spoil: func(_ *[]history.Record, f *history.Final) {
 			f.Messages[1].Value = 77
 		}},
