@@ -187,3 +187,85 @@ func TestFaultsAreAimedAtMQTTPackets(t *testing.T) {
 		})
 	}
 }
+
+// When a pause ends, each server reads a request that a fault waits for. The second fault hits the server that is reading the first.
+func TestAimedFaultsMeetRequestsThatAPauseHasHeld(t *testing.T) {
+	for _, kind := range []weirtest.Kind{weirtest.PowerOff, weirtest.SilentPowerOff, weirtest.Pause} {
+		weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+			first, second := device(t, c, "first", 0, nil), device(t, c, "second", 1, nil)
+			request := weirtest.Aim{Message: weirtest.Request}
+			c.Play(weirtest.Schedule{
+				{Kind: weirtest.Pause, For: time.Second},
+				{Kind: weirtest.SlowDisk, By: time.Millisecond, Aim: request},
+				{Kind: kind, Aim: request},
+			})
+			first.Publish("t", 0, false, "1")
+			second.Publish("t", 0, false, "2")
+			time.Sleep(2 * time.Second)
+			c.Heal()
+
+			if met := c.FaultsMet(); met != 2 {
+				t.Errorf("%v: %d faults met a message, want 2", kind, met)
+			}
+		}, weirtest.Servers(3))
+	}
+}
+
+// In real time a large message reaches the server in pieces. Its payload here looks like many small messages.
+func TestLargeMessageCountsOnceAndSurvivesAPause(t *testing.T) {
+	both(t, func(t *testing.T) {
+		c := weirtest.Start(t)
+		toDevice := make(chan string, 3)
+		succeed(t, device(t, c, "receiver", 0, toDevice).Subscribe("news", 0, nil))
+		nc := c.Connect()
+		sub, err := nc.SubscribeSync("news")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		c.Play(weirtest.Schedule{
+			{Kind: weirtest.Pause, Aim: weirtest.Aim{Message: weirtest.Request, Skip: 1, Lasts: 10 * time.Millisecond}},
+			{Kind: weirtest.PowerOff, Aim: weirtest.Aim{Message: weirtest.Request | weirtest.Delivery, Skip: 9}},
+		})
+		payload := func(n int) string { return strings.Repeat(fmt.Sprintf("MSG news 1 1\r\n%d\r\n", n), 20_000) }
+		for n := range 3 {
+			if err := nc.Publish("news", []byte(payload(n))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for n := range 3 {
+			if m, err := sub.NextMsg(time.Minute); err != nil || string(m.Data) != payload(n) {
+				t.Fatalf("message %d does not reach the NATS client intact: %v", n, err)
+			}
+			select {
+			case got := <-toDevice:
+				if got != payload(n) {
+					t.Errorf("message %d does not reach the MQTT client intact", n)
+				}
+			case <-time.After(time.Minute):
+				t.Fatalf("message %d does not reach the MQTT client", n)
+			}
+		}
+		if met := c.FaultsMet(); met != 1 {
+			t.Errorf("%d faults met a message, want only the pause", met)
+		}
+	})
+}
+
+func TestTooManyUnansweredRequestsAreForgotten(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		nc := c.Connect()
+		c.Play(weirtest.Schedule{{Kind: weirtest.Pause, At: time.Hour}})
+		for n := range weirtest.UnansweredMax + 3 {
+			if err := nc.PublishRequest("a", fmt.Sprint(n), nil); err != nil {
+				t.Fatal(err)
+			}
+			if n%1000 == 0 || n >= weirtest.UnansweredMax {
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+		if notes := strings.Count(c.Timeline(), "unanswered requests"); notes != 1 {
+			t.Errorf("the timeline reports the limit %d times, want once", notes)
+		}
+	})
+}

@@ -242,6 +242,10 @@ func (s *server) feed(l *conn, data []byte) {
 	} else {
 		data = s.feedOps(l, data)
 	}
+	if len(l.conversation.unanswered) > unansweredMax {
+		s.c.note("%s has more than %d unanswered requests; aimed faults will count their answers as deliveries", l.name, unansweredMax)
+		l.conversation = conversation{}
+	}
 	if s.paused {
 		// An aimed fault has paused the server in the middle of these bytes.
 		s.held = append(s.held, sched.Event{Kind: evFeed, Node: uint32(s.index), Gen: s.life, Conn: uint64(l.id), Bytes: data})
@@ -249,15 +253,18 @@ func (s *server) feed(l *conn, data []byte) {
 }
 
 // reads reports whether the server takes more input from a connection now.
-func (s *server) reads(l *conn) bool { return !l.refused && !l.broken && !s.paused }
+func (s *server) reads(l *conn) bool { return s.node != nil && !l.refused && !l.broken && !s.paused }
 
 // receive passes parsed input to the node, or holds it during a pause. The input stays valid, because nothing is parsed meanwhile.
 func (s *server) receive(l *conn, in event.Input) {
-	if s.paused {
+	switch {
+	case s.node == nil:
+		// When a pause of several servers ends, a fault that is aimed at another server's input can cut the power in the middle of this input.
+	case s.paused:
 		l.held = append(l.held, in)
-		return
+	default:
+		s.step(in)
 	}
-	s.step(in)
 }
 
 // describe returns a message for each operation or packet of a client. Until a schedule is played they are zero, because nobody reads them.

@@ -69,7 +69,11 @@ type conversation struct {
 	newest     string             // the key of the client's last request
 }
 
-// expect remembers a message until its answer comes, or the connection ends.
+// unansweredMax is the number of messages above which a conversation is forgotten. A request may never be answered, or be answered on
+// another connection. MQTT has too few packet IDs to exceed this number.
+const unansweredMax = 1 << 17
+
+// expect remembers a message until its answer comes.
 func (v *conversation) expect(key string, m message) {
 	if v.unanswered == nil {
 		v.unanswered = map[string]message{}

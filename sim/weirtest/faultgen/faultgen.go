@@ -56,7 +56,8 @@ type entry struct {
 //
 // Users commit rapid's failure files as regression tests. Such a file holds the random bits of each draw, so another order, number or range
 // of draws would silently turn it into another case. The files of releases up to 0.8.0 have no groups, so a schedule without a group must
-// draw nothing else than they hold.
+// draw nothing else than they hold. The exception is a file of Schedules that rapid saved with the verdict "flaky test": it also holds
+// rejected draws, and a rejected kind reads as a group.
 func schedulesOf(kinds []weirtest.Kind, servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
 	members := rapid.Custom(func(t *rapid.T) weirtest.Fault {
 		kind := rapid.SampledFrom(kinds).Draw(t, "kind")
