@@ -130,12 +130,14 @@ func sharers(waiting, divisible int) int {
 	return max(waiting*dividedMessages/max(divisible, dividedMessages), InFlightMax)
 }
 
-// divide shares out messages among the first requests of the queue, of which at most runs are bounded. The result is valid until the next
-// call.
+// divide shares out messages among the first requests of the queue. More than runs of them are bounded only if messages would be left
+// over otherwise. The result is valid until the next call.
 func (p *puller) divide(messages, runs int) []share {
 	shares := p.shares[:0]
+	wanted := 0
 	for _, r := range p.waiting.all() {
-		if len(shares) == messages || runs == 0 {
+		enough := runs <= 0 && wanted >= messages
+		if len(shares) == messages || enough {
 			break
 		}
 		count := p.appetite(r)
@@ -145,6 +147,7 @@ func (p *puller) divide(messages, runs int) []share {
 			count = 1 // each further message would have to search the whole queue for this request
 		}
 		shares = append(shares, share{request: r, count: count})
+		wanted += count
 	}
 
 	p.shares = shares

@@ -194,3 +194,19 @@ func TestBacklogOfAFleetFillsASync(t *testing.T) {
 		}
 	}
 }
+
+func TestBacklogReachesAFleetWithSmallRequestsInOneSync(t *testing.T) {
+	const workers = 200
+	w := fleetWorld(t, "", 0, 0)
+	for i := range workers {
+		w.proposeFor(fmt.Sprint("worker", i), `{"batch":2,"max_bytes":100000}`)
+	}
+	for range 8 * dividedMessages {
+		w.publish(fakeMessage{subject: "a.b"})
+	}
+	w.dispatcher.Flush(w.now)
+	w.applyEntry()
+	if delivered := w.Consumer(testGroup, 1).NumAckPending(); delivered != 2*workers {
+		t.Errorf("one sync carries %d messages, want %d", delivered, 2*workers)
+	}
+}
