@@ -261,8 +261,8 @@ func TestGiveBackBehindAnImport(t *testing.T) {
 	f.run(2)
 	f.pull("5")
 	f.expectReceived("given back")
-	if deliveries := f.consumerInfo().Delivered.Consumer; deliveries != 3 {
-		t.Errorf("the consumer has made %d deliveries, want 3: the request of the worker that has left gets no more", deliveries)
+	if deliveries := f.consumerInfo().Delivered.Consumer; deliveries != 4 {
+		t.Errorf("the consumer has made %d deliveries, want 4: the request of the worker that has left is tried only once more", deliveries)
 	}
 }
 
@@ -273,6 +273,37 @@ func TestGiveBackAfterTheConnectionHasClosed(t *testing.T) {
 	f.arrive(delivery)
 	f.pull("5")
 	f.expectDeliveryCounts(1)
+}
+
+// A client that reconnects in the middle of a fetch subscribes to the same inbox, and does not repeat its request.
+func TestGiveBackKeepsTheRequestOfAWorkerThatReconnects(t *testing.T) {
+	const reconnected = ident.Conn(3)
+	for server := range 3 {
+		t.Run(fmt.Sprint("to n", server+1), func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			r := f.rigs[f.origin]
+			r.open(leavingWorker, `"headers":true`)
+			r.send(leavingWorker, "SUB leaving 1\r\n")
+			r.pub(leavingWorker, nextW, "leaving", "10")
+			deliveries := f.intercept(carriesDelivery, func() {
+				f.store("a")
+				f.store("b")
+			})
+			r.node.Step(event.Input{Kind: event.Closed, Conn: leavingWorker, Reason: wire.ClientClosed})
+			givenBack := f.intercept(givesBack, func() { f.arrive(deliveries) })
+
+			r = f.rigs[server]
+			r.open(reconnected, `"headers":true`)
+			r.send(reconnected, "SUB leaving 1\r\n")
+			f.settle()
+			f.arrive(givenBack)
+			f.store("c")
+			f.run(2)
+			if got := r.read(reconnected); len(ackSubjects.FindAllString(got, -1)) != 3 {
+				t.Errorf("the worker has got %q, want three jobs", got)
+			}
+		})
+	}
 }
 
 func TestGiveBackNeedsItsVersion(t *testing.T) {

@@ -55,15 +55,32 @@ func (d *Dispatcher) TakeBack(now int64, back GivenBack) {
 		return
 	}
 
-	// This server cannot see that an inbox behind an import has gone, and would send the message there again and again.
-	waiting := c.pull.waiting.all()
-	at := slices.IndexFunc(waiting, func(r *request) bool { return bytes.Equal(r.inbox, back.Inbox) })
-	if at >= 0 {
-		waiting[at].lost = true
-		c.pull.remove(waiting[at])
-		c.mark()
-	}
+	c.pull.dropIfUnreachable(back)
 
 	// The record of a delivery on credit may not be applied yet, but it precedes the Release in the log.
 	c.out.release(&item{streamSeq: back.StreamSeq, consumerSeq: back.ConsumerSeq, deliveries: back.Deliveries})
+}
+
+// dropIfUnreachable drops a request whose deliveries keep being given back. This server cannot see that an inbox behind an import has
+// gone, and would send the same messages there again and again.
+func (p *puller) dropIfUnreachable(back GivenBack) {
+	c := p.consumer
+	if !p.env.HasInterest(c.key.group, back.Inbox) {
+		return // dropUninterested finds such a request without a search
+	}
+	waiting := p.waiting.all()
+	at := slices.IndexFunc(waiting, func(r *request) bool { return bytes.Equal(r.inbox, back.Inbox) })
+	if at < 0 {
+		return
+	}
+
+	switch r := waiting[at]; {
+	case r.retriedAfter == 0:
+		// The worker may have reconnected meanwhile, and still wait for this request. Only a later delivery can tell.
+		r.retriedAfter = c.out.handed
+	case back.ConsumerSeq > r.retriedAfter:
+		r.lost = true
+		p.remove(r)
+		c.mark()
+	}
 }

@@ -39,6 +39,8 @@ type request struct {
 	// expiresAt is when the request times out, 0 for never; heartbeatAt when the next heartbeat is due, each
 	// heartbeatNanos long, 0 for none.
 	expiresAt, heartbeatAt, heartbeatNanos int64
+	// retriedAfter is the consumer sequence that had been reached when a delivery of the request was first given back, or 0.
+	retriedAfter uint64
 	// ended is set once the final status is sent or queued; lost once the inbox has no subscriber. In either case the request is no longer
 	// queued.
 	ended, lost bool
