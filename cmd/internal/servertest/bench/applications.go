@@ -47,6 +47,17 @@ func (t *trial) repeat(do func() error) (sample, error) {
 type objectOf int
 
 func (size objectOf) drive(t *trial) (sample, error) {
+	get, err := t.storeObject(int(size))
+	if err != nil {
+		return nil, err
+	}
+	return t.repeat(get)
+}
+
+const objectName = "object"
+
+// storeObject makes a bucket with one object, and returns a function that gets the object.
+func (t *trial) storeObject(size int) (get func() error, err error) {
 	js, err := t.jetStream()
 	if err != nil {
 		return nil, err
@@ -69,18 +80,18 @@ func (size objectOf) drive(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := store.PutBytes(t.ctx, "object", make([]byte, size)); err != nil {
+	if _, err := store.PutBytes(t.ctx, objectName, make([]byte, size)); err != nil {
 		return nil, err
 	}
 
-	get := func() error {
-		_, err := store.GetBytes(t.ctx, "object") // it checks the digest
+	get = func() error {
+		_, err := store.GetBytes(t.ctx, objectName) // it checks the digest
 		return err
 	}
 	if err := t.patiently(get); err != nil { // a replica of the reference server may not have it yet
 		return nil, err
 	}
-	return t.repeat(get)
+	return get, nil
 }
 
 // filledBucket returns a bucket with listedKeys keys.

@@ -166,9 +166,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, spreadWorks, applicationWorks, bulkWorks, mqttWorks)
+		return slices.Concat(works, spreadWorks, applicationWorks, bulkWorks, fleetWorks, mqttWorks)
 	}
-	return slices.Concat(clusterWorks, spreadWorks, applicationWorks, bulkWorks)
+	return slices.Concat(clusterWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
