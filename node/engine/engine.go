@@ -38,6 +38,7 @@ type Engine struct {
 	config    Config
 	started   int64 // wall-clock time of the start
 	stepAgain bool  // work is left over, so another step is needed immediately
+	leftover  leftover
 
 	statisticsInterval int64 // nanoseconds from the last STATSZ broadcast to the next
 
@@ -94,13 +95,14 @@ func (e *Engine) Ready() bool { return e.groups.Ready() }
 // Step handles one input. Finish emits the outputs, so that inputs that arrive together are proposed, persisted and answered together.
 func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	e.setTime(now)
+	e.leftover.note(in)
 	if in.Kind != event.Woke {
 		e.accounts.NoteInput()
 	}
 
 	switch in.Kind {
 	case event.Woke:
-		// Only time has passed. Finish handles the timers.
+		// Only time has passed. Finish handles the timers, and continues leftover work.
 	case event.Opened, event.Greet, event.Secured, event.Ops, event.Receiving, event.AwaitsMemory, event.Refused, event.Part:
 		// Publishes, pull requests and acks of NATS clients arrive as event.Ops. The broker routes them to JetStream by their subjects.
 		e.broker.Step(in)
@@ -176,6 +178,9 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.broker.Tick()
 	e.handleTimers()
 	e.releaseAccounts()
+	if e.leftover.hasTurn() {
+		e.groups.ApplyPostponed()
+	}
 	e.groups.Resume()
 	e.gate.FollowCatalog()
 	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
@@ -220,6 +225,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}
+	e.leftover.endStep(out.WakeAt != 0 && out.WakeAt <= e.step.Mono)
 }
 
 // leaderFound resumes what was waiting for the leader of a group, such as the publishes and pull requests that a failover has held up.
@@ -247,7 +253,7 @@ func (e *Engine) proposePending() {
 			e.stepAgain = true
 		}
 
-		delivered := e.jetstream.DeliverLocal()
+		delivered := e.jetstream.DeliverLocal(e.leftover.hasTurn())
 		proposed := e.groups.ProposeAll()
 		if !proposed && !delivered {
 			return

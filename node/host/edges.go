@@ -27,7 +27,7 @@ func (c *clock) Now() event.Time {
 
 // Wake arms the one timer of the host.
 func (c *clock) Wake(at int64) {
-	if at == c.wakeAt {
+	if at == c.wakeAt || c.timerWaits.Load() { // the step of a waiting timer calls Wake again
 		return
 	}
 	c.wakeAt = at
@@ -162,7 +162,7 @@ func (c *clients) operate(conn *tcp.Conn, ops []wire.Op, result *auth.AuthResult
 
 	needsTurn := isConnect(ops[0]) || h.turns.contested.Load()
 	if needsTurn || len(ops) > sharedOpsMax {
-		h.mu.Lock()
+		h.lockForBatch(len(ops))
 	} else if !h.mu.TryLock() {
 		h.stepJoined(conn, &in)
 		return len(ops)

@@ -2,7 +2,7 @@
 //
 // It is an edge: it schedules work and moves bytes, and leaves decisions to the node. The engine runs under one lock, on the goroutine that
 // has an input: a connection's reader, a storage worker or the timer. Output is queued under the lock, which fixes its order, and written
-// after the lock is released. Clients that wait for the lock share a step (join.go).
+// after the lock is released. Clients that wait for the lock share a step (join.go), and long steps queue one at a time (lockqueue.go).
 //
 // While the engine is idle, readers route client-to-client messages concurrently under the read lock (connection.go).
 //
@@ -26,7 +26,6 @@ import (
 	"weir/disk/osfs"
 	"weir/disk/vfs"
 	"weir/node"
-	"weir/node/auth"
 	"weir/node/auth/callout"
 	"weir/node/engine"
 	"weir/node/event"
@@ -106,6 +105,10 @@ type Host struct {
 	logQueue *logqueue.Queue
 
 	logBusy, storeBusy busyTime
+
+	// These keep the queue for mu short; see lockqueue.go.
+	timerWaits atomic.Bool // a goroutine of the timer is waiting for mu
+	largeBatch sync.Mutex  // held by the one reader with a large batch that is waiting for mu
 
 	mu      timedLock // guards node and everything that the node calls; readers of connections share it to route messages
 	node    *node.Node
@@ -187,7 +190,7 @@ func New(options Options) (*Host, error) {
 	h.renewTracer(options.Trace)
 	h.leafs.Store(cmp.Or(options.LeafNodes, &LeafNodes{}))
 	h.remotes = remotes.NewSet(h.serveRemote, options.Log)
-	h.timer = time.AfterFunc(time.Hour, h.wake)
+	h.timer = time.AfterFunc(time.Hour, h.timerFired)
 	h.log.init(h)
 	h.store.init(h)
 	h.unpack.init(h)
@@ -318,99 +321,6 @@ func (h *Host) Run() error {
 	return h.runAll()
 }
 
-// acceptLoop runs the accept loop of one listener.
-func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
-	if listener == nil {
-		<-h.quit
-		return nil
-	}
-	failing := false
-	for {
-		sock, err := listener.Accept()
-		if err != nil {
-			select {
-			case <-h.quit:
-				return nil
-			default:
-			}
-			if errors.Is(err, net.ErrClosed) {
-				return fmt.Errorf("accept clients: %w", err)
-			}
-			// Any other error concerns one connection, or a shortage that may pass.
-			if !failing { // log once: running out of file descriptors can last long
-				h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
-			}
-			failing = true
-			h.NoteRefusal(collector.NotAccepted, err.Error())
-			time.Sleep(10 * time.Millisecond)
-			continue
-		}
-		if failing {
-			failing = false
-			h.options.Log.Info("Clients are accepted again")
-		}
-		h.accept(sock.(*net.TCPConn), way)
-	}
-}
-
-func (h *Host) accept(sock *net.TCPConn, way auth.ConnType) {
-	h.mu.Lock()
-	h.nextID++
-	id := h.nextID
-	c, err := h.newConnection(id, sock)
-	if err != nil || h.ending {
-		h.mu.Unlock()
-		// The client sees a closed connection; nothing was promised to it.
-		_ = sock.Close()
-		return
-	}
-	start, guard := event.Plain, h.options.Guard
-	switch {
-	case way == auth.WebSocket:
-		guard = h.options.Web.Guard
-		c.Upgrade(h.options.Web.Sockets)
-	case way == auth.MQTT:
-		guard = h.options.MQTT.Guard
-		if guard != nil {
-			start = event.TLSFirst
-		}
-		c.UseMQTT()
-	case way == auth.LeafNode:
-		if guard = h.leafs.Load().Guard; guard.Waits() {
-			start = event.TLSFirst
-		} else if guard != nil {
-			start = event.TLSAfterInfo
-		}
-		c.UseLeafProtocol()
-	case guard.Waits():
-		start = event.TLSFirst
-	case guard != nil:
-		start = event.TLSAfterInfo
-	}
-	proxied := h.options.ProxyProtocol && way == auth.Standard
-	if proxied {
-		c.ExpectProxy()
-	}
-	if proxied && start == event.Plain {
-		start = event.TLSAfterInfo // the session waits for the address as it would for a handshake
-	}
-	c.port = way
-	c.Protect(guard)
-	h.conns[id] = c
-	address := sock.RemoteAddr().String()
-	if way == auth.LeafNode {
-		h.leafOpened(c, "")
-	} else {
-		h.tracer.Load().opened(clientName(id, address, way), id)
-	}
-	if way == auth.WebSocket {
-		h.mu.Unlock() // see openWebSocket
-	} else {
-		h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: newNonce(), Proxied: proxied})
-	}
-	go c.Serve()
-}
-
 // step passes one input to the node.
 func (h *Host) step(in event.Input) {
 	h.mu.Lock()
@@ -474,8 +384,6 @@ func (h *Host) takeWritten(inputs []event.Input) []event.Input {
 	h.written = h.written[:0]
 	return inputs
 }
-
-func (h *Host) wake() { h.step(event.Input{Kind: event.Woke}) }
 
 // Closing reports whether the server accepts no more clients, after LameDuck or Shutdown. It does not take the engine lock.
 func (h *Host) Closing() bool { return h.closing.Load() }

@@ -65,7 +65,7 @@ func (c *connection) Packets(id ident.Conn, packets []mqttwire.Packet) {
 // passPackets passes packets to the node and returns how many. A throttled account gets only a few at a time.
 func (h *Host) passPackets(id ident.Conn, packets []mqttwire.Packet, result *auth.AuthResult) int {
 	h.mesh.AwaitClosed()
-	h.mu.Lock()
+	h.lockForBatch(len(packets))
 	packets = packets[:h.takeTurn(id, len(packets), packets[0].Type == mqttwire.CONNECT)]
 	h.stepClient(len(packets), event.Input{Kind: event.Packets, Conn: id, Packets: packets, Judgement: result})
 	return len(packets)

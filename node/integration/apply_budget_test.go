@@ -115,6 +115,7 @@ func TestFollowerIndexesAFilterInSlices(t *testing.T) {
 		}
 		leader.node.Step(event.Input{Kind: event.Woke})
 		follower.send(1, "PUB other 0\r\n\r\n")
+		follower.node.Step(event.Input{Kind: event.Woke})
 		if c.settle(); follower.replica(16).Behind() {
 			waited++
 		}

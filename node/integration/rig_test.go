@@ -129,6 +129,9 @@ func (r *rig) settle() {
 				}
 			}
 		}
+		if r.node.Engine().Behind() {
+			inputs = append(inputs, event.Input{Kind: event.Woke}) // a host's timer would have fired meanwhile
+		}
 		r.node.StepAll(inputs)
 	}
 }

@@ -35,6 +35,7 @@ type deliveries struct {
 	unreadable []unreadable           // failed reads that consumers are waiting for
 	watches    map[consumerKey]uint64 // tokens of the watches of deliver subjects
 	resetting  map[consumerKey]int    // counts the resets that are proposed and not yet applied
+	sentBytes  uint64                 // of all headers and payloads so far
 }
 
 func newDeliveries(s *shared, mirrors *mirror.Copier) *deliveries {
@@ -289,6 +290,7 @@ func (d *deliveries) Send(id ident.Group, subject []byte, m *bridge.Message) int
 	if d.accounts.Shared() {
 		d.accounts.Turns.Charge(g.Account.Name(), d.step.Mono, cost.Send)
 	}
+	d.sentBytes += uint64(len(m.Header) + len(m.Payload))
 	m.Stream = id
 	return g.Account.Publish(subject, *m)
 }

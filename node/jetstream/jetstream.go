@@ -11,7 +11,7 @@
 //	observer    effects.go, lifecycle.go           carries out effects and changes of leadership
 //	apiBackend  api_*.go                           runs internal/api, which answers $JS.API
 //	deliveries  deliveries.go                      runs internal/delivery, which serves pull and push consumers
-//	locals      locals.go, locals_record.go        applies the commands of ordered consumers without the log
+//	locals      locals.go, locals_*.go             applies the commands of ordered consumers without the log
 //	listings    listings.go                        lets those consumers read a bucket as of one moment
 //	copies      copies.go                          runs internal/mirror (mirrors, sources) and internal/scheduler (schedules, dead letters)
 //	backups     backups.go                         runs internal/backup (backups, restores)

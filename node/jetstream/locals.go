@@ -1,10 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
-	"slices"
-	"time"
-
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
@@ -29,16 +25,16 @@ type locals struct {
 	listings   *listings
 
 	streams map[ident.Group]*localStream
-	// ready are the consumers whose Delivers are to be applied, in turn. Those in resting wait until restUntil, because their account has
-	// had its share of the server's time or they have sent their first burst.
-	ready, resting []*localConsumer
-	restUntil      int64
+	// live and catchingUp hold the consumers whose Delivers are to be applied; see locals_deliver.go.
+	live, catchingUp localQueue
+	// resting are those that wait until restUntil, because their account has had its share of the server's time or they have sent their
+	// first burst.
+	resting   []*localConsumer
+	restUntil int64
 	// changed are the consumers that may need a new record, by their recordAt.
 	changed []*localConsumer
 	// young are the new push consumers, by their watcherAt.
-	young []*localConsumer
-	// spent is the number of effects that Delivers have had in this step.
-	spent   int
+	young   []*localConsumer
 	effects effect.List
 }
 
@@ -56,10 +52,12 @@ type localStream struct {
 type localConsumer struct {
 	stream *localStream
 	state  *consumer.State
-	// delivers are the Delivers that are not applied yet. queued is set while the consumer is in locals.ready or locals.resting.
+	// delivers are the Delivers that are not applied yet. queued is set while the consumer is in a localQueue or in locals.resting.
 	delivers []consumer.Request
 	queued   bool
 	removed  bool
+	// hasBacklog says that its next turn is in locals.catchingUp.
+	hasBacklog bool
 	// fresh is set until a new push consumer has sent its first burst. It then rests until notBefore.
 	fresh     bool
 	notBefore int64
@@ -68,16 +66,6 @@ type localConsumer struct {
 	fellBack bool
 	recording
 }
-
-// localEffectsPerStep is the number of effects, mostly messages, after which further Delivers wait for the next step.
-const localEffectsPerStep = 2048
-
-// A new push consumer sends firstBurstBytes, enough for one chunk of an object, and pauses for firstBurstPause if it has more. Clients set the
-// limits of a subscription only when they have the response, which megabytes in the same write would keep them from reading in time.
-const (
-	firstBurstBytes = 160 << 10
-	firstBurstPause = time.Millisecond
-)
 
 // allowsLocals reports whether consumers of a stream can do without the log, now and after the updates that are under way.
 func allowsLocals(g *multiraft.Group) bool {
@@ -115,7 +103,7 @@ func (l *locals) streamOf(g *multiraft.Group) *localStream {
 }
 
 func (s *localStream) add(state *consumer.State) *localConsumer {
-	c := &localConsumer{stream: s, state: state}
+	c := &localConsumer{stream: s, state: state, hasBacklog: state.NumPending() > ShortReadMax}
 	s.byID[state.ID()] = c
 	return c
 }
@@ -225,74 +213,6 @@ func (l *locals) retire(g *multiraft.Group, id uint64) {
 	}
 }
 
-// queue takes a Deliver for a local consumer.
-func (l *locals) queue(g *multiraft.Group, deliver *command.Command) {
-	c := l.streams[g.ID].byID[deliver.Consumer]
-	c.delivers = append(c.delivers, consumer.Request{Token: deliver.Token, Count: deliver.Count, MaxBytes: deliver.MaxBytes, Span: deliver.Span})
-	l.schedule(c)
-}
-
-func (l *locals) schedule(c *localConsumer) {
-	if !c.queued && len(c.delivers) > 0 {
-		c.queued = true
-		l.ready = append(l.ready, c)
-	}
-}
-
-// deliver applies the Delivers that this step has time for, and reports whether there were any.
-func (l *locals) deliver() (delivered bool) {
-	if l.restUntil != 0 && l.restUntil <= l.step.Mono {
-		l.ready = append(l.ready, l.resting...)
-		l.resting, l.restUntil = nil, 0
-	}
-
-	served := 0
-	for ; served < len(l.ready) && !l.stepSpent(); served++ {
-		c := l.ready[served]
-		if rest := max(l.deliveries.ThrottleDelay(c.stream.group.ID), c.notBefore-l.step.Mono); rest > 0 {
-			l.resting = append(l.resting, c)
-			l.restUntil = step.Earliest(l.restUntil, l.step.Mono+rest)
-			continue
-		}
-
-		c.queued = false
-		for len(c.delivers) > 0 && !c.removed && !c.frozen {
-			l.deliverNext(c)
-			delivered = true
-		}
-	}
-	l.ready = slices.Delete(l.ready, 0, served)
-	return delivered
-}
-
-func (l *locals) stepSpent() bool {
-	return l.spent >= localEffectsPerStep || l.spent > 0 && l.accounts.Turns.Over()
-}
-
-// deliverNext applies the oldest Deliver of a consumer, and sends its messages.
-func (l *locals) deliverNext(c *localConsumer) {
-	s, request := c.stream, c.delivers[0]
-	c.delivers = slices.Delete(c.delivers, 0, 1)
-	first := c.fresh
-	if first {
-		c.fresh = false
-		request.MaxBytes = min(cmp.Or(request.MaxBytes, firstBurstBytes), firstBurstBytes)
-	}
-
-	l.effects.Reset()
-	s.group.Replica.Guard(func() { s.machine.Locals().Deliver(c.state.ID(), request, l.now(s), &l.effects) })
-	l.spent += len(l.effects.Effects)
-	l.noteChanged(c)
-
-	for i := range l.effects.Effects {
-		f := &l.effects.Effects[i]
-		if first && f.Stop == effect.StopBytes {
-			c.notBefore = l.step.Mono + int64(firstBurstPause)
-		}
-		l.deliveries.dispatcher.Apply(l.step.Mono, s.group.ID, f)
-	}
-}
-
 // wake passes on which local consumers have got messages by the entry that was just applied.
 func (l *locals) wake(g *multiraft.Group) {
 	woken := g.Stream.Locals().Woken()
@@ -303,7 +223,7 @@ func (l *locals) wake(g *multiraft.Group) {
 
 // deadline returns the monotonic time at which deliver, recordWatchers, recordChanged or listings.sweep has work, or 0 for never.
 func (l *locals) deadline() int64 {
-	if len(l.ready) > 0 {
+	if len(l.live.consumers)+len(l.catchingUp.consumers) > 0 {
 		return l.step.Mono
 	}
 

@@ -49,12 +49,15 @@ func (s *Service) Propose() (more bool) {
 	return more
 }
 
-// DeliverLocal makes the deliveries that do not need the log, and reports whether there were any.
-func (s *Service) DeliverLocal() bool { return s.deliveries.locals.deliver() }
+// DeliverLocal makes the deliveries that do not need the log, and reports whether there were any. The deliveries that earlier steps
+// had no time for go on waiting, unless withLeftover is set.
+func (s *Service) DeliverLocal(withLeftover bool) bool {
+	return s.deliveries.locals.deliver(withLeftover)
+}
 
 // Flush emits the storage operations that must precede those of the groups.
 func (s *Service) Flush(out *event.Outputs) {
-	s.deliveries.locals.spent = 0
+	s.deliveries.locals.endStep()
 	s.backups.flush(out)
 }
 

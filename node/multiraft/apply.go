@@ -211,7 +211,7 @@ func (gs *Groups) mustPostpone(g *Group, entry []byte) bool {
 		return false
 	}
 
-	// Each of the two calls also queues the group for applyPostponed if it returns true.
+	// Each of the two calls also queues the group for ApplyPostponed if it returns true.
 	shouldWait := gs.overBudget(g) || gs.background.prepares(g.Replica, entry)
 	return shouldWait && !gs.mustCatchUp(g)
 }
@@ -240,8 +240,9 @@ func (gs *Groups) overBudget(g *Group) bool {
 	return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, fairshare.ApplyAlone)
 }
 
-// applyPostponed does about a millisecond of background work, and continues applying the entries that earlier steps deferred.
-func (gs *Groups) applyPostponed() {
+// ApplyPostponed does about a millisecond of background work, and continues applying the entries that earlier steps deferred. A step may
+// leave it out, because Deadline asks for further steps until the work is done.
+func (gs *Groups) ApplyPostponed() {
 	behind := gs.applyBudget.Take()
 	if g := gs.withReplica(gs.background.next()); g != nil {
 		gs.accounts.WorkFor(g.Account)

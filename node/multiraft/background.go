@@ -80,7 +80,7 @@ func (b *backgroundWork) add(group ident.Group) {
 	}
 }
 
-// next must be called once per step, before stage. It dequeues the group whose turn it is, or returns 0.
+// next is called at most once per step, before stage. It dequeues the group whose turn it is, or returns 0.
 func (b *backgroundWork) next() ident.Group {
 	if !b.staging {
 		b.closing = 0 // the checkpoint may have been abandoned

@@ -61,6 +61,7 @@ func (s *server) hear(hello peerwire.Hello) {
 
 // flush ends a step.
 func (s *server) flush() {
+	s.ApplyPostponed()
 	s.Resume()
 	for s.ProposeAll() {
 	}

@@ -16,8 +16,8 @@ import (
 // run could be repeated. So the engine drives all groups together, one step at a time, through the methods in this file.
 //
 // The engine first passes in the inputs of the step: frames from other servers, completed storage operations, timers, and servers that have
-// connected or disconnected. It then ends the step with Resume, ProposeAll, Fence, Flush and EndStep, in this order. ProposeAll turns the
-// commands of the step into log entries, and Flush emits the entries of all groups as one append.
+// connected or disconnected. It then ends the step with ApplyPostponed, Resume, ProposeAll, Fence, Flush and EndStep, in this order.
+// ProposeAll turns the commands of the step into log entries, and Flush emits the entries of all groups as one append.
 
 // HandleFrame handles a frame about groups from another server.
 func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
@@ -238,9 +238,8 @@ func (gs *Groups) WakeTransfers() {
 	}
 }
 
-// Resume runs the work that earlier steps deferred.
+// Resume runs the short work that earlier steps deferred. Unlike ApplyPostponed, it belongs in every step.
 func (gs *Groups) Resume() {
-	gs.applyPostponed()
 	gs.repairs.FenceCondemned()
 	gs.fetches.AnswerMissing()
 	gs.upgrade.Advance()

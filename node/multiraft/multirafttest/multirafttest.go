@@ -68,6 +68,7 @@ func New(config jsapi.StreamConfig) *Server {
 func (s *Server) Sync() (others []event.Op) {
 	for {
 		var out event.Outputs
+		s.Groups.ApplyPostponed()
 		s.Groups.Resume()
 		proposed := s.Groups.ProposeAll()
 		s.Groups.Flush(&out)
