@@ -34,8 +34,13 @@ func (s *State) outdated(r *history.Record, m *message) bool {
 	if !r.Via.LastPerSubject {
 		return r.Via.UpdatesOnly && m.Return < r.Via.CreatedAfter
 	}
-	newer := s.nextOnSubject(m)
-	return newer != nil && newer.Return < r.Via.CreatedAfter && !s.mayBeGone(newer, r.Return)
+	for newer := s.nextOnSubject(m); newer != nil && newer.Call < r.Via.CreatedAfter; newer = s.nextOnSubject(newer) {
+		s.work.Visits++
+		if newer.Return < r.Via.CreatedAfter && !s.mayBeGone(newer, r.Return) {
+			return true
+		}
+	}
+	return false
 }
 
 // continuesWatch reports whether a watch has moved forward without skipping a message, and has counted the pending ones.

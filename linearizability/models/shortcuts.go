@@ -9,7 +9,8 @@ import "weir/linearizability/history"
 // go later.
 //
 // If messages leave out of order, a count or a limit does not show which of them are gone, and it would take a state for each subset to be
-// exact. The model then keeps all due messages, and lets each count and each limit overlook them.
+// exact. The model then keeps all due messages, and lets each count and each limit overlook them. An older message that a limit
+// removes only if the due ones are still there becomes due itself.
 
 // exact reports whether all messages of the state are sure to be there, at any time.
 func (s *State) exact() bool {
@@ -121,6 +122,12 @@ func (s *State) counts(r *history.Record, n int) bool {
 	return int(r.Messages) >= n
 }
 
+// exceedsLimit reports whether an info counts more messages than MaxMsgs leaves, whichever of the due messages are gone.
+func (s *State) exceedsLimit(info *history.Record) bool {
+	evicts := s.limits.MaxMsgs > 0 && s.limits.Discard != DiscardNew
+	return evicts && info.Messages != history.NotRecorded && info.Messages > uint64(s.limits.MaxMsgs)
+}
+
 // recounted is up to how many messages beyond a limit each publish counts those that are due. Due messages can pile up, such as jobs whose
 // acks were not confirmed, and to count them for each publish would take quadratic time.
 const recounted = 256
@@ -160,7 +167,10 @@ func (s *State) displaceOutOfOrder(r *history.Record, keep uint64, filter string
 		s.remove(outnumbered...)
 		messages = messages[len(outnumbered):]
 	}
-	s.doubt(messages)
+	purgedNothing := r.Kind == history.Purge && r.Outcome == history.OK && r.Messages == 0
+	if !purgedNothing {
+		s.doubt(messages)
+	}
 }
 
 // topOfPile returns the newest message beyond a limit if a publish finds too many there to recount them, and otherwise nil.

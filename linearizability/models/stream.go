@@ -100,7 +100,7 @@ func (s *State) apply(r *history.Record) bool {
 		m := s.at(r.At)
 		return shows(r, m) && (m == nil || r.Subject == "" || Covers(r.Subject, m.Subject))
 	case history.Info:
-		return r.Seq == s.last && s.counts(r, s.messages.len()) && s.beginsAt(r.First)
+		return r.Seq == s.last && s.counts(r, s.messages.len()) && !s.exceedsLimit(r) && s.beginsAt(r.First)
 	case history.Purge:
 		return r.Outcome == history.Rejected || s.purge(r)
 	case history.DeleteMsg:

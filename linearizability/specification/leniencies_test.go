@@ -34,6 +34,8 @@ func observes(holds func(*Stream) bool) step {
 
 func unchecked(s *Stream, _ Time) []*Stream { return only(true, s) }
 
+func impossible(*Stream, Time) []*Stream { return nil }
+
 func either(a, b step) step {
 	return func(s *Stream, now Time) []*Stream { return append(a(s, now), b(s, now)...) }
 }
@@ -84,7 +86,7 @@ func (p *puzzle) readFor(delivery *operation) event {
 			return false
 		}
 		newer := s.matching(func(n Message) bool { return n.Seq > m.Seq && n.Subject == m.Subject })
-		outdated := len(newer) > 0 && old(newer[0]) && !p.due(newer[0], delivery.returned)
+		outdated := slices.ContainsFunc(newer, func(n Message) bool { return old(n) && !p.due(n, delivery.returned) })
 		excluded := c.policy == DeliverNew && old(m) || c.policy == DeliverLastPerSubject && outdated
 		return !excluded
 	})}
@@ -212,6 +214,8 @@ func weakenDueMessages(p *puzzle) {
 		case stores && e.drafts[0].Incr != 0:
 			p.events[i].step = either(e.step, p.addOverlooking(e.operation))
 		case !p.leavesInAnyOrder():
+		case e.kind == info && !e.unanswered && !p.DiscardNew && 0 < p.MaxMsgs && p.MaxMsgs < e.count:
+			p.events[i].step = impossible // Overlooked messages do not excuse a count above the limit.
 		case stores:
 			p.events[i].step = either(e.step, p.publishOverlooking(e.operation))
 		case e.is(info, purge):
@@ -255,7 +259,10 @@ func (p *puzzle) countOverlooking(o *operation) step {
 
 		next := s.Clone()
 		if o.kind == purge {
-			purgeOverlooking(next, o.filter, o.keep, due)
+			spared := purgeOverlooking(next, o.filter, o.keep, due)
+			if o.unanswered || o.count > 0 {
+				makeDue(next, spared)
+			}
 		}
 		return only(o.fits(a), next)
 	}
@@ -278,10 +285,10 @@ func (p *puzzle) publishOverlooking(o *operation) step {
 			}
 			next.append(Message{Draft: d, Seq: next.LastSeq + 1})
 			if p.MaxMsgsPerSubject > 0 {
-				purgeOverlooking(next, d.Subject, p.MaxMsgsPerSubject, due)
+				makeDue(next, purgeOverlooking(next, d.Subject, p.MaxMsgsPerSubject, due))
 			}
 			if p.MaxMsgs > 0 && !p.DiscardNew {
-				purgeOverlooking(next, AllSubjects, p.MaxMsgs, due)
+				makeDue(next, purgeOverlooking(next, AllSubjects, p.MaxMsgs, due))
 			}
 			if d.Rollup {
 				next.Purge(d.Subject, 1)
@@ -291,19 +298,27 @@ func (p *puzzle) publishOverlooking(o *operation) step {
 	}
 }
 
-// purgeOverlooking is Stream.Purge, except that a message which only due messages push out becomes due itself, and stays.
-func purgeOverlooking(s *Stream, filter string, keep int, due predicate) {
+// purgeOverlooking is Stream.Purge, except that it spares the messages which only due messages push out, and returns their sequences.
+func purgeOverlooking(s *Stream, filter string, keep int, due predicate) (spared []int) {
 	newer, newerNotDue := 0, 0
 	for _, m := range slices.Backward(s.matching(on(filter))) {
 		if newerNotDue >= keep {
 			s.Delete(m.Seq)
 		} else if newer >= keep {
-			spared := &s.Messages[slices.IndexFunc(s.Messages, at(m.Seq))]
-			spared.Sent, spared.TTL = -1, 1
+			spared = append(spared, m.Seq)
 		}
 		newer++
 		if !due(m) {
 			newerNotDue++
 		}
+	}
+	return spared
+}
+
+// makeDue lets messages leave at any time, even those that had no TTL.
+func makeDue(s *Stream, seqs []int) {
+	for _, seq := range seqs {
+		m := &s.Messages[slices.IndexFunc(s.Messages, at(seq))]
+		m.Sent, m.TTL = -1, 1
 	}
 }

@@ -134,7 +134,8 @@ const (
 //
 // The first reason not to store a message decides the answer. A real server may look at the ID and the two conditions in another order.
 func (s *Stream) Publish(drafts ...Draft) (ack PubAck) {
-	// The conditions and the counters of a batch see its earlier members, but not what those remove. So they look at a copy that only grows.
+	// Storing one message of a batch may remove older messages, by a limit or a rollup. The rest of the batch is checked, and its totals
+	// are computed, as if nothing had been removed yet. So grown only gains messages, while next becomes the new state.
 	grown, next := s.Clone(), s.Clone()
 
 	for _, d := range drafts {
@@ -165,8 +166,8 @@ func (s *Stream) Publish(drafts ...Draft) (ack PubAck) {
 	return ack
 }
 
-// HasRoom reports whether MaxMsgs lets the stream accept a message. For a batch, a real server counts more cautiously, and may refuse one
-// that would fit only because of what its own members do.
+// HasRoom reports whether MaxMsgs lets the stream accept a message. A real server is stricter with a batch: it may refuse the batch if
+// one message has room only because an earlier message of the batch has written the same subject or removed other messages.
 func (s *Stream) HasRoom(d Draft) bool {
 	if s.MaxMsgs == 0 || !s.DiscardNew {
 		return true
