@@ -58,6 +58,8 @@ type localConsumer struct {
 	removed  bool
 	// hasBacklog says that its next turn is in locals.catchingUp.
 	hasBacklog bool
+	// cold says that the messages of its latest Deliver had to wait for the disk.
+	cold bool
 	// fresh is set until a new push consumer has sent its first burst. It then rests until notBefore.
 	fresh     bool
 	notBefore int64

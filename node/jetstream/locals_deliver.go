@@ -20,7 +20,7 @@ import (
 const (
 	// localBudget is the work after which a step takes no further consumer from a queue.
 	localBudget = 2 * cost.Slice
-	// LocalDeliverBytesMax bounds what one Deliver sends, unless that is a single message.
+	// LocalDeliverBytesMax bounds what one Deliver sends, unless that is a single message or the consumer is reading from the disk.
 	LocalDeliverBytesMax = uint64(cost.Slice / cost.CopyByte)
 	// ShortReadMax is the number of pending messages up to which a new consumer has its first turn among those that have caught up.
 	ShortReadMax = 128
@@ -138,6 +138,7 @@ func (l *locals) deliverNext(c *localConsumer) cost.Work {
 	for i := range l.effects.Effects {
 		l.deliveries.dispatcher.Apply(l.step.Mono, c.stream.group.ID, &l.effects.Effects[i])
 	}
+	c.cold = l.deliveries.dispatcher.Reading(c.stream.group.ID, c.state.ID())
 	return work + cost.Of(l.deliveries.sentBytes-sentBefore, cost.CopyByte)
 }
 
@@ -145,6 +146,12 @@ func (l *locals) deliverNext(c *localConsumer) cost.Work {
 func (l *locals) applyBounded(c *localConsumer, request consumer.Request) *effect.Effect {
 	withinBound := request.Count == 1 || request.MaxBytes != 0 && request.MaxBytes <= LocalDeliverBytesMax
 	if withinBound || c.state.Config().HeadersOnly { // MaxBytes would count payloads that are not sent
+		return l.applyDeliver(c, request)
+	}
+
+	// Under a flow control window or max_bytes, the dispatcher asks for the rest only when all messages are sent. A short Deliver would
+	// leave it nothing to read ahead, and the reads divide the work anyway.
+	if c.cold && request.MaxBytes != 0 {
 		return l.applyDeliver(c, request)
 	}
 

@@ -20,6 +20,12 @@ func (d *Dispatcher) Outgoing(group ident.Group, id uint64) (skipped uint64, uns
 	return c.out.skipped, c.out.firstMessage() != nil
 }
 
+// Reading reports whether messages of a consumer are being read from the disk.
+func (d *Dispatcher) Reading(group ident.Group, id uint64) bool {
+	c := d.find(group, id)
+	return c != nil && c.out.reading > 0
+}
+
 // ChangeID continues to serve a consumer, with its requests, messages and proposals, under another ID.
 func (d *Dispatcher) ChangeID(now int64, group ident.Group, from, to uint64) {
 	d.now = now
