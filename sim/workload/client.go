@@ -242,6 +242,7 @@ func (c *client) flush() {
 func (c *client) message(op *wire.Op) {
 	m := &message{subject: op.Subject, reply: op.Reply, header: op.Header, payload: op.Payload, status: response.Status(op.Header)}
 	c.load.checkDelivery(m)
+	c.noteDelivery(m)
 	c.recordReceived(m)
 	if string(op.Sid) != "in" {
 		if f := c.streams[string(op.Sid)]; f != nil {

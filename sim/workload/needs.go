@@ -110,6 +110,8 @@ type needs struct {
 	// message that was ahead of the consumer.
 	begunAt     uint64
 	undelivered bool
+	// outlivedServer is set if the request acknowledges a delivery that a single server has made before its last restart.
+	outlivedServer bool
 	// heldBack is set if the consumer could not hand out all that a pull request asks for.
 	heldBack bool
 
@@ -125,6 +127,9 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 	k.needs = n
 	k.readOptions(body)
 	l.noteRewind(k)
+	if life, delivered := l.deliveredBy[k.subject]; delivered {
+		n.outlivedServer = life < c.link.Life()
+	}
 	if strings.HasPrefix(k.subject, "$JS.API.STREAM.UPDATE.") && bytes.Contains(body, []byte(`"no_ack":true`)) {
 		l.silencedAt[n.stream] = l.world.Now()
 	}
@@ -212,6 +217,13 @@ func (k *call) isAheadOf(state *consumer.State) bool {
 	return isAck && d.StreamSeq > delivered.Stream && !mayBeOnCredit
 }
 
+// noteDelivery records which incarnation of a single server has sent a message that can be acknowledged.
+func (c *client) noteDelivery(m *message) {
+	if len(m.reply) > 0 && c.load.world.Machines() == 1 {
+		c.load.deliveredBy[string(m.reply)] = c.link.Life()
+	}
+}
+
 // noteRewind counts a request that begins a consumer: one that creates or resets it, or restores its stream.
 func (l *Workload) noteRewind(k *call) {
 	n := k.needs
@@ -231,7 +243,7 @@ func (l *Workload) mayHaveGoneBack(n *needs) bool {
 	state, _ := l.world.Invariants.Consumer(n.group, n.consumer)
 	startedOver := state != nil && state.Restarts() > 0
 	// A single server that restarts takes a consumer with mem_storage back to its ack floor.
-	lostMemory := state != nil && state.Config().MemoryStorage && l.world.LastRestart() > 0
+	lostMemory := state != nil && state.Config().MemoryStorage && n.outlivedServer
 	return begun > 1 || startedOver || lostMemory || l.world.Rotten() || l.plan.Cluster.LazyMillis > 0 || l.world.Invariants.Waived()
 }
 

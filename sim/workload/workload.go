@@ -225,6 +225,8 @@ type Workload struct {
 	rewinds map[target]int
 	// silencedAt is when a client last asked for no_ack on a stream, by the stream's name.
 	silencedAt map[string]int64
+	// deliveredBy has the incarnation of a single server that has last made each delivery, by reply subject.
+	deliveredBy map[string]uint32
 }
 
 // patience is how long a client of the plan waits for an answer.
@@ -240,7 +242,8 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	l := &Workload{
 		plan: p, world: w, trace: tr, calls: map[uint64]*call{},
 		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{}, silencedAt: map[string]int64{},
-		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
+		deliveredBy: map[string]uint32{},
+		newest:      make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
 	l.tasks = &tasks{workload: l}
 	w.Invariants.OnStored, w.Invariants.OnRemoved = l.noteStored, l.noteRemoved
