@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"weir/sim/internal/excuse"
+	"weir/sim/internal/invariant"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/table"
 	"weir/sim/internal/task"
@@ -87,6 +88,7 @@ type run struct {
 func Run(p *plan.Plan, options Options) *Result {
 	tr := &trace.Trace{Keep: options.Keep}
 	w := world.New(p, tr)
+	w.Invariants.Commits = invariant.NewCommits(w.Now)
 	if options.Watch != nil {
 		options.Watch(w, tr)
 	}
@@ -120,6 +122,9 @@ func (r *run) guarded(crash bool) (found []verdict.Finding) {
 	r.load.Recorded = r.world.Recorders.Finish(verdict.WrongClocks(r.plan, &r.load.Observations))
 	if len(found) == 0 {
 		found = verdict.Scenarios(r.plan, &r.load.Observations)
+	}
+	if v := r.world.Invariants.Commits.Violated(); v != nil && len(found) == 0 {
+		found = []verdict.Finding{{Class: v.Class, Detail: v.Detail, At: v.At}}
 	}
 	for i := range found {
 		r.trace.Add(trace.Phase, 4, 0, []byte(found[i].Class))

@@ -22,6 +22,7 @@ func (w *World) DialMQTT(client, node int, d *Device) *Link {
 
 func (m *machine) openMQTT(l *Link) {
 	l.packets = mqttwire.NewParser(mqttwire.Limits{})
+	l.mqttTap = m.monitor.TapMQTT(l.ID)
 	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: clientAddress, ConnType: auth.MQTT})
 }
 
@@ -30,6 +31,7 @@ func (m *machine) feedMQTT(l *Link, data []byte) {
 	for len(data) > 0 && !l.refused {
 		packets, used, failure := l.packets.Feed(data, nil)
 		data = data[used:]
+		l.mqttTap.Arrived(packets)
 		if len(packets) > 0 {
 			m.step(event.Input{Kind: event.Packets, Conn: l.ID, Packets: packets})
 		}

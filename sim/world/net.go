@@ -3,6 +3,7 @@ package world
 import (
 	"slices"
 	"weir/node/event"
+	"weir/sim/internal/invariant"
 	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
@@ -36,6 +37,12 @@ type Link struct {
 	up, down   *network.Pipe // nil unless the client has lines; see ShapeClient
 
 	unreadUntil int64 // see DelayReads
+
+	// At most one of the taps is set.
+	natsTap *invariant.NATSTap
+	mqttTap *invariant.MQTTTap
+	// sentAt has the time at which each piece that is on its way to the node was sent. Pipes do not keep it.
+	sentAt []int64
 }
 
 // Life is the incarnation of the node that the link leads to.
@@ -115,6 +122,7 @@ func (w *World) Send(l *Link, data []byte) {
 		l.machine.push(sched.Event{
 			At: l.toNode, Kind: evToNode, Gen: l.gen, Conn: uint64(l.ID), Bytes: append([]byte(nil), data[:piece]...),
 		})
+		l.sentAt = append(l.sentAt, w.now)
 		data = data[piece:]
 	}
 }
@@ -198,6 +206,7 @@ func (m *machine) open(e *sched.Event) {
 		m.openMQTT(l)
 		return
 	}
+	l.natsTap = m.monitor.TapNATS()
 	l.parser = wire.NewParser(wire.Limits{
 		ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes,
 	})
@@ -212,6 +221,10 @@ func (m *machine) feed(e *sched.Event) {
 		return
 	}
 	w.trace.Add(trace.ToNode, e.Conn, uint64(len(e.Bytes)), e.Bytes)
+	var sentAt int64
+	if len(l.sentAt) > 0 {
+		sentAt, l.sentAt = l.sentAt[0], l.sentAt[1:]
+	}
 	if l.device != nil {
 		m.feedMQTT(l, e.Bytes)
 		network.Poison(e.Bytes)
@@ -224,6 +237,7 @@ func (m *machine) feed(e *sched.Event) {
 		}
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
+		l.natsTap.Arrived(ops, sentAt)
 		if l.leaf && len(ops) == 0 {
 			m.step(event.Input{Kind: event.Receiving, Conn: l.ID})
 		}
@@ -318,6 +332,8 @@ func (n *nic) Send(out []event.ConnOut) {
 			continue
 		}
 		l.control(o)
+		l.natsTap.Leaving(o.Bytes)
+		l.mqttTap.Leaving(o.Bytes)
 		if l.up != nil {
 			m.sendThin(l, o)
 			continue

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/node/engine"
+	"weir/sim/internal/invariant"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/trace"
@@ -29,14 +30,17 @@ type SiteConfig struct {
 // Sites are worlds that share one virtual time, so that leaf links can join them. Their servers have production settings, and no faults
 // other than those that the owner causes. They are independent of the world that made them, whose time stands still while they run.
 type Sites struct {
-	key    keyed.Key
-	trace  *trace.Trace
-	now    int64
-	worlds []*World
+	key     keyed.Key
+	trace   *trace.Trace
+	commits *invariant.Commits
+	now     int64
+	worlds  []*World
 }
 
 // NewSites returns an empty set of sites whose events go into the trace of w.
-func (w *World) NewSites(key keyed.Key) *Sites { return &Sites{key: key, trace: w.trace} }
+func (w *World) NewSites(key keyed.Key) *Sites {
+	return &Sites{key: key, trace: w.trace, commits: w.Invariants.Commits}
+}
 
 // Add starts the servers of a site. The result runs through Sites.RunUntil, not through its own.
 func (s *Sites) Add(c SiteConfig, clients Clients) *World {
@@ -49,6 +53,7 @@ func (s *Sites) Add(c SiteConfig, clients Clients) *World {
 	}
 	w := New(p, s.trace.OfSite(c.Name))
 	w.site, w.now = &c, s.now
+	w.Invariants.Commits = s.commits
 	for _, m := range w.machines {
 		m.Name = fmt.Sprintf("%s-%d", c.Name, m.Index+1)
 	}

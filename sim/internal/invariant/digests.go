@@ -41,6 +41,7 @@ type applied struct {
 func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect) {
 	ch, at := m.checker, applied{group, index}
 	m.noteMessages(at, effects)
+	m.noteCommit(at)
 	if ch.hidden(at.group) || m.appliedEarly(at) {
 		return
 	}

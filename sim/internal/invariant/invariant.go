@@ -102,6 +102,8 @@ type Checker struct {
 	OnRemoved func(ident.Group, *effect.Effect)
 	// OnHandoff is the same for the deliveries that a replica records before they are sent.
 	OnHandoff func(ident.Group, *effect.Effect)
+	// Commits, unless nil, makes the checker compare confirmations with commits. It must be set before the servers start.
+	Commits *Commits
 
 	world Env
 	plan  *plan.Plan
@@ -127,6 +129,9 @@ type Checker struct {
 	stamps       map[stamp]bool         // see WasStored
 	counted      map[ident.Group]uint64 // the last entry of each stream that the tally has
 
+	groups         map[string]ident.Group // by name, the stream that has last applied an entry
+	lateDeliveries map[string]replacement // what replaced leaders have delivered, by reply subject
+
 	violation *Violation
 	deferred  *Violation // reported by Conclude
 	waived    bool
@@ -144,6 +149,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
 		versions: versions{raisedAt: map[ident.Group]uint64{}}, erasures: newErasures(),
 		stamps: map[stamp]bool{}, counted: map[ident.Group]uint64{},
+		groups: map[string]ident.Group{}, lateDeliveries: map[string]replacement{},
 	}
 }
 
@@ -204,6 +210,8 @@ type Monitor struct {
 
 	fetchedBytes int // see FetchedBytes
 
+	replaced []replacement // see isReplaced
+
 	arrived *readStart // passes from ReadArrived to ReadStarted
 
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
@@ -225,6 +233,7 @@ func (m *Monitor) Starting() {
 func (m *Monitor) Started() {
 	ch := m.checker
 	m.checkStartedVersion()
+	m.noteRecovered()
 	if !ch.clustered() {
 		return
 	}

@@ -204,6 +204,7 @@ func (m *Monitor) Submitted(op *event.Op) {
 			sum := sumOf(e)
 			m.checkLogMatching(entryKey{write.Group, e.Index, e.Term}, entryFacts{sum, before})
 			m.checkEntry(write.Group, e)
+			m.checkCopyAcks(write.Group, e)
 			next := ledgerEntry{term: e.Term, sum: sum, kind: e.Type, data: e.Data}
 			if k < len(old) && old[k].term == next.term && old[k].sum == next.sum {
 				next.synced = old[k].synced // It is moved to the end of the log; until that is durable the old place counts.

@@ -16,6 +16,7 @@ import (
 // not be older than the member that it is offered to.
 func (m *Monitor) Sending(frames []byte) {
 	m.checkFramesVersion(frames)
+	m.noteRoutedDeliveries(frames)
 	m.messages(frames, func(group ident.Group, data []byte) {
 		if m.checker.hidden(group) {
 			m.recordHiddenAppend(group, data)

@@ -230,6 +230,7 @@ func (ch *Checker) elected(m *Monitor, r *replica.Replica) {
 		ch.raft.commits[group] = max(min(ch.raft.commits[group], r.LastIndex()), ch.ledgers.newest[group])
 	}
 	ch.leasesEnded(m, r)
+	ch.noteSuccessor(key)
 	newest := ch.ledgers.newest[group]
 	committed, known := ch.ledgers.committed[applied{group, newest}]
 	l := m.ledger(group)
