@@ -17,6 +17,7 @@ import (
 	"weir/sim/internal/scenarios/fleet"
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
+	"weir/sim/internal/scenarios/hardreads"
 	"weir/sim/internal/scenarios/lastvalue"
 	"weir/sim/internal/scenarios/lists"
 	"weir/sim/internal/scenarios/outages"
@@ -92,6 +93,8 @@ var Rows = []*scenario.Row{
 	&rivals.Row,
 	&rivals.CutOffRow,
 	&drains.Row,
+	&hardreads.Row,
+	&workers.CutOffRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

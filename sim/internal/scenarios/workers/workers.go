@@ -22,7 +22,7 @@ import (
 // Row is the scenario.
 var Row = scenario.Row{
 	Name: "workers", PerMille: 14, Alone: true, Draw: draw, Start: start,
-	UnderFaults: scenario.UnderFaults{Span: 3 * time.Second, Progress: []string{"jobs-held-back", "leader-without-majority"}},
+	UnderFaults: scenario.UnderFaults{Span: 3 * time.Second, Progress: []string{"jobs-held-back"}},
 }
 
 const (

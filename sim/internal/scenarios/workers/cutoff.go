@@ -1,0 +1,78 @@
+package workers
+
+import (
+	"fmt"
+	"time"
+
+	"weir/node/engine"
+	"weir/sim/internal/scenario"
+	"weir/sim/internal/sites"
+	"weir/sim/world"
+)
+
+// CutOffRow is a short run on servers of its own, in which a leader is cut off while it has credit, and its worker pulls once more.
+//
+// A leader returns unused credit long before an ordinary election ends. So these servers elect quickly, and the first of them is slow to
+// notice that it has lost its majority, as if its clock stood still.
+var CutOffRow = scenario.Row{
+	Name: "cut-off-workers", PerMille: 50, Nodes: 3, Epilogue: true, OwnServers: true, AvoidsDamage: true,
+	Start: startCutOff,
+}
+
+func startCutOff(e *scenario.Env) scenario.Running {
+	const servers, stranded, backlog = 3, 0, 100
+	r := e.World.Key().Rand(e.Name)
+	p := sites.StartLone(e.World, world.SiteConfig{Name: e.Name, Servers: servers, Configure: func(server int, c *engine.Config) {
+		c.Cluster.TickNanos = 5 * millisecond
+		if server == stranded {
+			c.Cluster.ElectionTicks = 200
+		}
+	}}).For(e)
+	p.Sleep(50 * time.Millisecond) // a server admits clients only once it has recovered its disk
+	leader := func() int {
+		server, _ := p.Hub.Invariants.StreamLeader(stream)
+		return server
+	}
+
+	worker := p.Hub.Connect(stranded)
+	worker.API("$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"num_replicas":%d}`, stream, servers), nil)
+	if leader() != stranded {
+		worker.API("$JS.API.STREAM.LEADER.STEPDOWN."+stream, fmt.Sprintf(`{"placement":{"preferred":"%s-%d"}}`, e.Name, stranded+1), nil)
+	}
+	for job := range backlog {
+		worker.Publish(stream, fmt.Append(nil, "job ", job))
+	}
+	const consumerConfig = `{"stream_name":%q,"config":{"durable_name":"solo","ack_policy":"explicit"}}`
+	worker.API("$JS.API.CONSUMER.CREATE."+stream+".solo", fmt.Sprintf(consumerConfig, stream), nil)
+
+	pulls := 0
+	pull := func() (served bool) {
+		pulls++
+		inbox := fmt.Sprint("_W.", pulls)
+		worker.Subscribe(inbox, "", func(m *sites.Message) { served = served || m.Reply != "" })
+		worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+".solo", inbox, []byte(`{"batch":1,"expires":5000000000}`))
+		return p.Await(200*time.Millisecond, func() bool { return served })
+	}
+
+	// A leader asks for credit if its worker is faster than the disks.
+	slowUntil := p.Now() + time.Second
+	for server := range servers {
+		p.Hub.SlowDisk(server, world.Slowdown{Until: int64(slowUntil), Calls: world.LogSyncs, Delay: 20 * time.Millisecond})
+	}
+	allServed := true
+	for range r.Between(10, backlog/2) {
+		allServed = allServed && pull()
+	}
+	if !allServed || leader() != stranded {
+		return p.Report() // With such short timeouts, an election can come too soon.
+	}
+
+	p.Hub.Isolate(stranded)
+	if r.Chance(500) {
+		p.Await(time.Second, func() bool { return leader() != stranded })
+		pull() // Package invariant checks this case in every run.
+	} else if pull() {
+		p.Fail("leader-without-majority", "node %d has served a pull request that came after it was cut off", stranded)
+	}
+	return p.Report()
+}
