@@ -61,7 +61,7 @@ type story struct {
 
 func start(e *scenario.Env) scenario.Running {
 	servers := e.Plan.SafeReplicas()
-	reads := keyed.Pick(e.World.Key().Rand(e.Name), 0, 1) // with one read at a time, the others wait while their messages change
+	reads := keyed.Pick(e.World.Key().Rand("disk reads"), 0, 1) // with one read at a time, the others wait while their messages change
 	p := sites.StartLone(e.World, world.SiteConfig{Name: e.Name, Servers: servers, SegmentBytes: 32 << 10, Configure: func(_ int, c *engine.Config) {
 		c.JetStream.CacheBytes, c.JetStream.CheckpointBytes, c.JetStream.BlockBytes, c.JetStream.Reads = 1, 2<<10, 4<<10, reads
 	}}).For(e)

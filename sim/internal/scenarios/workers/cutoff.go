@@ -21,7 +21,7 @@ var CutOffRow = scenario.Row{
 
 func startCutOff(e *scenario.Env) scenario.Running {
 	const servers, stranded, backlog = 3, 0, 100
-	r := e.World.Key().Rand(e.Name)
+	r := e.World.Key().Rand("cut-off story")
 	p := sites.StartLone(e.World, world.SiteConfig{Name: e.Name, Servers: servers, Configure: func(server int, c *engine.Config) {
 		c.Cluster.TickNanos = 5 * millisecond
 		if server == stranded {
