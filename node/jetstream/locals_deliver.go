@@ -20,7 +20,7 @@ import (
 const (
 	// localBudget is the work after which a step takes no further consumer from a queue.
 	localBudget = 2 * cost.Slice
-	// LocalDeliverBytesMax bounds what one Deliver sends, unless that is a single message or the consumer is reading from the disk.
+	// LocalDeliverBytesMax bounds what one Deliver sends. applyBounded has the exceptions.
 	LocalDeliverBytesMax = uint64(cost.Slice / cost.CopyByte)
 	// ShortReadMax is the number of pending messages up to which a new consumer has its first turn among those that have caught up.
 	ShortReadMax = 128
@@ -133,13 +133,16 @@ func (l *locals) deliverNext(c *localConsumer) cost.Work {
 	c.hasBacklog = c.state.NumPending() > 0
 	l.noteChanged(c)
 
+	many := end.Count > ShortReadMax
 	work := cost.Command + cost.Of(end.Count, cost.Send)
 	sentBefore := l.deliveries.sentBytes
 	for i := range l.effects.Effects {
 		l.deliveries.dispatcher.Apply(l.step.Mono, c.stream.group.ID, &l.effects.Effects[i])
 	}
 	c.cold = l.deliveries.dispatcher.Reading(c.stream.group.ID, c.state.ID())
-	return work + cost.Of(l.deliveries.sentBytes-sentBefore, cost.CopyByte)
+	sentBytes := l.deliveries.sentBytes - sentBefore
+	c.small = many && !c.cold && sentBytes < LocalDeliverBytesMax/2
+	return work + cost.Of(sentBytes, cost.CopyByte)
 }
 
 // applyBounded is applyDeliver, but stops at LocalDeliverBytesMax. The dispatcher then asks for the rest.
@@ -152,6 +155,11 @@ func (l *locals) applyBounded(c *localConsumer, request consumer.Request) *effec
 	// Under a flow control window or max_bytes, the dispatcher asks for the rest only when all messages are sent. A short Deliver would
 	// leave it nothing to read ahead, and the reads divide the work anyway.
 	if c.cold && request.MaxBytes != 0 {
+		return l.applyDeliver(c, request)
+	}
+
+	// Measuring costs a reader of small messages much of its time. If large messages follow, only one Deliver exceeds the bound.
+	if c.small && request.MaxBytes == 0 {
 		return l.applyDeliver(c, request)
 	}
 
