@@ -337,10 +337,10 @@ func describe(out *outcome) string {
 	}
 	f := &out.result.Findings[0]
 	if out.answer != nil {
-		return f.Class + ": " + f.Detail + promiseNote(f.Class) // the time is not that of the question's clock
+		return f.Class + ": " + f.Detail + promiseNote(out.result.Plan, f.Class) // the time is not that of the question's clock
 	}
 	at := foundAt(out.result, 0)
-	return fmt.Sprintf("%s at %d.%03ds: %s", f.Class, at/1_000_000_000, at/1_000_000%1000, f.Detail+promiseNote(f.Class))
+	return fmt.Sprintf("%s at %d.%03ds: %s", f.Class, at/1_000_000_000, at/1_000_000%1000, f.Detail+promiseNote(out.result.Plan, f.Class))
 }
 
 // foundAt returns the virtual time of a run's finding in nanoseconds. A finding without a time is about the final state.
