@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"fmt"
+	"time"
 
 	"weir/model/command"
 	"weir/model/fields"
@@ -19,7 +20,7 @@ import (
 const classEarly = "confirmed-before-commit"
 
 // Commits records what the servers of a run have applied. All sites of the run share it, because answers cross leaf links. It knows streams
-// only by name, so a namesake in another account or site can hide an early confirmation.
+// only by name, so a namesake that was deleted, or that is in another account or site, can hide an early confirmation.
 type Commits struct {
 	now func() int64
 	// entries counts the applied entries, and is the clock of this record. latest has its value when each change was last applied.
@@ -56,8 +57,14 @@ func (c *Commits) Violated() *Violation { return c.violation }
 
 // objectTo records a violation in Commits.
 func (ch *Checker) objectTo(class, format string, args ...any) {
-	if c := ch.Commits; c.violation == nil && !ch.waived {
-		c.violation = &Violation{Class: class, Detail: fmt.Sprintf(format, args...), At: c.now()}
+	c := ch.Commits
+	if c.violation != nil || ch.waived {
+		return
+	}
+	c.violation = &Violation{Class: class, Detail: fmt.Sprintf(format, args...), At: c.now()}
+	// All findings are dated by the run's clock, which stands still while a scenario runs separate servers.
+	if local := ch.world.Now(); local != c.now() {
+		c.violation.Detail += fmt.Sprintf(", at %v on the clock of the scenario's separate servers", time.Duration(local))
 	}
 }
 

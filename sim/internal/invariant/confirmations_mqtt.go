@@ -17,6 +17,8 @@ type MQTTTap struct {
 	packets []mqttwire.Packet
 	// awaited has Commits.entries at the arrival of the first packet that asks for each answer. Both sides may repeat their packets.
 	awaited map[mqttAnswer]uint64
+	// unanswered counts the packets that still wait for each answer.
+	unanswered map[mqttAnswer]int
 	// hidesRefusals is set for a user of version 3.1.1, whose forbidden messages are dropped and acknowledged.
 	hidesRefusals bool
 }
@@ -45,7 +47,7 @@ func (m *Monitor) TapMQTT(conn ident.Conn) *MQTTTap {
 	if m.checker.Commits == nil {
 		return nil
 	}
-	return &MQTTTap{monitor: m, conn: conn, awaited: map[mqttAnswer]uint64{}}
+	return &MQTTTap{monitor: m, conn: conn, awaited: map[mqttAnswer]uint64{}, unanswered: map[mqttAnswer]int{}}
 }
 
 // Arrived notes packets of the client before the server sees them.
@@ -66,9 +68,13 @@ func (t *MQTTTap) Arrived(packets []mqttwire.Packet) {
 			answer = mqttwire.PUBREC
 		}
 		key := mqttAnswer{answer, p.ID}
-		if _, repeated := t.awaited[key]; !repeated {
+		// These answers free their packet id, so its next use needs a commit of its own. At QoS 2, a step may be repeated after its answer.
+		freesID := answer == mqttwire.PUBACK || answer == mqttwire.SUBACK || answer == mqttwire.UNSUBACK
+		isNew := freesID && !p.Dup && t.unanswered[key] == 0
+		if _, seen := t.awaited[key]; !seen || isNew {
 			t.awaited[key] = t.monitor.checker.Commits.entries
 		}
+		t.unanswered[key]++
 	}
 }
 
@@ -89,6 +95,7 @@ func (t *MQTTTap) Leaving(data []byte) {
 func (t *MQTTTap) checkAnswer(p *mqttwire.Packet) {
 	key := mqttAnswer{p.Type, p.ID}
 	entries, awaited := t.awaited[key]
+	t.unanswered[key] = max(t.unanswered[key]-1, 0)
 	if !awaited || p.Reason.Failed() || slices.ContainsFunc(p.Reasons, mqttwire.Reason.Failed) {
 		return
 	}

@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"weir/model/command"
@@ -12,12 +13,18 @@ import (
 	"weir/transport/wire"
 )
 
+// worldAt is a world whose clock stands at a time.
+type worldAt int64
+
+func (w worldAt) Now() int64                { return int64(w) }
+func (worldAt) RecordHealth(*HealthHistory) {}
+
 // expectNeedsCommand requires that an answer is reported unless a command is applied between the request and the answer. ask passes the
 // request to a new tap, and returns the function that passes the answer.
 func expectNeedsCommand(t *testing.T, cmd command.Command, ask func(*Monitor) (answer func())) {
 	t.Helper()
 	for _, applies := range []bool{false, true} {
-		ch := New(plan.Healthy(1, 1), &trace.Trace{}, nil)
+		ch := New(plan.Healthy(1, 1), &trace.Trace{}, worldAt(0))
 		ch.Commits = NewCommits(func() int64 { return 0 })
 		answer := ask(ch.Add(&Machine{}))
 		if applies {
@@ -80,5 +87,33 @@ func TestMQTTAnswersNeedTheirOperations(t *testing.T) {
 				tap.Leaving(mqttwire.Append(nil, mqttwire.V5, &mqttwire.Packet{Type: c.answer, ID: op.PacketID}))
 			}
 		})
+	}
+}
+
+func TestAReusedPacketIDNeedsItsOwnCommit(t *testing.T) {
+	op := mqtt.Op{Kind: mqtt.Publish, Conn: 3, PacketID: 7, Message: mqtt.Message{Subject: []byte("a"), QoS: 1}}
+	cmd := command.Command{Kind: command.MQTT, Payload: op.Append(nil)}
+	publish := []mqttwire.Packet{{Type: mqttwire.PUBLISH, QoS: 1, ID: op.PacketID}}
+	expectNeedsCommand(t, cmd, func(m *Monitor) func() {
+		tap := m.TapMQTT(op.Conn)
+		answer := func() { tap.checkAnswer(&mqttwire.Packet{Type: mqttwire.PUBACK, ID: op.PacketID}) }
+		tap.Arrived(publish)
+		m.checker.Commits.entries++
+		m.checker.Commits.noteCommand("S", &cmd)
+		tap.Arrived(publish) // A repeat before the answer may share the commit.
+		answer()
+		answer()
+
+		tap.Arrived(publish)
+		return answer
+	})
+}
+
+func TestAViolationOnSeparateServersHasBothTimes(t *testing.T) {
+	ch := New(plan.Healthy(1, 1), &trace.Trace{}, worldAt(2e9))
+	ch.Commits = NewCommits(worldAt(9e9).Now)
+	ch.objectTo(classEarly, "too early")
+	if v := ch.Commits.Violated(); v.At != 9e9 || !strings.Contains(v.Detail, "at 2s") {
+		t.Errorf("the violation is %+v", v)
 	}
 }
