@@ -11,6 +11,7 @@ import (
 )
 
 // CutOffRow is a short run on servers of its own, in which a leader is cut off while it has credit, and its worker pulls once more.
+// Meanwhile another worker acknowledges an expired delivery through a follower, which has to repeat the ack to the next leader.
 //
 // A leader returns unused credit long before an ordinary election ends. So these servers elect quickly, and the first of them is slow to
 // notice that it has lost its majority, as if its clock stood still.
@@ -20,7 +21,7 @@ var CutOffRow = scenario.Row{
 }
 
 func startCutOff(e *scenario.Env) scenario.Running {
-	const servers, stranded, backlog = 3, 0, 100
+	const servers, stranded, follower, backlog = 3, 0, 1, 100
 	r := e.World.Key().Rand("cut-off story")
 	p := sites.StartLone(e.World, world.SiteConfig{Name: e.Name, Servers: servers, Configure: func(server int, c *engine.Config) {
 		c.Cluster.TickNanos = 5 * millisecond
@@ -45,6 +46,9 @@ func startCutOff(e *scenario.Env) scenario.Running {
 	const consumerConfig = `{"stream_name":%q,"config":{"durable_name":"solo","ack_policy":"explicit"}}`
 	worker.API("$JS.API.CONSUMER.CREATE."+stream+".solo", fmt.Sprintf(consumerConfig, stream), nil)
 
+	slowWorker := p.Hub.Connect(follower)
+	expired := expiredDelivery(p, slowWorker)
+
 	pulls := 0
 	pull := func() (served bool) {
 		pulls++
@@ -63,16 +67,38 @@ func startCutOff(e *scenario.Env) scenario.Running {
 	for range r.Between(10, backlog/2) {
 		allServed = allServed && pull()
 	}
-	if !allServed || leader() != stranded {
+	if !allServed || expired == "" || leader() != stranded {
 		return p.Report() // With such short timeouts, an election can come too soon.
 	}
 
 	p.Hub.Isolate(stranded)
+	answered := false
+	slowWorker.RequestAsync(expired, []byte("+ACK"), func(*sites.Message) { answered = true })
 	if r.Chance(500) {
 		p.Await(time.Second, func() bool { return leader() != stranded })
-		pull() // Package invariant checks this case in every run.
+		p.Sleep(time.Microsecond) // A request at the very instant of the election does not count as later.
+		pull()                    // Package invariant checks this case in every run.
 	} else if pull() {
 		p.Fail("leader-without-majority", "node %d has served a pull request that came after it was cut off", stranded)
 	}
+	p.Await(time.Second, func() bool { return answered }) // Package invariant compares the confirmation with the commits.
 	return p.Report()
+}
+
+// expiredDelivery lets a job of a new consumer come twice. It returns the ack subject of the first delivery, or "" if a delivery is missing.
+func expiredDelivery(p *sites.Pair, worker *sites.Client) string {
+	const config = `{"stream_name":%q,"config":{"durable_name":"slow","ack_policy":"explicit","ack_wait":%d,"max_ack_pending":1}}`
+	worker.API("$JS.API.CONSUMER.CREATE."+stream+".slow", fmt.Sprintf(config, stream, 100*millisecond), nil)
+
+	var ackSubjects []string
+	worker.Subscribe("_W.slow", "", func(m *sites.Message) {
+		if m.Reply != "" {
+			ackSubjects = append(ackSubjects, m.Reply)
+		}
+	})
+	worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+".slow", "_W.slow", []byte(`{"batch":2,"expires":5000000000}`))
+	if !p.Await(time.Second, func() bool { return len(ackSubjects) == 2 }) {
+		return ""
+	}
+	return ackSubjects[0]
 }

@@ -5,6 +5,9 @@
 // majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. Such
 // a job comes before it expires. A step-down skips no consumer sequence. In the end, a worker has to keep up with a short stream (feed.go),
 // and to lose nothing when the leader of a short stream crashes (reserved.go).
+//
+// Under random faults, the scenario does not cut the leader off itself, so it cannot tell when the leader lacks a majority. Package
+// invariant still checks that a replaced leader serves no new request.
 package workers
 
 import (
@@ -204,7 +207,7 @@ func (r *run) disturb() {
 	}
 }
 
-// cutOff reports whether the leader has had no route to the others from a time until now.
+// cutOff reports whether disturb has kept the leader from the others from a time until now, which it never does under random faults.
 func (r *run) cutOff(since int64) bool {
 	struck := r.Values["case"] == partitions && r.disturbedAt != 0 && !r.HasFaults()
 	return struck && since > r.disturbedAt && r.World.Now() < r.disturbedAt+(cutOffMillis-1)*millisecond
