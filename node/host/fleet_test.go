@@ -245,6 +245,25 @@ func TestOrderedPullsOfLargeMessagesAreDivided(t *testing.T) {
 	}
 }
 
+func TestLargeMessagesAfterSmallOnesAreDivided(t *testing.T) {
+	f := newFleet(t, fleetKind{messages: 200, bytes: 1, config: orderedConfig, pull: `{"batch":200}`}, 1)
+	f.start()
+	f.round()
+	if !f.done() {
+		t.Fatalf("one step has sent only %d small messages", f.received)
+	}
+	f.releaseTimer()
+
+	f.kind.bytes = 128 << 10
+	for range 32 {
+		f.ask("S", strings.Repeat("x", f.kind.bytes))
+	}
+	f.start()
+	if work := f.round(); work > 3*stepWorkMax/2 {
+		t.Errorf("one step has sent %d large messages", f.received-f.kind.messages)
+	}
+}
+
 // blockedIn counts the goroutines that are waiting for a mutex, and have all these functions on their stacks.
 func blockedIn(functions ...string) (n int) {
 	stacks := make([]byte, 4<<20)

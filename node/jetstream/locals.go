@@ -60,7 +60,7 @@ type localConsumer struct {
 	hasBacklog bool
 	// cold says that the messages of its latest Deliver had to wait for the disk.
 	cold bool
-	// small says that its latest Deliver sent many messages, and far less than LocalDeliverBytesMax.
+	// small says that its latest Deliver sent many messages of a longer backlog, and far less than LocalDeliverBytesMax.
 	small bool
 	// fresh is set until a new push consumer has sent its first burst. It then rests until notBefore.
 	fresh     bool

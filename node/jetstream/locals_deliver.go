@@ -141,7 +141,7 @@ func (l *locals) deliverNext(c *localConsumer) cost.Work {
 	}
 	c.cold = l.deliveries.dispatcher.Reading(c.stream.group.ID, c.state.ID())
 	sentBytes := l.deliveries.sentBytes - sentBefore
-	c.small = many && !c.cold && sentBytes < LocalDeliverBytesMax/2
+	c.small = many && c.hasBacklog && !c.cold && sentBytes < LocalDeliverBytesMax/2
 	return work + cost.Of(sentBytes, cost.CopyByte)
 }
 
