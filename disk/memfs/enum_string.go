@@ -20,9 +20,9 @@ const _Rot_name = "RotBitRotZerosRotNoiseRotUnreadableRotBehindCache"
 var _Rot_index = [...]uint8{0, 6, 14, 22, 35, 49}
 
 func (i Rot) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Rot_index)-1 {
+	if i < 0 || i > 4 {
 		return "Rot(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Rot_name[_Rot_index[idx]:_Rot_index[idx+1]]
 }

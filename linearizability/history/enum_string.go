@@ -18,9 +18,9 @@ const _Outcome_name = "UnknownOKRejected"
 var _Outcome_index = [...]uint8{0, 7, 9, 17}
 
 func (i Outcome) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Outcome_index)-1 {
+	if i < 0 || i > 2 {
 		return "Outcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Outcome_name[_Outcome_index[idx]:_Outcome_index[idx+1]]
 }

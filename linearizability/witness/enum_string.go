@@ -19,9 +19,9 @@ const _Retention_name = "KeepsAllKeepsLastDropsOldestDropsAny"
 var _Retention_index = [...]uint8{0, 8, 17, 28, 36}
 
 func (i Retention) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Retention_index)-1 {
+	if i < 0 || i > 3 {
 		return "Retention(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Retention_name[_Retention_index[idx]:_Retention_index[idx+1]]
 }

@@ -18,10 +18,10 @@ const _Removal_name = "DeletedLimitedPurged"
 var _Removal_index = [...]uint8{0, 7, 14, 20}
 
 func (i Removal) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Removal_index)-1 {
+	if i < 0 || i > 2 {
 		return "Removal(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Removal_name[_Removal_index[idx]:_Removal_index[idx+1]]
 }
 func _() {
@@ -42,9 +42,9 @@ const _phase_name = "waitingdelayedqueuedheldexceededterminatedgone"
 var _phase_index = [...]uint8{0, 7, 14, 20, 24, 32, 42, 46}
 
 func (i phase) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_phase_index)-1 {
+	if i < 0 || i > 6 {
 		return "phase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _phase_name[_phase_index[idx]:_phase_index[idx+1]]
 }

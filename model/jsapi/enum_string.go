@@ -21,9 +21,9 @@ const _AckKind_name = "UnknownAckNakProgressNextTerm"
 var _AckKind_index = [...]uint8{0, 7, 10, 13, 21, 25, 29}
 
 func (i AckKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_AckKind_index)-1 {
+	if i < 0 || i > 5 {
 		return "AckKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _AckKind_name[_AckKind_index[idx]:_AckKind_index[idx+1]]
 }

@@ -30,10 +30,10 @@ const _OpKind_name = "ConnectDisconnectSubscribeUnsubscribePublishReleaseAckRece
 var _OpKind_index = [...]uint8{0, 7, 17, 26, 37, 44, 51, 54, 62, 70, 77, 84, 94, 100, 108, 115}
 
 func (i OpKind) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_OpKind_index)-1 {
+	if i < 1 || i > 15 {
 		return "OpKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _OpKind_name[_OpKind_index[idx]:_OpKind_index[idx+1]]
 }
 func _() {
@@ -55,10 +55,10 @@ const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOverOccupied
 var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49, 57}
 
 func (i Outcome) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Outcome_index)-1 {
+	if i < 0 || i > 7 {
 		return "Outcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Outcome_name[_Outcome_index[idx]:_Outcome_index[idx+1]]
 }
 func _() {
@@ -75,9 +75,9 @@ const _RetainedPolicy_name = "RetainedAlwaysRetainedIfNewRetainedNever"
 var _RetainedPolicy_index = [...]uint8{0, 14, 27, 40}
 
 func (i RetainedPolicy) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_RetainedPolicy_index)-1 {
+	if i < 0 || i > 2 {
 		return "RetainedPolicy(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _RetainedPolicy_name[_RetainedPolicy_index[idx]:_RetainedPolicy_index[idx+1]]
 }

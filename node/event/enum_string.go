@@ -18,10 +18,10 @@ const _Start_name = "PlainTLSAfterInfoTLSFirst"
 var _Start_index = [...]uint8{0, 5, 17, 25}
 
 func (i Start) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Start_index)-1 {
+	if i < 0 || i > 2 {
 		return "Start(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Start_name[_Start_index[idx]:_Start_index[idx+1]]
 }
 func _() {
@@ -60,10 +60,10 @@ const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDu
 var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129, 138, 145, 157, 169}
 
 func (i InputKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_InputKind_index)-1 {
+	if i < 0 || i > 24 {
 		return "InputKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _InputKind_name[_InputKind_index[idx]:_InputKind_index[idx+1]]
 }
 func _() {
@@ -80,10 +80,10 @@ const _Reading_name = "UnchangedPausedResumed"
 var _Reading_index = [...]uint8{0, 9, 15, 22}
 
 func (i Reading) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Reading_index)-1 {
+	if i < 0 || i > 2 {
 		return "Reading(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Reading_name[_Reading_index[idx]:_Reading_index[idx+1]]
 }
 func _() {
@@ -102,10 +102,10 @@ const _Level_name = "InfoDebugWarnErrorTrace"
 var _Level_index = [...]uint8{0, 4, 9, 13, 18, 23}
 
 func (i Level) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Level_index)-1 {
+	if i < 0 || i > 4 {
 		return "Level(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Level_name[_Level_index[idx]:_Level_index[idx+1]]
 }
 func _() {
@@ -142,10 +142,10 @@ const _OpKind_name = "PersistProbeKeepFetchSaveRewriteEraseDropPinReadPartUnpinS
 var _OpKind_index = [...]uint8{0, 7, 12, 16, 21, 25, 32, 37, 41, 44, 52, 57, 62, 71, 78, 85, 90, 94, 98, 104, 115, 126, 132, 145}
 
 func (i OpKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_OpKind_index)-1 {
+	if i < 0 || i > 22 {
 		return "OpKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _OpKind_name[_OpKind_index[idx]:_OpKind_index[idx+1]]
 }
 func _() {
@@ -161,9 +161,9 @@ const _LogErasure_name = "RetireLogExpungeLog"
 var _LogErasure_index = [...]uint8{0, 9, 19}
 
 func (i LogErasure) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_LogErasure_index)-1 {
+	if i < 1 || i > 2 {
 		return "LogErasure(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _LogErasure_name[_LogErasure_index[idx]:_LogErasure_index[idx+1]]
 }

@@ -19,9 +19,9 @@ const _phase_name = "waitingconnectingopenclosed"
 var _phase_index = [...]uint8{0, 7, 17, 21, 27}
 
 func (i phase) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_phase_index)-1 {
+	if i < 0 || i > 3 {
 		return "phase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _phase_name[_phase_index[idx]:_phase_index[idx+1]]
 }

@@ -18,10 +18,10 @@ const _Role_name = "FollowerCandidateLeader"
 var _Role_index = [...]uint8{0, 8, 17, 23}
 
 func (i Role) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Role_index)-1 {
+	if i < 0 || i > 2 {
 		return "Role(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Role_name[_Role_index[idx]:_Role_index[idx+1]]
 }
 func _() {
@@ -38,10 +38,10 @@ const _ChangeKind_name = "AddLearnerPromoteRemove"
 var _ChangeKind_index = [...]uint8{0, 10, 17, 23}
 
 func (i ChangeKind) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_ChangeKind_index)-1 {
+	if i < 1 || i > 3 {
 		return "ChangeKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _ChangeKind_name[_ChangeKind_index[idx]:_ChangeKind_index[idx+1]]
 }
 func _() {
@@ -58,9 +58,9 @@ const _ProgressState_name = "ProbingReplicatingInstalling"
 var _ProgressState_index = [...]uint8{0, 7, 18, 28}
 
 func (i ProgressState) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_ProgressState_index)-1 {
+	if i < 0 || i > 2 {
 		return "ProgressState(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _ProgressState_name[_ProgressState_index[idx]:_ProgressState_index[idx+1]]
 }

@@ -19,10 +19,10 @@ const _AckKind_name = "AckedNackedEndedProgressed"
 var _AckKind_index = [...]uint8{0, 5, 11, 16, 26}
 
 func (i AckKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_AckKind_index)-1 {
+	if i < 0 || i > 3 {
 		return "AckKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _AckKind_name[_AckKind_index[idx]:_AckKind_index[idx+1]]
 }
 func _() {
@@ -39,10 +39,10 @@ const _ending_name = "answeredgaveUpdisconnected"
 var _ending_index = [...]uint8{0, 8, 14, 26}
 
 func (i ending) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_ending_index)-1 {
+	if i < 0 || i > 2 {
 		return "ending(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _ending_name[_ending_index[idx]:_ending_index[idx+1]]
 }
 func _() {
@@ -63,9 +63,9 @@ const _requestKind_name = "kindPublishkindAckkindPullkindResetkindDirectGetkindO
 var _requestKind_index = [...]uint8{0, 11, 18, 26, 35, 48, 60, 73}
 
 func (i requestKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_requestKind_index)-1 {
+	if i < 0 || i > 6 {
 		return "requestKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _requestKind_name[_requestKind_index[idx]:_requestKind_index[idx+1]]
 }

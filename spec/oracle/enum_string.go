@@ -18,9 +18,9 @@ const _Op_name = "PutDeletedPurged"
 var _Op_index = [...]uint8{0, 3, 10, 16}
 
 func (i Op) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Op_index)-1 {
+	if i < 0 || i > 2 {
 		return "Op(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Op_name[_Op_index[idx]:_Op_index[idx+1]]
 }

@@ -30,10 +30,10 @@ const _Type_name = "CONNECTCONNACKPUBLISHPUBACKPUBRECPUBRELPUBCOMPSUBSCRIBESUBAC
 var _Type_index = [...]uint8{0, 7, 14, 21, 27, 33, 39, 46, 55, 61, 72, 80, 87, 95, 105, 109}
 
 func (i Type) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_Type_index)-1 {
+	if i < 1 || i > 15 {
 		return "Type(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _Type_name[_Type_index[idx]:_Type_index[idx+1]]
 }
 func _() {
@@ -212,9 +212,9 @@ const _RetainHandling_name = "SendRetainedSendRetainedIfNewSendNoRetained"
 var _RetainHandling_index = [...]uint8{0, 12, 29, 43}
 
 func (i RetainHandling) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_RetainHandling_index)-1 {
+	if i < 0 || i > 2 {
 		return "RetainHandling(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _RetainHandling_name[_RetainHandling_index[idx]:_RetainHandling_index[idx+1]]
 }

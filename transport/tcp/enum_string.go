@@ -19,9 +19,9 @@ const _stage_name = "unclaimedgrantedexpressparked"
 var _stage_index = [...]uint8{0, 9, 16, 23, 29}
 
 func (i stage) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_stage_index)-1 {
+	if i < 0 || i > 3 {
 		return "stage(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _stage_name[_stage_index[idx]:_stage_index[idx+1]]
 }

@@ -33,10 +33,10 @@ const _verb_name = "verbNoneverbPartialverbConnectverbInfoverbPubverbHPubverbSub
 var _verb_index = [...]uint8{0, 8, 19, 30, 38, 45, 53, 60, 69, 76, 84, 91, 99, 107, 113, 124, 137, 148, 160}
 
 func (i verb) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_verb_index)-1 {
+	if i < 0 || i > 17 {
 		return "verb(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _verb_name[_verb_index[idx]:_verb_index[idx+1]]
 }
 func _() {
@@ -60,10 +60,10 @@ const _Kind_name = "KindConnectKindPubKindSubKindUnsubKindMsgKindPingKindPongKin
 var _Kind_index = [...]uint8{0, 11, 18, 25, 34, 41, 49, 57, 65, 71, 78}
 
 func (i Kind) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_Kind_index)-1 {
+	if i < 1 || i > 10 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _Kind_name[_Kind_index[idx]:_Kind_index[idx+1]]
 }
 func _() {
@@ -84,10 +84,10 @@ const _phase_name = "phaseIdlephaseVerbphaseAfterVerbphaseBlanksphaseArgsphaseIg
 var _phase_index = [...]uint8{0, 9, 18, 32, 43, 52, 63, 75}
 
 func (i phase) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_phase_index)-1 {
+	if i < 0 || i > 6 {
 		return "phase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _phase_name[_phase_index[idx]:_phase_index[idx+1]]
 }
 func _() {
@@ -104,9 +104,9 @@ const _sender_name = "clientserverleafNode"
 var _sender_index = [...]uint8{0, 6, 12, 20}
 
 func (i sender) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_sender_index)-1 {
+	if i < 0 || i > 2 {
 		return "sender(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _sender_name[_sender_index[idx]:_sender_index[idx+1]]
 }

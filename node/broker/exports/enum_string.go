@@ -18,9 +18,9 @@ const _Responses_name = "SingleStreamedChunked"
 var _Responses_index = [...]uint8{0, 6, 14, 21}
 
 func (i Responses) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Responses_index)-1 {
+	if i < 0 || i > 2 {
 		return "Responses(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Responses_name[_Responses_index[idx]:_Responses_index[idx+1]]
 }

@@ -18,10 +18,10 @@ const _Lag_name = "KeepsUpBehindSlow"
 var _Lag_index = [...]uint8{0, 7, 13, 17}
 
 func (i Lag) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Lag_index)-1 {
+	if i < 0 || i > 2 {
 		return "Lag(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Lag_name[_Lag_index[idx]:_Lag_index[idx+1]]
 }
 func _() {
@@ -38,10 +38,10 @@ const _Form_name = "OrdinaryQueuedCopyRetainedCopy"
 var _Form_index = [...]uint8{0, 8, 18, 30}
 
 func (i Form) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Form_index)-1 {
+	if i < 0 || i > 2 {
 		return "Form(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Form_name[_Form_index[idx]:_Form_index[idx+1]]
 }
 func _() {
@@ -96,9 +96,9 @@ const _Destination_name = "NotDestinedMaybeDestinedDestinedForNowDestined"
 var _Destination_index = [...]uint8{0, 11, 24, 38, 46}
 
 func (i Destination) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Destination_index)-1 {
+	if i < 0 || i > 3 {
 		return "Destination(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Destination_name[_Destination_index[idx]:_Destination_index[idx+1]]
 }

@@ -30,9 +30,9 @@ const _TimerKind_name = "GroupDeadlineAppendRetrySpaceProbeRestLazyUnreadableTic
 var _TimerKind_index = [...]uint8{0, 13, 24, 34, 38, 42, 52, 56, 61, 64, 71, 77, 82, 89, 97, 107}
 
 func (i TimerKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_TimerKind_index)-1 {
+	if i < 0 || i > 14 {
 		return "TimerKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _TimerKind_name[_TimerKind_index[idx]:_TimerKind_index[idx+1]]
 }

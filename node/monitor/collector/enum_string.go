@@ -20,9 +20,9 @@ const _Refusal_name = "NotAcceptedCertificateRejectedCalloutFailedResolverFailed
 var _Refusal_index = [...]uint8{0, 11, 30, 43, 57, 69}
 
 func (i Refusal) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Refusal_index)-1 {
+	if i < 0 || i > 4 {
 		return "Refusal(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Refusal_name[_Refusal_index[idx]:_Refusal_index[idx+1]]
 }

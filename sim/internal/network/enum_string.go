@@ -18,9 +18,9 @@ const _endState_name = "openingopenbroken"
 var _endState_index = [...]uint8{0, 7, 11, 17}
 
 func (i endState) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_endState_index)-1 {
+	if i < 0 || i > 2 {
 		return "endState(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _endState_name[_endState_index[idx]:_endState_index[idx+1]]
 }

@@ -18,10 +18,10 @@ const _viewKind_name = "wholeStreamoneSubjectownSet"
 var _viewKind_index = [...]uint8{0, 11, 21, 27}
 
 func (i viewKind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_viewKind_index)-1 {
+	if i < 0 || i > 2 {
 		return "viewKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _viewKind_name[_viewKind_index[idx]:_viewKind_index[idx+1]]
 }
 func _() {
@@ -38,9 +38,9 @@ const _lag_name = "lagNonelagIdlelagPossible"
 var _lag_index = [...]uint8{0, 7, 14, 25}
 
 func (i lag) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_lag_index)-1 {
+	if i < 0 || i > 2 {
 		return "lag(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _lag_name[_lag_index[idx]:_lag_index[idx+1]]
 }

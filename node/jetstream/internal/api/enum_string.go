@@ -18,10 +18,10 @@ const _Outcome_name = "HandledIgnoredNoResponders"
 var _Outcome_index = [...]uint8{0, 7, 14, 26}
 
 func (i Outcome) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Outcome_index)-1 {
+	if i < 0 || i > 2 {
 		return "Outcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Outcome_name[_Outcome_index[idx]:_Outcome_index[idx+1]]
 }
 func _() {
@@ -40,9 +40,9 @@ const _form_name = "noArgsstreamArgconsumerArgscreateArgsstreamTailArgs"
 var _form_index = [...]uint8{0, 6, 15, 27, 37, 51}
 
 func (i form) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_form_index)-1 {
+	if i < 0 || i > 4 {
 		return "form(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _form_name[_form_index[idx]:_form_index[idx+1]]
 }

@@ -18,10 +18,10 @@ const _Presence_name = "CachedLoadingDeleted"
 var _Presence_index = [...]uint8{0, 6, 13, 20}
 
 func (i Presence) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_Presence_index)-1 {
+	if i < 0 || i > 2 {
 		return "Presence(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _Presence_name[_Presence_index[idx]:_Presence_index[idx+1]]
 }
 func _() {
@@ -39,10 +39,10 @@ const _itemPhase_name = "itemNewitemReadingitemReaditemDeleted"
 var _itemPhase_index = [...]uint8{0, 7, 18, 26, 37}
 
 func (i itemPhase) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_itemPhase_index)-1 {
+	if i < 0 || i > 3 {
 		return "itemPhase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _itemPhase_name[_itemPhase_index[idx]:_itemPhase_index[idx+1]]
 }
 func _() {
@@ -68,9 +68,9 @@ const _status_name = "statusNonestatusNoMessagesstatusRequestTimeoutstatusReques
 var _status_index = [...]uint8{0, 10, 26, 46, 67, 83, 101, 121, 142, 164, 184, 199, 213}
 
 func (i status) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_status_index)-1 {
+	if i < 0 || i > 11 {
 		return "status(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _status_name[_status_index[idx]:_status_index[idx+1]]
 }

@@ -19,10 +19,10 @@ const _refusal_name = "groupDeletedgroupDowntooLatequeueFull"
 var _refusal_index = [...]uint8{0, 12, 21, 28, 37}
 
 func (i refusal) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_refusal_index)-1 {
+	if i < 0 || i > 3 {
 		return "refusal(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _refusal_name[_refusal_index[idx]:_refusal_index[idx+1]]
 }
 func _() {
@@ -42,10 +42,10 @@ const _kind_name = "kindOtherkindPublishkindAckkindReadkindPullkindLocalPull"
 var _kind_index = [...]uint8{0, 9, 20, 27, 35, 43, 56}
 
 func (i kind) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_kind_index)-1 {
+	if i < 0 || i > 5 {
 		return "kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _kind_name[_kind_index[idx]:_kind_index[idx+1]]
 }
 func _() {
@@ -63,10 +63,10 @@ const _phase_name = "flowingpaceddraininginquiring"
 var _phase_index = [...]uint8{0, 7, 12, 20, 29}
 
 func (i phase) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_phase_index)-1 {
+	if i < 0 || i > 3 {
 		return "phase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _phase_name[_phase_index[idx]:_phase_index[idx+1]]
 }
 func _() {
@@ -84,9 +84,9 @@ const _ResumeOutcome_name = "ResumeLaterResumeContinuedResumeRecreatedResumeRefu
 var _ResumeOutcome_index = [...]uint8{0, 11, 26, 41, 54}
 
 func (i ResumeOutcome) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_ResumeOutcome_index)-1 {
+	if i < 0 || i > 3 {
 		return "ResumeOutcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _ResumeOutcome_name[_ResumeOutcome_index[idx]:_ResumeOutcome_index[idx+1]]
 }

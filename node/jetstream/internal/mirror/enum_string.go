@@ -18,9 +18,9 @@ const _succession_name = "notCheckingcheckingFromStartcheckingFromLast"
 var _succession_index = [...]uint8{0, 11, 28, 44}
 
 func (i succession) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_succession_index)-1 {
+	if i < 0 || i > 2 {
 		return "succession(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := int64(i) - 0
 	return _succession_name[_succession_index[idx]:_succession_index[idx+1]]
 }

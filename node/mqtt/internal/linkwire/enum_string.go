@@ -26,10 +26,10 @@ const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskF
 var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66}
 
 func (i Kind) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_Kind_index)-1 {
+	if i < 1 || i > 11 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _Kind_name[_Kind_index[idx]:_Kind_index[idx+1]]
 }
 func _() {
@@ -54,9 +54,9 @@ const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaug
 var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87}
 
 func (i EventKind) String() string {
-	idx := int(i) - 1
-	if i < 1 || idx >= len(_EventKind_index)-1 {
+	if i < 1 || i > 11 {
 		return "EventKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 1
 	return _EventKind_name[_EventKind_index[idx]:_EventKind_index[idx+1]]
 }

@@ -18,9 +18,9 @@ const _tallyResult_name = "tallyOpentallyAgreedtallySplit"
 var _tallyResult_index = [...]uint8{0, 9, 20, 30}
 
 func (i tallyResult) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_tallyResult_index)-1 {
+	if i < 0 || i > 2 {
 		return "tallyResult(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _tallyResult_name[_tallyResult_index[idx]:_tallyResult_index[idx+1]]
 }

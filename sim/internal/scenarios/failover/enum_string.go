@@ -19,9 +19,9 @@ const _readStyle_name = "pullingfetchingwatchinggetting"
 var _readStyle_index = [...]uint8{0, 7, 15, 23, 30}
 
 func (i readStyle) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_readStyle_index)-1 {
+	if i < 0 || i > 3 {
 		return "readStyle(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := int64(i) - 0
 	return _readStyle_name[_readStyle_index[idx]:_readStyle_index[idx+1]]
 }

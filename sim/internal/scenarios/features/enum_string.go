@@ -18,10 +18,10 @@ const _AdditionSeen_name = "AdditionUnknownAdditionMadeAdditionRefused"
 var _AdditionSeen_index = [...]uint8{0, 15, 27, 42}
 
 func (i AdditionSeen) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_AdditionSeen_index)-1 {
+	if i < 0 || i > 2 {
 		return "AdditionSeen(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _AdditionSeen_name[_AdditionSeen_index[idx]:_AdditionSeen_index[idx+1]]
 }
 func _() {
@@ -38,9 +38,9 @@ const _TTLState_name = "TTLNoneTTLStoredTTLMarked"
 var _TTLState_index = [...]uint8{0, 7, 16, 25}
 
 func (i TTLState) String() string {
-	idx := int(i) - 0
-	if i < 0 || idx >= len(_TTLState_index)-1 {
+	if i < 0 || i > 2 {
 		return "TTLState(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
+	idx := uint64(i) - 0
 	return _TTLState_name[_TTLState_index[idx]:_TTLState_index[idx+1]]
 }
