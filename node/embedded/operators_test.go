@@ -205,8 +205,11 @@ func TestCalloutOfAnOperator(t *testing.T) {
 			if c == nil || len(requests) != 1 {
 				t.Fatalf("%+v: admitted %t after %d requests", l, c != nil, len(requests))
 			}
-			if complaint, open := c.exchange("SUB a 1\r\nPUB b 1\r\nx\r\n"); complaint != "" || !open {
-				t.Errorf("a user without limits: %q", complaint)
+			complaint, open := c.exchange("SUB a 1\r\nPUB b 1\r\nx\r\n")
+			unlimited := complaint == "" && open
+			// For nats-server, a limit that the service leaves out allows nothing.
+			if unlimited != (s.weir != nil) {
+				t.Errorf("a user without limits is told %q, and stays connected: %t", complaint, open)
 			}
 			request := <-requests
 			client := request.ClientInformation
@@ -228,7 +231,10 @@ func TestCalloutIsToldWhoTheClientClaimsToBe(t *testing.T) {
 		serveCallout(s.connect(own, nats.UserInfo("s", "s")), issuer, func(request *jwt.AuthorizationRequestClaims) string {
 			last.Store(request)
 			user := jwt.NewUserClaims(request.UserNkey)
-			user.Audience, user.Limits = "$SYS", jwt.Limits{}
+			user.Audience = "$SYS"
+			if s.weir != nil {
+				user.Limits = jwt.Limits{} // nats-server would let such a user publish no payload
+			}
 			return issuer.signs(user)
 		})
 		for want, option := range map[string]nats.Option{
@@ -404,11 +410,18 @@ func TestUserWhomTheCalloutDoesNotNameKeepsItsLoginName(t *testing.T) {
 			return issuer.signs(user)
 		})
 
+		const requests, replies = `"$SYS.REQ.USER.AUTH"`, `"$SYS._INBOX.\u003e"`
+		permissions := `"subscribe":{}`
+		if s.weir == nil { // only nats-server hides the callout from the other clients in the service's account
+			permissions = `"subscribe":{"deny":[` + requests + "," + replies + `]}`
+		}
 		for want, options := range map[string][]nats.Option{
 			"joe": {nats.UserInfo("joe", "p")}, "[REDACTED]": {nats.Token("t")}, "renamed": {nats.UserInfo("ann", "p"), nats.Name("renamed")},
 		} {
 			info := string(must(s.connect(options...).Request("$SYS.REQ.USER.INFO", nil, patience)).Data)
-			if !strings.Contains(info, `"user":"`+want+`"`) || !strings.Contains(info, `"subscribe":{}`) {
+			// nats-server lists the denied subjects in either order.
+			info = strings.ReplaceAll(info, replies+","+requests, requests+","+replies)
+			if !strings.Contains(info, `"user":"`+want+`"`) || !strings.Contains(info, permissions) {
 				t.Errorf("%s is told %s", want, info)
 			}
 			if connz := s.get("/connz?auth=1"); !strings.Contains(connz, `"authorized_user": "`+want+`"`) {

@@ -384,11 +384,16 @@ func TestReloadReachesEveryClient(t *testing.T) {
 				})
 				clients := s.connectAll(logins)
 				s.reload(strings.ReplaceAll(strings.NewReplacer(c.edits...).Replace(before), " #}", "}"))
+				changesLogins := name == "other passwords" || name == "users removed" || name == "connection types"
 				for _, client := range clients {
+					want := c.want(client)
+					if s.weir == nil && changesLogins && client.kind == "callout" {
+						want = closed // nats-server makes the clients of a callout log in again
+					}
 					// A reload of nats-server passes over leaf nodes, and default_permissions over the clients of a callout.
 					spared := client.way.Leaf() || name == "default permissions" && client.kind == "callout"
 					if s.weir != nil || !spared {
-						client.expect(t, c.want(client))
+						client.expect(t, want)
 					}
 				}
 			})

@@ -35,8 +35,6 @@ func (s *sequence) restoreStream() {
 	s.take(step{text: s.stream(), restore: true, crosswise: pick(s, false, true)})
 	s.api("CONSUMER.LIST."+s.stream(), "")
 	s.api("STREAM.INFO."+s.stream(), `{"subjects_filter":">","deleted_details":true}`)
-	// Only Weir still knows the id of the last message.
-	s.request(s.drawSubject(), "", "")
 }
 
 // wantEverything makes a consumer for all messages. What becomes of those that nobody wants is in the table of differences.
@@ -121,18 +119,6 @@ func timeOf(d delivery) time.Time {
 
 // restoreDifferences concern restored streams.
 var restoreDifferences = []difference{
-	{
-		what: "a restored stream knows the ids of its messages",
-		why:  "A publisher that repeats a message after a restore would store it twice. The reference server starts with an empty duplicate window.",
-		script: `api STREAM.CREATE.S {"name":"S"}
-			pub S [Nats-Msg-Id: a] x
-			restore S
-			pub S [Nats-Msg-Id: a] x`,
-		reference: `"seq":2`, weir: `"duplicate"`,
-		explains: func(s *sequence, want, got []delivery) bool {
-			return s.restored() && shows(got, "uplicate") && !shows(want, "uplicate")
-		},
-	},
 	{
 		what: "a restored consumer is as it was",
 		why:  "After its own backup and restore, the reference server sometimes has a consumer's earlier configuration, or none of its deliveries.",

@@ -261,23 +261,6 @@ var orderDifferences = []difference{
 		reference: `"backoff":[1000000000,0]`, weir: "must not be zero",
 	},
 	{
-		what: "a pause ends at once the requests with no_wait that wait at max_ack_pending",
-		why: "Both servers answer such requests to a paused consumer with 404. The reference server does so only when something else " +
-			"wakes the consumer, such as another request.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":1}}
-			pub s.a x
-			pub s.a x
-			next S.c {"no_wait":true}
-			next S.c {"no_wait":true}
-			api CONSUMER.PAUSE.S.c {"pause_until":"2000-01-01T01:00:00Z"}`,
-		reference: "", weir: "404 No Messages",
-		explains: func(s *sequence, want, got []delivery) bool {
-			other := func(d delivery) bool { return !strings.Contains(d.header, "404 No Messages") }
-			return s.bounded && s.lastStepHas("pause_until") && len(want) == 0 && !slices.ContainsFunc(got, other)
-		},
-	},
-	{
 		what: "beside a request with max_bytes, requests get a backlog in runs",
 		why:  "The reference server lets them take turns message by message, which would cost Weir a sync for each.",
 		script: `api STREAM.CREATE.S {"name":"S"}

@@ -43,24 +43,6 @@ var rareDifferences = []difference{
 		},
 	},
 	{
-		what: "with ack policy all, an acknowledgement counts also after that of a later delivery",
-		why:  "If the later delivery repeated an earlier message, the reference server ignores it, and delivers the message again.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"all"}}
-			pub s.a x
-			pub s.a x
-			next S.c {"no_wait":true,"batch":2}
-			pub $JS.ACK.S.c.1.1.1.1.0 -NAK
-			next S.c {"no_wait":true}
-			ack +ACK
-			pub $JS.ACK.S.c.1.2.2.1.0 +ACK
-			api CONSUMER.INFO.S.c`,
-		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`,
-		explains: func(s *sequence, want, got []delivery) bool {
-			return s.ackedCrosswise() && shows(want, `"ack_policy":"all"`) && backlog(want, "ack_policy") > backlog(got, "ack_policy")
-		},
-	},
-	{
 		what: "an update of a stream of all subjects is answered once",
 		why:  "Such a stream also stores the request. If that drops no_ack, the reference server acknowledges it like a message too.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":[">"],"no_ack":true}
@@ -117,25 +99,6 @@ func (s *sequence) purgedSinceWait() bool {
 	for _, p := range slices.Backward(s.steps) {
 		if p.wait > 0 || p.purges() {
 			return p.purges()
-		}
-	}
-	return false
-}
-
-// ackedCrosswise reports whether an acknowledgement has named a later message, but an earlier delivery, than one before it.
-func (s *sequence) ackedCrosswise() bool {
-	var acks []jsapi.AckReply
-	for _, p := range s.steps {
-		subject, _, _ := strings.Cut(strings.TrimPrefix(p.text, "PUB "), " ")
-		r, ok := jsapi.ParseAckReply(subject)
-		crosses := func(o jsapi.AckReply) bool {
-			return o.Consumer == r.Consumer && o.StreamSeq < r.StreamSeq && o.ConsumerSeq > r.ConsumerSeq
-		}
-		if ok && slices.ContainsFunc(acks, crosses) {
-			return true
-		}
-		if ok {
-			acks = append(acks, r)
 		}
 	}
 	return false

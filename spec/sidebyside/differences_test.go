@@ -265,17 +265,6 @@ var stateDifferences = []difference{
 		reference: "", weir: `CONSUMER.DELETED.S.c`, // in random sequences such consumers have no threshold
 	},
 	{
-		what: "a push consumer that resumes goes on at once",
-		why:  "If a pause is ended by a request, the reference server pushes nothing until the next message is stored, and reports nothing.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			sub to
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","deliver_subject":"to"}}
-			api CONSUMER.PAUSE.S.c {"pause_until":"2000-01-01T01:00:00Z"}
-			pub s.a x
-			api CONSUMER.PAUSE.S.c {}`,
-		reference: "", weir: `$JS.ACK.S.c.1.1.1`, // random sequences wait for the ends of pauses
-	},
-	{
 		what: "messages that the filters no longer select are not delivered again",
 		why:  "After an update of the filters the reference server goes on to deliver what was delivered before and not acknowledged.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
@@ -389,6 +378,13 @@ var stateDifferences = []difference{
 		why:       "The reference server compares the deliver prefix with the subjects of local sources, but not with the stream's own.",
 		script:    `api STREAM.CREATE.S {"name":"S","subjects":["d.>"],"sources":[{"name":"O","external":{"api":"other","deliver":"d"}}]}`,
 		reference: `did_create`, weir: `"err_code":10022`, // random prefixes lie outside of all streams
+	},
+	{
+		what: "a deliver subject may be a subject of JetStream",
+		why:  "The reference server refuses it for every client. Weir checks the deliver subject against the client's permissions.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","deliver_subject":"$JS.EVENT.x"}}`,
+		reference: `"err_code":10112`, weir: `"num_pending":0`, // random deliver subjects lie outside of $JS
 	},
 	{
 		what: "a message ends in time although there is no room for its delete marker",
