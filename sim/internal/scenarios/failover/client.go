@@ -77,6 +77,8 @@ type request struct {
 	rejected bool
 	// repeated says that the answer has come a second time.
 	repeated bool
+	// varies says that the request is a read whose answer names its leader and its time, so that no two leaders answer alike.
+	varies bool
 }
 
 // ask sends a request to a group. succeeded judges the answer, and reports whether it is no error.
@@ -88,7 +90,7 @@ func (c *client) ask(s *service, what, subject string, header, body []byte, succ
 		case q.answer == nil:
 			q.answer = m
 			q.rejected = response.Status(m.Header) != 0 || !succeeded(m)
-		case q.repeatsAfterRestart(m):
+		case q.repeatsAfterRestart(m, succeeded):
 			q.repeated = true
 			c.trace.CountExcuse(excuse.AnswerRepeated)
 		default:
@@ -100,10 +102,14 @@ func (c *client) ask(s *service, what, subject string, header, body []byte, succ
 
 // repeatsAfterRestart reports whether a message is the first repetition of the answer, and the client's server has restarted since the
 // request. Only the earlier process knew that it had to drop the late answer of a former leader.
-func (q *request) repeatsAfterRestart(m *sites.Message) bool {
+func (q *request) repeatsAfterRestart(m *sites.Message, succeeded func(*sites.Message) bool) bool {
 	c := q.client
 	restarted := c.Hub.StartedAt(c.server) > int64(q.sentAt)
-	return restarted && !q.repeated && m.String() == q.answer.String()
+	if !restarted || q.repeated {
+		return false
+	}
+	// An answer that cannot equal the first must be right by itself.
+	return m.String() == q.answer.String() || q.varies && succeeded(m)
 }
 
 // checkDeadline reports whether the request has ended, with an answer or without.

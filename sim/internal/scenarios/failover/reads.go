@@ -56,8 +56,14 @@ func (r *reader) compare(p *publish, payload []byte) {
 	}
 }
 
+func (r *reader) info(subject string, succeeded func(*sites.Message) bool) *request {
+	q := r.read(subject, "", succeeded)
+	q.varies = true
+	return q
+}
+
 func (r *reader) streamInfo(p *publish) *request {
-	return r.read("STREAM.INFO."+r.stream, "", func(m *sites.Message) bool {
+	return r.info("STREAM.INFO."+r.stream, func(m *sites.Message) bool {
 		var info response.Result
 		if !m.Succeeded() || json.Unmarshal(m.Payload, &info) != nil {
 			return false
@@ -70,7 +76,7 @@ func (r *reader) streamInfo(p *publish) *request {
 }
 
 func (r *reader) consumerInfo(*publish) *request {
-	return r.read("CONSUMER.INFO."+r.stream+"."+keyed.Pick(r.rand, r.consumers...).name, "", (*sites.Message).Succeeded)
+	return r.info("CONSUMER.INFO."+r.stream+"."+keyed.Pick(r.rand, r.consumers...).name, (*sites.Message).Succeeded)
 }
 
 // streamNames goes to the leader of the catalog, which is struck whenever the same server leads the stream.
