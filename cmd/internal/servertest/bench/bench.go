@@ -198,7 +198,7 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 	if w.unsynced || r.DefaultsOnly {
 		servers[lazyColumn] = nil
 	}
-	if !w.mqtt {
+	if !w.mqtt || r.Replicas > 1 { // Mosquitto has no clusters
 		servers[mosquittoColumn] = nil
 	}
 	var samples [columnCount][]sample

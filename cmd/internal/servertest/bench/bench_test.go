@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -115,10 +116,12 @@ func TestServersTakeTurns(t *testing.T) {
 		{Options{DefaultsOnly: true}, work{always: true}, "wd dw dw"},
 		{Options{}, work{once: true}, "wld"},
 		{Options{RepeatLong: true}, work{once: true}, "wld ldw dwl"},
+		{Options{Replicas: 1}, work{once: true, mqtt: true}, "wldm"},
+		{Options{Replicas: 3}, work{once: true, mqtt: true}, "wld"},
 	} {
 		r := &run{Options: c.options, ctx: context.Background()}
 		r.Rounds, r.Progress = 3, io.Discard
-		for column, name := range map[int]string{weirColumn: "w", lazyColumn: "l", defaultColumn: "d", alwaysColumn: "a"} {
+		for column, name := range map[int]string{weirColumn: "w", lazyColumn: "l", defaultColumn: "d", alwaysColumn: "a", mosquittoColumn: "m"} {
 			r.servers[column] = &contender{name: name}
 		}
 
@@ -161,6 +164,48 @@ func TestFloorTimesEveryMessage(t *testing.T) {
 	if err != nil || len(latencies) != 20 || slices.Min(latencies) <= 0 || slices.Max(latencies) > time.Since(began) {
 		t.Errorf("the latencies are %v: %v", latencies, err)
 	}
+}
+
+func TestRandomArrivalsHaveExponentialGaps(t *testing.T) {
+	var last time.Duration
+	longGaps, used := 0, map[int]bool{}
+	for _, a := range randomArrivals(0, 40_000) {
+		if a.due-last > randomMeanGap {
+			longGaps++
+		}
+		last = a.due
+		used[a.connection] = true
+	}
+	// A share of 1/e of exponential gaps exceeds their mean.
+	if last.Round(time.Second) != 10*time.Second || longGaps < 14_000 || longGaps > 15_500 || len(used) != 100 {
+		t.Errorf("the arrivals take %v, with %d long gaps, on %d connections", last, longGaps, len(used))
+	}
+}
+
+func TestOpenLoopTimesAPublishFromWhenItWasDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The sender is two seconds late for the first publish, which is still unanswered when the second is due.
+		start := time.Now().Add(-2 * time.Second)
+		latencies, err := publishOpenLoop(t.Context(), start, []arrival{{due: 0}, {due: 3 * time.Second}}, func(context.Context, int) error {
+			time.Sleep(5 * time.Second)
+			return nil
+		})
+		if want := []time.Duration{7 * time.Second, 5 * time.Second}; err != nil || !slices.Equal(latencies, want) {
+			t.Errorf("the latencies are %v, want %v; error: %v", latencies, want, err)
+		}
+	})
+}
+
+func TestOpenLoopFailsWithoutAnAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := publishOpenLoop(t.Context(), time.Now(), []arrival{{}}, func(ctx context.Context, _ int) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the error is %v", err)
+		}
+	})
 }
 
 func TestNoWorkRunsInTheClearWithTLS(t *testing.T) {

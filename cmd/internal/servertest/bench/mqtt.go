@@ -30,9 +30,13 @@ const (
 // mqttWorks use version 3.1.1, which all the servers have.
 var mqttWorks = []work{
 	{name: mqttQoS0, about: "MQTT at QoS 0, one publisher and one subscriber", drive: driveMQTTQoS0, mqtt: true, unsynced: true},
-	{name: mqttQoS1, about: "MQTT at QoS 1, 100 publishers that await each PUBACK, and one durable subscriber", drive: driveMQTTQoS1, mqtt: true, always: true},
+	mqttQoS1Work,
 	{name: mqttConnect, about: "MQTT clients connect, subscribe at QoS 1 and disconnect, 64 at a time", drive: driveMQTTConnect, mqtt: true},
 	{name: mqttIdle, about: "resident memory for each idle MQTT connection with a subscription", drive: driveMQTTIdle, mqtt: true, unsynced: true, once: true},
+}
+
+var mqttQoS1Work = work{
+	name: mqttQoS1, about: "MQTT at QoS 1, 100 publishers that await each PUBACK, and one durable subscriber", drive: driveMQTTQoS1, mqtt: true, always: true,
 }
 
 // findMosquitto returns the installed Mosquitto broker, or nil.

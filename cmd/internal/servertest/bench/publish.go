@@ -174,13 +174,9 @@ func publishSync(t *trial, name string, n int) (sample, error) {
 	if err := t.stream(); err != nil {
 		return nil, err
 	}
-	publishers := make([]jetstream.JetStream, n)
-	for i := range publishers {
-		js, err := t.jetStream()
-		if err != nil {
-			return nil, err
-		}
-		publishers[i] = js
+	publishers, err := t.jetStreams(n)
+	if err != nil {
+		return nil, err
 	}
 	var latencies []time.Duration // of a lone publisher
 	s, err := t.together(name, n, func(client int) error {

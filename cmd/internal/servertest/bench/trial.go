@@ -144,6 +144,19 @@ func (t *trial) jetStream() (jetstream.JetStream, error) {
 	return jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(2*clientWindow))
 }
 
+// jetStreams returns n clients, each on a connection of its own.
+func (t *trial) jetStreams(n int) ([]jetstream.JetStream, error) {
+	all := make([]jetstream.JetStream, n)
+	for i := range all {
+		js, err := t.jetStream()
+		if err != nil {
+			return nil, err
+		}
+		all[i] = js
+	}
+	return all, nil
+}
+
 // stream makes the one stream of a work.
 func (t *trial) stream() error { return t.streamWith(jetstream.NoCompression) }
 

@@ -143,6 +143,7 @@ var works = []work{
 var clusterWorks = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true},
 	clientWindowWork,
+	large4K.work(),
 	large64K.work(),
 	{name: publishSync1, about: "synchronous publish, one client", drive: drivePublishSync1, always: true},
 	{name: publishSync16, about: "synchronous publish, 16 clients", drive: drivePublishSync16, always: true},
@@ -159,6 +160,7 @@ var clusterWorks = []work{
 		slowPeer: true},
 	{name: catchUp, about: "a follower that missed many messages, while publishing goes on", drive: driveCatchUp, once: true},
 	limitedWork,
+	mqttQoS1Work,
 }
 
 // ReplicasOfClusters is how many servers the works on a cluster are measured on.
@@ -166,16 +168,16 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, spreadWorks, applicationWorks, bulkWorks, fleetWorks, mqttWorks)
+		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks, mqttWorks)
 	}
-	return slices.Concat(clusterWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks)
+	return slices.Concat(clusterWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
 func Works(replicas int) []string {
 	var lines []string
 	for _, w := range worksOf(replicas) {
-		lines = append(lines, fmt.Sprintf("%-22s %s", w.name, w.about))
+		lines = append(lines, fmt.Sprintf("%-23s %s", w.name, w.about))
 	}
 	return lines
 }
