@@ -16,6 +16,8 @@ type timedDisks struct {
 	running []timedSync // by server
 	// elapsed is the time since the disks were created.
 	elapsed time.Duration
+	// syncs counts the syncs that have begun on all servers.
+	syncs int
 }
 
 type timedSync struct {
@@ -55,6 +57,7 @@ func (d *timedDisks) begin() {
 		s.endsAt = d.elapsed
 		if awaitsSync(r) {
 			s.endsAt += d.takes
+			d.syncs++
 		}
 		s.ops, r.ops = r.ops, nil
 	}
@@ -90,7 +93,7 @@ func messagesPerSync(t *testing.T, sync time.Duration, rounds, window, refill in
 	l.fill(messages+2000, 1)
 	p := &puller{caller: l.caller(0), refill: refill}
 	p.createWorker("")
-	disks := &timedDisks{lockstep: l, takes: sync, running: make([]timedSync, 1)}
+	disks := l.withSyncsOf(sync)
 
 	p.publish(nextC, p.inbox, fmt.Sprint(window))
 	for p.finished < messages && disks.elapsed < 100*sync {

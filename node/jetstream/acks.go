@@ -80,11 +80,13 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	case confirmed:
 		// A confirmed ack shares a sync with those of other clients.
 		r.groups.ProposeLazily(g, m.From, &c, done)
-	case c.Kind == command.Ack && !next && g.Durable() && !urgent:
+	case c.Kind != command.Ack || next || !g.Durable() || urgent:
+		r.groups.Propose(g, &c, done)
+	case r.dispatcher.MayAwaitAcks(g.ID, c.Consumer):
+		r.groups.ProposeSoon(g, &c, done)
+	default:
 		// An ack that nothing waits for can share any later sync.
 		r.groups.ProposeUnawaited(g, &c, done)
-	default:
-		r.groups.Propose(g, &c, done)
 	}
 	if c.Kind == command.Nak && c.Delay == 0 {
 		r.noteNak(g, m.Sender(), c.Consumer)

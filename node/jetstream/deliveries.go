@@ -194,7 +194,7 @@ func (d *deliveries) ProposeLazily(id ident.Group, c *command.Command) bool {
 	if g == nil || !g.Leads() || !d.accepts(g, c) {
 		return false
 	}
-	d.groups.ProposeLazily(g, 0, c, nil)
+	d.groups.ProposeUnawaited(g, c, nil)
 	return true
 }
 

@@ -240,6 +240,7 @@ func (gs *Groups) BeginShutdown() {
 // Shutdown checkpoints the groups with a long log, so that the next start has little to replay, and records what that must lead to.
 func (gs *Groups) Shutdown() {
 	for _, g := range gs.running {
+		gs.Hurry(g)
 		if g.Durable() && g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin {
 			gs.checkpointer.schedule(g)
 		}

@@ -25,8 +25,8 @@ func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
 
 // Dirty has a replica flushed that a completed append has unblocked.
 func (gs *Groups) Dirty(r *replica.Replica) {
-	if g := gs.byID[r.Group()]; g != nil {
-		gs.proposer.markDirty(g)
+	if g := gs.withReplica(r.Group()); g != nil {
+		gs.proposer.noteAppended(g)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/journal"
 	"weir/node/replica"
-	"weir/spec/ident"
 )
 
 // Each log entry costs a round of messages between the replicas, and a share of a sync. An entry for each publish would waste both. So a
@@ -42,13 +41,12 @@ type proposer struct {
 // proposerState is the proposer's state for one group. Times are monotonic.
 type proposerState struct {
 	dirty         bool  // the group is in proposer.dirty
-	onlyReads     bool  // it is there only for ReadCommitted, so flush leaves its commands waiting
-	lazy          bool  // a timer is set for the commands of ProposeLazily
-	lazyUntil     int64 // time at which the lazy commands in the open batch have waited long enough
 	delayedUntil  int64 // time of the timer that ends a group commit delay; 0: none
 	deadlineAt    int64 // time of the timer for the state machine's deadline; 0: none
 	ticksInFlight int   // about the number of Ticks that are proposed and not yet applied
 	lastTick      int64 // time at which the last Tick was proposed
+
+	lazy lazyState
 }
 
 // CheckWritable returns the error with which the group currently rejects commands, or nil. Requests to the API may still be accepted.
@@ -122,53 +120,6 @@ func divideAck(g *Group, c *command.Command) {
 	if c.Kind == command.Ack || c.Kind == command.Term || c.Kind == command.AckCopied {
 		g.Stream.Estimator().DivideAck(g.Replica.Term(), c, &g.Replica.Proposals)
 	}
-}
-
-// lazyDelay is how long a lazy proposal may wait for other commands to share its entry.
-const lazyDelay = 2 * time.Millisecond
-
-// ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. done is optional.
-//
-// Without done, nobody waits for the result. The command then joins the next regular proposal, or is proposed alone after lazyDelay, so
-// that a run of acks does not keep the disk busy.
-func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
-	if done == nil {
-		p.ProposeUnawaited(g, c, nil)
-		return
-	}
-
-	// The client waits for the result, so the command is delayed only as a publish would be.
-	divideAck(g, c)
-	g.Replica.Proposals.ProposeFrom(from, c, done)
-	p.markDirty(g)
-}
-
-// ProposeUnawaited is ProposeLazily for a command whose result no client waits for, even if there is a done.
-func (p *proposer) ProposeUnawaited(g *Group, c *command.Command, done func(*effect.Effect)) {
-	divideAck(g, c)
-	if !g.Replica.Dirty() {
-		// The delay counts from the first command that waits, so that later ones cannot prolong it.
-		g.proposer.lazyUntil = p.step.Mono + int64(lazyDelay)
-	}
-	g.Replica.Proposals.Propose(c, done)
-
-	s := &g.proposer
-	flushDue := s.dirty && !s.onlyReads
-	if !flushDue && !s.lazy {
-		s.lazy = true
-		p.step.Timers.Set(p.step.Mono+int64(lazyDelay), step.TimerLazy, uint64(g.ID))
-	}
-}
-
-// endLazyDelay handles the timer of ProposeLazily. It has the lazy commands proposed that no other proposal has included meanwhile.
-func (p *proposer) endLazyDelay(g *Group) {
-	if until := g.proposer.lazyUntil; until > p.step.Mono {
-		// The timer was set for earlier commands, which have been proposed since. Those that wait now get their full delay.
-		p.step.Timers.Set(until, step.TimerLazy, uint64(g.ID))
-		return
-	}
-	g.proposer.lazy = false
-	p.markDirty(g)
 }
 
 // ProposeFor proposes a command that stores size bytes of messages. The PubAck goes to reply.
@@ -253,18 +204,23 @@ func (p *proposer) ConfirmLeadership(g *Group, done func(ok bool)) {
 	p.markIfDirty(g)
 }
 
-// ReadCommitted is a read barrier that waits for no proposed command. So it does not cut short the delay of ProposeLazily.
+// ReadCommitted is a read barrier that waits for no proposed command. So it does not cut short the delay of lazy commands.
 func (p *proposer) ReadCommitted(g *Group, then func(ok bool)) {
 	g.Replica.Reads.ReadCommitted(then)
-	if g.Replica.Reads.Pending() && !g.proposer.dirty {
-		p.markDirty(g)
-		g.proposer.onlyReads = true
+	if g.Replica.Reads.Pending() {
+		p.enqueue(g)
 	}
 }
 
-// markDirty queues the group for the next flush.
+// markDirty queues the group for the next flush, and ends the delay of its lazy commands (lazy.go).
 func (p *proposer) markDirty(g *Group) {
-	g.proposer.onlyReads = false
+	g.proposer.lazy.until = 0
+	g.proposer.lazy.unawaited = false
+	p.enqueue(g)
+}
+
+// enqueue queues the group for the next flush.
+func (p *proposer) enqueue(g *Group) {
 	if !g.proposer.dirty {
 		g.proposer.dirty = true
 		p.dirty = append(p.dirty, g)
@@ -298,7 +254,7 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 		// The leader's time goes into the entry, so that all replicas apply the entry with the same time.
 		p.accounts.WorkFor(g.Account)
 		now := event.Time{Mono: p.step.Mono, Wall: g.now(p.step)}
-		if g.proposer.onlyReads {
+		if g.proposer.lazy.until > now.Mono {
 			startedReads := g.Replica.FlushReads(now, sink)
 			proposed = proposed || startedReads
 			continue
@@ -326,13 +282,13 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 		if flushed && waitsForRoom {
 			tookRoom = append(tookRoom, g)
 		} else {
-			p.markDirty(g)
+			p.enqueue(g)
 		}
 	}
 
 	// The groups that have just used up the room in the log come last the next time, so that the others get their share.
 	for _, g := range tookRoom {
-		p.markDirty(g)
+		p.enqueue(g)
 	}
 	clear(dirty)
 	p.dirtySpare = dirty[:0]
@@ -368,6 +324,6 @@ func (p *proposer) endDelay(g *Group, at int64) {
 		g.proposer.delayedUntil = 0
 	}
 	if g.Replica != nil {
-		p.markIfDirty(g)
+		p.noteProgress(g)
 	}
 }

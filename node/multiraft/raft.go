@@ -143,7 +143,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	}
 
 	// The message may have unblocked commands or reads, and may have ended the replica's quiescence.
-	gs.proposer.markIfDirty(g)
+	gs.proposer.noteProgress(g)
 	if !g.Replica.Quiesced() {
 		gs.ticker.wake(g, gs)
 	}

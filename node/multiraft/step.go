@@ -125,7 +125,7 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 		if g != nil {
 			gs.proposer.endDelay(g, t.At)
 		}
-	case step.TimerLazy: // see ProposeLazily
+	case step.TimerLazy: // see lazy.go
 		if g != nil {
 			gs.proposer.endLazyDelay(g)
 		}

@@ -292,6 +292,7 @@ func (gs *Groups) checkStorage(g *Group, growth stream.Growth) *jsapi.Error {
 		return nil
 	}
 
+	gs.Hurry(g) // the acks of a work queue may make room for the next attempt
 	gs.usage.warn(g, err)
 	known := gs.handovers.refuses(g)
 	gs.noteNoStorage(g, err)

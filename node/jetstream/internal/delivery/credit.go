@@ -20,8 +20,9 @@ import (
 // stream does not remove a message during that delay (reserved.go).
 
 const (
-	// paceCommits is the length of the period in which deliveries are counted, in commits. A renewal can wait for one and then takes one.
-	paceCommits = 3
+	// paceCommits is the length of the period in which deliveries are counted, in commits. A renewal is due when half of the credit is
+	// left. It can wait for one commit, and then takes one.
+	paceCommits = 4
 	// The period is within these bounds, whatever the disk does.
 	pacePeriodMin = time.Millisecond
 	pacePeriodMax = 300 * time.Millisecond

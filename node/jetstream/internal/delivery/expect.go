@@ -119,6 +119,17 @@ func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent 
 	return state.AtMaxAckPending() && (c.push != nil || c.pull.waiting.len() > 0)
 }
 
+// MayAwaitAcks reports whether a message of a consumer may be waiting for an ack once the entries in flight are applied. Later Delivers do
+// not matter, because they follow the ack in the log.
+func (d *Dispatcher) MayAwaitAcks(group ident.Group, id uint64) bool {
+	c := d.find(group, id)
+	if c == nil {
+		return true
+	}
+	state, _ := c.ahead()
+	return state.Room() <= uint64(c.promised()) || c.config.OrdersPerSubject()
+}
+
 // available returns how many messages a Deliver may find.
 func (c *activeConsumer) available(state consumer.Ahead) uint64 {
 	coming := c.unblocked

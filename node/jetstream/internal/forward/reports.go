@@ -119,6 +119,7 @@ func (fw *Forwarder) acceptingGroup(id ident.Group) *multiraft.Group {
 
 // afterProposals calls done(true) once a leader has applied all that it has accepted so far, or done(false) once its term has ended.
 func (fw *Forwarder) afterProposals(g *multiraft.Group, done func(leads bool)) {
+	fw.Groups.Hurry(g)
 	r := g.Replica
 	term, newest := r.Term(), r.Proposals.Newest()
 	leads := func() bool { return g.Replica == r && g.Leads() && r.Term() == term }
