@@ -180,6 +180,8 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.releaseAccounts()
 	if e.leftover.hasTurn() {
 		e.groups.ApplyPostponed()
+	} else if e.leftover.mayApply(e.groups.ApplyCharges()) {
+		e.groups.ApplyOverBudget()
 	}
 	e.groups.Resume()
 	e.gate.FollowCatalog()
@@ -225,7 +227,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}
-	e.leftover.endStep(out.WakeAt != 0 && out.WakeAt <= e.step.Mono)
+	e.leftover.endStep(out.WakeAt != 0 && out.WakeAt <= e.step.Mono, e.groups.ApplyCharges())
 }
 
 // leaderFound resumes what was waiting for the leader of a group, such as the publishes and pull requests that a failover has held up.

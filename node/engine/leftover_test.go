@@ -29,6 +29,6 @@ func TestWhichStepsContinueLeftoverWork(t *testing.T) {
 		if got := l.hasTurn(); got != step.want {
 			t.Errorf("%s continues the work: %v", step.name, got)
 		}
-		l.endStep(true)
+		l.endStep(true, 0)
 	}
 }

@@ -33,13 +33,7 @@ func stepsApplyWithinTheBudget(t *testing.T, reloaded bool) {
 		if reloaded {
 			c.Accounts = accounts[:1]
 		}
-		c.Observe = func(_ ident.Group, _ uint64, _ func() uint64, effects []effect.Effect) {
-			for i := range effects {
-				if effects[i].Kind == effect.Store {
-					stored++
-				}
-			}
-		}
+		c.Observe = countStored(&stored)
 		var err error
 		if c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "greedy", Account: "GREEDY"}, {Name: "other", Account: "OTHER"}}}); err != nil {
 			t.Fatal(err)
@@ -76,6 +70,56 @@ func stepsApplyWithinTheBudget(t *testing.T, reloaded bool) {
 	}
 	if steps < 10 {
 		t.Errorf("%d messages were applied in %d steps", messages, steps)
+	}
+}
+
+// While accounts compete, a short backlog is applied without the timer, and a long one costs the waiting clients only one turn's budget.
+func TestCompetingAccountsApplyAheadOfTheTimer(t *testing.T) {
+	const (
+		payloadBytes = 100
+		turnMessages = int(fairshare.ApplyAlone / (cost.Command + payloadBytes*cost.CopyByte))
+		stepMessages = int(fairshare.ApplyShared/cost.Command) + fairshare.EntryBytes/payloadBytes
+	)
+	users, err := auth.New(auth.Config{Users: []auth.User{{Name: "a", Account: "A"}, {Name: "b", Account: "B"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored := 0
+	unlimited := jsapi.Unlimited()
+	r := newRig(t, func(c *engine.Config) {
+		c.Auth, c.Accounts = users, []engine.Account{{Name: "A", JetStream: &unlimited}, {Name: "B"}}
+		c.Observe = countStored(&stored)
+	})
+	r.open(1, `"user":"a"`)
+	r.open(2, `"user":"b"`)
+	r.pub(1, "$JS.API.STREAM.CREATE.S", "nobody", `{"name":"S"}`)
+	r.now.Mono += 1e6
+	r.send(2, "PING\r\n")
+	for range 20 {
+		r.send(1, strings.Repeat("PUB S 100\r\n"+strings.Repeat("x", payloadBytes)+"\r\n", 500))
+	}
+
+	r.roundsMax = 1 // keeps the rig from playing the timer
+	for turn := range 2 {
+		stored = 0
+		r.node.Step(event.Input{Kind: event.Woke})
+		for range 200 {
+			r.send(2, "PING\r\n")
+		}
+		if stored < turnMessages || stored > turnMessages+stepMessages {
+			t.Errorf("turn %d and the steps after it have stored %d messages, want about %d", turn, stored, turnMessages)
+		}
+	}
+}
+
+// countStored returns a Config.Observe that adds the stored messages to n.
+func countStored(n *int) func(ident.Group, uint64, func() uint64, []effect.Effect) {
+	return func(_ ident.Group, _ uint64, _ func() uint64, effects []effect.Effect) {
+		for i := range effects {
+			if effects[i].Kind == effect.Store {
+				*n++
+			}
+		}
 	}
 }
 

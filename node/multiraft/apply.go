@@ -4,11 +4,13 @@ import (
 	"time"
 
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/node/internal/fairshare"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // A state machine must compute the same state on every replica, so it does no I/O. For each committed entry it returns effects instead,
@@ -252,7 +254,16 @@ func (gs *Groups) ApplyPostponed() {
 		}
 		behind = append(behind, g.ID) // its next entry may have been waiting for this work
 	}
+	gs.continueApplying(behind)
+}
 
+// ApplyOverBudget is ApplyPostponed without the background work.
+func (gs *Groups) ApplyOverBudget() { gs.continueApplying(gs.applyBudget.Take()) }
+
+// ApplyCharges returns the price of all entries that streams have applied so far.
+func (gs *Groups) ApplyCharges() cost.Work { return gs.applyCharges }
+
+func (gs *Groups) continueApplying(behind []ident.Group) {
 	for _, id := range behind {
 		if g := gs.withReplica(id); g != nil {
 			gs.accounts.WorkFor(g.Account)
