@@ -27,6 +27,9 @@ const fleetSize = 40
 // stepWorkMax is what one step may deliver: a budget of two slices, and the Deliver that exceeds it.
 const stepWorkMax = 3*cost.Slice + cost.Slice/2
 
+// singleReaderWorkMax is what one step may deliver to a single reader: its first turn, four slices, and the Deliver that exceeds them.
+const singleReaderWorkMax = 6 * cost.Slice
+
 // fleetKind describes clients that each read all messages of stream S through a consumer of their own.
 type fleetKind struct {
 	name            string
@@ -221,6 +224,17 @@ func TestOnlyAShortReadOvertakesAFleet(t *testing.T) {
 	}
 }
 
+func TestASingleReaderHasTwiceTheBudget(t *testing.T) {
+	for readers, want := range map[int]int{1: 2048, 2: 1024} {
+		f := newFleet(t, fleetKind{messages: 3000, bytes: 1, config: orderedConfig, pull: `{"batch":3000}`}, readers)
+		f.start()
+		f.round()
+		if f.received != want {
+			t.Errorf("one step has sent %d messages to %d readers, want %d", f.received, readers, want)
+		}
+	}
+}
+
 // The bound on a step must neither end a pull request nor hold up a message that exceeds the bound by itself.
 func TestOrderedPullsOfLargeMessagesAreDivided(t *testing.T) {
 	const bound = int(jetstream.LocalDeliverBytesMax)
@@ -233,7 +247,7 @@ func TestOrderedPullsOfLargeMessagesAreDivided(t *testing.T) {
 		t.Run(kind.name, func(t *testing.T) {
 			f := newFleet(t, kind, 1)
 			f.start()
-			if work := f.round(); work > 3*stepWorkMax/2 {
+			if work := f.round(); work > singleReaderWorkMax {
 				t.Errorf("one step has sent %d messages", f.received)
 			}
 			f.releaseTimer()
@@ -259,7 +273,7 @@ func TestLargeMessagesAfterSmallOnesAreDivided(t *testing.T) {
 		f.ask("S", strings.Repeat("x", f.kind.bytes))
 	}
 	f.start()
-	if work := f.round(); work > 3*stepWorkMax/2 {
+	if work := f.round(); work > singleReaderWorkMax {
 		t.Errorf("one step has sent %d large messages", f.received-f.kind.messages)
 	}
 }

@@ -113,7 +113,11 @@ func (l *locals) serve(q *localQueue) (delivered bool) {
 
 // exhausted reports whether a queue has had its share of this step. That is at least one turn, so that no other work can starve the queue.
 func (l *locals) exhausted(q *localQueue) bool {
-	return q.spent >= localBudget || q.spent > 0 && l.accounts.Turns.Over()
+	budget := localBudget
+	if len(q.consumers) == 1 {
+		budget *= 2 // a single reader is slowed by the end of each step, and keeps no other consumer waiting
+	}
+	return q.spent >= budget || q.spent > 0 && l.accounts.Turns.Over()
 }
 
 // deliverNext applies the oldest Deliver of a consumer, sends its messages, and returns the price of both.
@@ -158,7 +162,8 @@ func (l *locals) applyBounded(c *localConsumer, request consumer.Request) *effec
 		return l.applyDeliver(c, request)
 	}
 
-	// Measuring costs a reader of small messages much of its time. If large messages follow, only one Deliver exceeds the bound.
+	// Measuring costs a reader of small messages a sixth of its time. If large messages follow, the check for a congested client
+	// still bounds what is sent.
 	if c.small && request.MaxBytes == 0 {
 		return l.applyDeliver(c, request)
 	}
