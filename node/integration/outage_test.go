@@ -130,3 +130,30 @@ func TestPullsWithoutAnExpiryDoNotReplaceEachOther(t *testing.T) {
 	f.store("a", "b", "c")
 	f.expectReceived("a", "b")
 }
+
+// The client's server passes requests on until it knows of the outage. Their client gives each up soon, but keeps its inbox.
+func TestPullsThatAreRepeatedIntoASilentOutageTakeNoMessage(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		requests int
+		want     []string
+	}{
+		{name: "one request waits", requests: 1, want: []string{"a"}},
+		{name: "the last of three requests waits", requests: 3, want: []string{"503", "503", "a"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			third := f.bystander()
+			f.down[f.leader], f.down[third] = true, true
+			for range c.requests {
+				f.run(3)
+				f.pull("1")
+			}
+			f.down[third] = false // for loseMajority to find it
+			end := f.loseMajority()
+			end()
+			f.store("a", "b", "c")
+			f.expectReceived(c.want...)
+		})
+	}
+}

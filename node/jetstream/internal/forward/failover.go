@@ -342,6 +342,8 @@ func (r *Relay) withdrawEndedPulls(group ident.Group, l *queue) {
 
 // leaderLost begins the failover of the groups whose outstanding messages are with a server whose session has ended.
 func (r *Relay) leaderLost(server ident.Server) {
+	r.lostAt = max(r.lostAt, r.env.Heard(server))
+
 	var groups []ident.Group
 	for group, l := range r.queues { // order-free: sorted below
 		if l.last != server {
@@ -540,6 +542,7 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 		r.trimCommands(o)
 	}
 	if k := o.requests.byNumber[at.number]; k != nil {
+		m.askedAt = k.askedAt
 		m.lapsesAt = k.lapsesAt
 		m.heartbeat = k.heartbeat
 		o.requestBytes -= r.releaseRequest(&o.requests, at.number)

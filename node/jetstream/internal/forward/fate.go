@@ -12,10 +12,16 @@ import (
 // may also still count on it: nats.go looks for heartbeats only once it has handled the messages in its buffer. A library that writes a
 // request off unsubscribes or pulls again, and the request is then dropped silently. Otherwise the request ends after the outage, with
 // statuses that make the library ask for the missing messages again.
+//
+// A request without heartbeats never lapses, but its client may have a deadline of its own. Such a client repeats its request into an
+// outage of which this server does not know yet, and each repeat would later take a message. So if a connection pulls again, its earlier
+// requests from within the outage get "no responders", as they would in a known outage. Even nats.py reports that status.
 
 const (
 	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
 	lapseMargin = 250 * time.Millisecond
+	// repeatGap is the least time between a request and its repeat. Requests that are closer together count as concurrent.
+	repeatGap = 100 * time.Millisecond
 	// neverLapses is Message.lapsesAt of a request without heartbeats.
 	neverLapses = math.MaxInt64
 	// These bound writeOffTime.
@@ -40,6 +46,7 @@ const (
 	fateWait      fate = "stays suspended"
 	fateDrop      fate = "is dropped silently"
 	fateResume    fate = "goes to the leader"
+	fateRefuse    fate = "gets no responders"
 	fateTimeOut   fate = "ends with a timeout"
 	fateEndLapsed fate = "ends with an error and a timeout"
 )
@@ -47,8 +54,10 @@ const (
 // suspendedPull is all that decides the fate of a suspended pull request. Times are monotonic.
 type suspendedPull struct {
 	// These are the fields of its keptRequest.
-	heartbeat           time.Duration
-	lapsesAt, expiresAt int64
+	heartbeat                    time.Duration
+	askedAt, lapsesAt, expiresAt int64
+	// outageAt is suspension.beganAt.
+	outageAt int64
 	// workerPulledAt is when its connection has last pulled from the same consumer.
 	workerPulledAt int64
 	// indirect says that the client's next request may take another way, and not be seen here.
@@ -61,18 +70,22 @@ type suspendedPull struct {
 func (p suspendedPull) fate(now int64, served bool) fate {
 	lapsed := now >= p.lapsesAt
 	expired := p.expiresAt != 0 && now >= p.expiresAt
+	repeatedInOutage := p.askedAt > p.outageAt && p.workerPulledAt-p.askedAt >= int64(repeatGap)
 	switch {
 	case p.writtenOff(now):
 		return fateDrop
 	case !served:
 		return fateWait
+	case p.lapsesAt == neverLapses && repeatedInOutage:
+		return fateRefuse
 	case lapsed && now-p.lapsesAt < int64(p.writeOffTime()):
 		return fateWait
 	case lapsed:
 		return fateEndLapsed
 	case expired:
 		// An expiry is at least two heartbeats long, so a leader has served this request for a while, and the timeout is as true as after
-		// an election. It is also the only status from which nats.go before 1.39 reads how many messages to ask for again.
+		// an election. It is also the only status from which nats.go before 1.39 reads how many messages to ask for again. No error
+		// precedes it, because the buffer of Messages may have room for only one status.
 		return fateTimeOut
 	}
 	return fateResume

@@ -20,7 +20,7 @@ import (
 // the silence for an empty queue.
 //
 // A request without an expiry is suspended if it has lost its leader, because nats.py ignores the 409 and would wait for ever. A new one
-// gets "no responders". A client with a deadline of its own repeats that request, and each suspended repeat would later take a message.
+// gets "no responders".
 //
 // This file keeps the suspended requests, and fate.go decides what becomes of each.
 
@@ -35,6 +35,8 @@ type suspension struct {
 	bytes  int
 	// pulledAt has the workers with suspended requests, each with the time of its latest pull request.
 	pulledAt map[worker]int64
+	// beganAt is Relay.lostAt as the first request found it. If no server was lost, it is too early, and more requests are refused.
+	beganAt int64
 	// term is that of the last leader before the outage.
 	term    uint64
 	sweepAt int64
@@ -108,7 +110,7 @@ func (r *Relay) suspendReturned(now int64, group ident.Group, l *queue, m *Messa
 func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
 	o := r.outages[group]
 	if o == nil {
-		o = &suspension{pulledAt: map[worker]int64{}, term: term}
+		o = &suspension{pulledAt: map[worker]int64{}, beganAt: r.lostAt, term: term}
 		r.outages[group] = o
 	}
 	r.queues[group].recovering = true
@@ -212,6 +214,8 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 			rest, owed := k.remainder(now, o.term == r.env.LeaderTerm(group), r.env.ClusterVersion())
 			assert.True(owed, "an expired request is not resumed", uint64(group))
 			r.Send(now, group, &rest)
+		case fateRefuse:
+			r.env.SendStatus(&k.Message, noResponders)
 		case fateTimeOut:
 			r.env.SendStatus(&k.Message, k.timeoutStatus())
 		case fateEndLapsed:
@@ -224,8 +228,10 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 func (r *Relay) describe(group ident.Group, o *suspension, k *keptRequest) suspendedPull {
 	return suspendedPull{
 		heartbeat:      k.heartbeat,
+		askedAt:        k.askedAt,
 		lapsesAt:       k.lapsesAt,
 		expiresAt:      k.expiresAt,
+		outageAt:       o.beganAt,
 		workerPulledAt: o.pulledAt[workerOf(&k.Message)],
 		indirect:       kindOf(group, &k.Message) != kindPull,
 		disconnected:   k.From != 0 && !r.env.Connected(k.From),

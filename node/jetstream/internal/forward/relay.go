@@ -69,6 +69,8 @@ type Message struct {
 	slowBefore int64
 	// queuedAt is when the message last entered a queue; see lessQueuedTime.
 	queuedAt int64
+	// askedAt is when a pull request was first kept.
+	askedAt int64
 	// lapsesAt is when a pull request will have missed two heartbeats (fate.go). It is 0 until the request has been kept.
 	lapsesAt int64
 	// heartbeat is the interval from which lapsesAt follows. The body of a repeated request may name a shorter one.
@@ -182,6 +184,8 @@ type Relay struct {
 	accounts       map[string]int
 	// newest is the highest Message.Until so far.
 	newest int64
+	// lostAt is the time of the latest frame in any session that has ended.
+	lostAt int64
 	// senders are the servers that pass messages to this one.
 	senders map[ident.Group][]sender
 	// budget is the memory limit, of which the flow control windows share a part. probes counts the unanswered probes of all windows.

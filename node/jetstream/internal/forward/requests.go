@@ -58,6 +58,7 @@ func (k *keptRequest) setPull(now int64, pull jsapi.PullRequest) {
 	k.owed = pull
 	k.expiresAt = expiryOf(now, &pull)
 	if k.lapsesAt == 0 {
+		k.askedAt = now
 		k.heartbeat = pull.IdleHeartbeat
 		k.heard(now)
 	}
