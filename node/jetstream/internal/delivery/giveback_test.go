@@ -49,3 +49,26 @@ func TestGiveBackAfterAMirrorHasStartedOver(t *testing.T) {
 	w.expectTakenBack(t, w.sent[0], false)
 	w.expectTakenBack(t, w.sent[1], true)
 }
+
+func TestReleaseFromBeforeAResetUndoesNoLaterDelivery(t *testing.T) {
+	for _, reset := range []bool{false, true} {
+		w := oneAttempt(1, nil)
+		w.cold = true
+		w.proposeFor("leaving", "1")
+		w.commit()
+		if reset {
+			w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: 1})
+			w.commit()
+			w.pullNow("1")
+		}
+		w.listen("leaving", 0)
+		w.cold = false
+		w.finishReads(func(int) int { return 0 })
+		w.commit()
+
+		w.pullNow("1")
+		if len(w.sent) != 1 {
+			t.Errorf("reset %t: the message is sent %d times, want once", reset, len(w.sent))
+		}
+	}
+}

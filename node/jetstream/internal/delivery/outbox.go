@@ -38,6 +38,8 @@ type item struct {
 	// status is the status to send; statusNone for a message.
 	status status
 	phase  itemPhase
+	// predatesReset says that the consumer has been reset since the Handoff, and has begun to deliver again.
+	predatesReset bool
 	// ticket identifies the read, and stored holds its result.
 	ticket uint64
 	stored msgstore.Msg
@@ -394,6 +396,9 @@ func (s *shared) send(group ident.Group, to []byte) int {
 func (o *outbox) release(it *item) {
 	if o.consumer.config.AckPolicy == jsapi.AckNone {
 		return // the message counts as acknowledged since its delivery was applied
+	}
+	if it.predatesReset {
+		return // the reset has undone this delivery, and a Release would undo the next one, which has the same count
 	}
 
 	// Releases are proposed in order, so this one waits if an earlier one was refused.
