@@ -83,7 +83,7 @@ func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 	spare = c.allowed(state, spare)
 
 	// The messages in flight are divided too. Otherwise a request that is about to get one message would lose its share of a burst.
-	shares := p.divide(promised+spare, sharers(p.waiting.bounded, divisible))
+	shares := p.divide(promised+spare, p.sharers(state, p.waiting.bounded, divisible))
 	common := -c.promisedInCommon()
 	for _, s := range shares {
 		if !s.request.bounded {
@@ -125,9 +125,13 @@ func (p *puller) divisible(state consumer.Ahead, available uint64) int {
 }
 
 // sharers returns how many of the waiting requests get a run in one division. If the messages last for more divisions, the others can wait
-// for those. That keeps the runs long, and so spares syncs.
-func sharers(waiting, divisible int) int {
-	return max(waiting*dividedMessages/max(divisible, dividedMessages), InFlightMax)
+// for those. That keeps the runs long, and so spares syncs and writes to sockets.
+func (p *puller) sharers(state consumer.Ahead, waiting, divisible int) int {
+	// A request's share is that of the whole backlog, including the delivered part. Otherwise the runs would shrink with each division, and
+	// would stay short for ever under max_ack_pending.
+	delivered := state.Delivered().Consumer
+	total := uint64(divisible) + delivered - min(p.caughtUpAt, delivered)
+	return max(int(uint64(waiting)*dividedMessages/max(total, dividedMessages)), InFlightMax)
 }
 
 // divide shares out messages among the first requests of the queue. More than runs of them are bounded only if messages would be left

@@ -210,3 +210,33 @@ func TestBacklogReachesAFleetWithSmallRequestsInOneSync(t *testing.T) {
 		t.Errorf("one sync carries %d messages, want %d", delivered, 2*workers)
 	}
 }
+
+func TestFleetGetsLongRunsOnlyWhileABacklogLasts(t *testing.T) {
+	const workers, limit = 200, dividedMessages
+	w := worldWith(t, fmt.Sprintf(`"ack_policy":"explicit","ack_wait":30000000000,"max_deliver":-1,"max_ack_pending":%d`, limit))
+	for i := range workers {
+		w.proposeFor(fmt.Sprint("worker", i), `{"batch":1000,"max_bytes":1000000}`)
+	}
+
+	for burst := range 2 {
+		for range 6 * limit {
+			w.publish(fakeMessage{subject: "a.b"})
+		}
+		var reached []int
+		for w.commit(); len(w.sent) > 0; w.commit() {
+			busy := map[string]bool{}
+			for _, m := range w.sent {
+				busy[m.to] = true
+				ack, _ := jsapi.ParseAckReply(m.reply)
+				w.entry = append(w.entry, command.Command{
+					Kind: command.Ack, Consumer: 1, StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered,
+				})
+			}
+			reached = append(reached, len(busy))
+			w.sent = nil
+		}
+		if len(reached) != 6 || reached[0] != workers || reached[3] != InFlightMax {
+			t.Errorf("burst %d: the divisions reach %v workers, want all in the first, and %d in the fourth", burst, reached, InFlightMax)
+		}
+	}
+}

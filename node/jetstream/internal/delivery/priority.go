@@ -146,7 +146,7 @@ func (p *puller) proposeRuns(state consumer.Ahead, divisible int) {
 		}
 
 		served := len(c.proposals)
-		equals = min(equals, max(sharers(served+equals, divisible)-served, 1))
+		equals = min(equals, max(p.sharers(state, served+equals, divisible)-served, 1))
 		count := min((messages+equals-1)/equals, p.appetite(r), int(min(p.allowance(r), DeliverBatchMax)))
 		before := c.promised()
 		goOn := p.proposeAlone(r, count)

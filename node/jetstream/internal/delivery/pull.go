@@ -89,6 +89,8 @@ type puller struct {
 	measured measurements
 	// meanSize is a moving average of the sizes of the messages that such requests have got, or 0.
 	meanSize int
+	// caughtUpAt is the consumer sequence at which hardly any messages were last left to deliver; see sharers.
+	caughtUpAt uint64
 	// parked are the no_wait requests that wait for their clients' writes. awaitsEntry says that the consumer is in shared.parking.
 	parked      []*request
 	awaitsEntry bool
@@ -230,6 +232,9 @@ func (p *puller) full() bool {
 // pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
 // max_bytes needs its own.
 func (p *puller) pump(state consumer.Ahead, expected int) {
+	if state.NumPending()+uint64(state.NumQueued()) <= InFlightMax {
+		p.caughtUpAt = state.Delivered().Consumer
+	}
 	if state.Paused() {
 		if len(p.consumer.proposals) == 0 {
 			p.endNoWait()
