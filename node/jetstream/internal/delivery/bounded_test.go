@@ -239,4 +239,12 @@ func TestFleetGetsLongRunsOnlyWhileABacklogLasts(t *testing.T) {
 			t.Errorf("burst %d: the divisions reach %v workers, want all in the first, and %d in the fourth", burst, reached, InFlightMax)
 		}
 	}
+
+	w.dispatcher.StreamLost(w.now, testGroup)
+	w.dispatcher.StreamLed(w.now, testGroup)
+	c := w.dispatcher.find(testGroup, 1)
+	state, _ := c.ahead()
+	if got := c.pull.sharers(state, workers, limit); got != workers {
+		t.Errorf("a new leader takes the earlier bursts for a backlog, and divides the next one among %d workers", got)
+	}
 }
