@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -29,6 +30,10 @@ var loadRows = []struct {
 	{name: "the same on three servers", load: publisherBesideConsumer, servers: 3, sync: 2 * time.Millisecond, operations: 30, most: 32},
 	{name: "one worker that fetches singly", load: singleFetchers(1), servers: 3, sync: 200 * time.Microsecond, operations: 200, most: 15},
 	{name: "16 workers that fetch singly", load: singleFetchers(16), servers: 3, sync: 200 * time.Microsecond, operations: 1600, most: 15},
+	{name: "16 publishers", load: sixteenPublishers(16, 128, "s.0"), servers: 1, sync: 2 * time.Millisecond, operations: 480, most: 32},
+	{name: "16 on one connection", load: sixteenPublishers(1, 128, "s.0"), servers: 1, sync: 2 * time.Millisecond, operations: 480, most: 32},
+	{name: "16 on two streams", load: sixteenPublishers(16, 128, "s.0", "T"), servers: 1, sync: 2 * time.Millisecond, operations: 480, most: 32},
+	{name: "16 with 4 KiB", load: sixteenPublishers(16, 4096, "s.0"), servers: 1, sync: 2 * time.Millisecond, operations: 480, most: 32},
 }
 
 // publisherBesideConsumer waits for each PubAck. The consumer's ack arrives just after the next publish.
@@ -46,6 +51,33 @@ func publisherBesideConsumer(l *lockstep) func() int {
 		}
 		reader.work()
 		return stored
+	}
+}
+
+// sixteenPublishers each wait for their PubAck. The subject T belongs to a second stream.
+func sixteenPublishers(connections, size int, subjects ...string) steadyLoad {
+	return func(l *lockstep) func() int {
+		l.expect(0, "$JS.API.STREAM.CREATE.T", `{"name":"T"}`, `"did_create":true`)
+		callers := make([]*caller, connections)
+		for i := range callers {
+			callers[i] = l.caller(0)
+		}
+		publish := func(i int) { callers[i].publish(subjects[i%len(subjects)], callers[i].inbox, strings.Repeat("x", size)) }
+
+		started := 0
+		return func() (stored int) {
+			if started < 16 {
+				publish(started % connections)
+				started++
+			}
+			for i, c := range callers {
+				for range strings.Count(c.rig.read(c.id), `"seq"`) {
+					publish(i)
+					stored++
+				}
+			}
+			return stored
+		}
 	}
 }
 
@@ -113,5 +145,40 @@ func TestSyncsOfSteadyLoads(t *testing.T) {
 				t.Errorf("%d operations take %d syncs, want at most %d", row.operations, got, row.most)
 			}
 		})
+	}
+}
+
+// A message may miss a sync, wait for company as long again, and then have its own sync. Most must not wait for company at all.
+func TestIndependentPublishersWaitForAtMostThreeSyncs(t *testing.T) {
+	const sync, messages = 2 * time.Millisecond, 3000
+	gate.Only(t, "runs a server for many steps")
+
+	l := newLockstep(t, 1, "")
+	callers := make([]*caller, 80)
+	for i := range callers {
+		callers[i] = l.caller(0)
+	}
+	disks := l.withSyncsOf(sync)
+	chance := rand.New(rand.NewPCG(1, 2))
+
+	var sent []time.Duration // one stream acknowledges in this order
+	var total, longest time.Duration
+	stored := 0
+	disks.until(func() bool {
+		for _, c := range callers {
+			for range strings.Count(c.rig.read(c.id), `"seq"`) {
+				total += disks.elapsed - sent[stored]
+				longest = max(longest, disks.elapsed-sent[stored])
+				stored++
+			}
+		}
+		if c := callers[chance.IntN(len(callers))]; chance.IntN(2) == 0 {
+			c.publish("s.0", c.inbox, "event")
+			sent = append(sent, disks.elapsed)
+		}
+		return stored >= messages
+	})
+	if mean := total / messages; mean > sync*7/4 || longest > 3*sync+2*clientTurn {
+		t.Errorf("with syncs of %v, a PubAck takes %v on average and at most %v", sync, mean, longest)
 	}
 }

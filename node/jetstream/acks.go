@@ -79,7 +79,7 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	case consumer.Failures().Enabled() && r.scheduler.ProposeAck(g.ID, consumer, &c, done):
 	case confirmed:
 		// A confirmed ack shares a sync with those of other clients.
-		r.groups.ProposeLazily(g, m.From, &c, done)
+		r.groups.ProposeAwaited(g, m.From, &c, done)
 	case c.Kind != command.Ack || next || !g.Durable() || urgent:
 		r.groups.Propose(g, &c, done)
 	case r.dispatcher.MayAwaitAcks(g.ID, c.Consumer):

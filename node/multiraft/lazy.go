@@ -23,14 +23,8 @@ type lazyState struct {
 	timerSet  bool  // a TimerLazy is pending
 }
 
-// ProposeLazily proposes a client's command that may wait to share a sync. With done, the client waits for the result, so the command is
-// delayed only as a publish would be. Without done, ProposeLazily is ProposeSoon.
-func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
-	if done == nil {
-		p.ProposeSoon(g, c, nil)
-		return
-	}
-
+// ProposeAwaited proposes a command whose client waits for the result, such as a confirmed ack. It is delayed only as a publish would be.
+func (p *proposer) ProposeAwaited(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
 	divideAck(g, c)
 	g.Replica.Proposals.ProposeFrom(from, c, done)
 	p.markDirty(g)

@@ -259,8 +259,6 @@ func (r *Replica) persist(m *pb.Message, sink Sink) {
 // Persisted reports that all writes up to and including the one with the given ticket are durable. It delivers the responses that have
 // waited for them.
 func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
-	r.Proposals.commitDelay.Synced()
-
 	done := 0
 	for ; done < len(r.writer.pending) && r.writer.pending[done].ticket <= ticket; done++ {
 		// The responses tell Raft to forget its own copy of the entries and to read them from r.log, so r.log must have them first.

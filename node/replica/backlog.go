@@ -1,6 +1,10 @@
 package replica
 
-import "slices"
+import (
+	"slices"
+
+	"weir/spec/ident"
+)
 
 // The backlog of a group is the commands that its leader has accepted and not yet applied. Clients can send faster than a disk or a route
 // takes their commands, so the backlog is counted, and commands are refused once it is too large. Publishers are slowed down long before
@@ -75,8 +79,12 @@ func (p *Proposals) countBytes(delta int) {
 	p.config.Load.bytes += delta
 }
 
-func (p *Proposals) countMessages(b *Batch, size uint64) {
-	b.messages++
+func (p *Proposals) countMessages(b *Batch, from ident.Conn, size uint64) {
+	if p.Async() {
+		b.messages++ // its publisher waits for no sync
+	} else {
+		p.countAwaited(b, from)
+	}
 	b.stores++
 	b.storing += size
 	p.storing += size

@@ -7,7 +7,6 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
-	"weir/node/replica/internal/groupcommit"
 )
 
 // Origin identifies the receiver of a command's result: either Done, or the subscribers of Batch.Reply, or neither.
@@ -35,13 +34,12 @@ type Batch struct {
 	audience  audience
 	senders   []command.Run // of the publishes that other servers keep
 
-	messages   int  // number of commands that publish messages or come from ProposeFrom, and of pull requests
-	delivers   bool // it holds a Deliver
-	removes    bool // it holds a Purge or a DeleteMsg
-	single     bool // it holds one large command and takes no others
-	published  int  // number of Publish commands
-	stores     int  // number of commands from Publish and ProposeFor
-	publishers groupcommit.Publishers
+	messages   int       // number of commands that publish messages or come from ProposeFrom, and of pull requests
+	delivers   bool      // it holds a Deliver
+	removes    bool      // it holds a Purge or a DeleteMsg
+	single     bool      // it holds one large command and takes no others
+	published  int       // number of Publish commands
+	stores     int       // number of commands from Publish and ProposeFor
 	storing    uint64    // sum of Published.Size
 	work       cost.Work // sum of Estimator.EstimateWork
 	pause      int64     // see Proposals.MarkSlow

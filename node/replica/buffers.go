@@ -77,11 +77,10 @@ func (p *Proposals) recycle(b *Batch) {
 	if len(p.spare) < spareBatchesMax {
 		clear(b.origins)
 		*b = Batch{
-			origins:    b.origins[:0],
-			replies:    b.replies[:0],
-			senders:    b.senders[:0],
-			publishers: b.publishers[:0],
-			audience:   audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]},
+			origins:  b.origins[:0],
+			replies:  b.replies[:0],
+			senders:  b.senders[:0],
+			audience: audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]},
 		}
 		p.spare = append(p.spare, b)
 	}

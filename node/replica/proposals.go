@@ -128,9 +128,7 @@ func (p *Proposals) Publish(m *Published) {
 	}
 	b.published++
 	b.audience.addMessage(m.Client, m.Reply)
-	b.publishers.Add(m.From)
-	p.commitDelay.Published(m.From)
-	p.countMessages(b, m.Size)
+	p.countMessages(b, m.From, m.Size)
 	p.countBytes(b.bytes() - before)
 }
 
@@ -139,7 +137,7 @@ func (p *Proposals) Publish(m *Published) {
 func (p *Proposals) ProposeFor(client uint64, c *command.Command, reply []byte, size uint64) {
 	b := p.add(c, reply, nil)
 	b.audience.addMessage(client, reply)
-	p.countMessages(b, size)
+	p.countMessages(b, 0, size)
 }
 
 // Propose adds a command to the open batch. done may be nil; see Origin.
@@ -154,9 +152,7 @@ func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)
 func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(result *effect.Effect)) {
 	b := p.add(c, nil, done)
 	b.audience.addCommand(c)
-	b.messages++
-	b.publishers.Add(from)
-	p.commitDelay.Published(from)
+	p.countAwaited(b, from)
 }
 
 // Pulled notes that a client has just asked a consumer for messages. If the open batch delivers them, the client takes part in group
@@ -164,10 +160,18 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 // the sync of the other set as well as for its own.
 func (p *Proposals) Pulled(from ident.Conn, consumer uint64) {
 	if b := p.open; b != nil && b.delivers && b.audience.consumers.has(consumer) {
-		b.messages++
-		b.publishers.Add(from)
+		p.countAwaited(b, from)
+	} else {
+		p.config.Load.Returned(from)
 	}
-	p.commitDelay.Published(from)
+}
+
+// countAwaited counts a command of b whose client is likely to send the next one when it has the result.
+func (p *Proposals) countAwaited(b *Batch, from ident.Conn) {
+	b.messages++
+	if p.members.soleVoter && !p.config.Volatile {
+		p.config.Load.Arrived(from)
+	}
 }
 
 // add encodes a command into the open batch, or into a new one, and returns that batch.
@@ -310,16 +314,18 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 	if b := p.open; b != nil {
 		backlog.Messages = b.messages > 0
 		backlog.Commands = b.messages
-		backlog.Publishers = len(b.publishers)
 		if p.Async() && b.stores == b.Len() {
 			backlog.Volatile = true // these messages are acknowledged before their sync, so they gain nothing by sharing one
 		}
 	}
 
-	if p.members.soleVoter {
-		return p.commitDelay.MaySync(backlog, mono)
+	if !p.members.soleVoter {
+		return p.commitDelay.MayReplicate(backlog, mono)
 	}
-	return p.commitDelay.MayReplicate(backlog, mono)
+	if awaitsCompany := backlog.Messages && !backlog.Volatile && p.config.Load.Expects(); awaitsCompany {
+		backlog.Large = backlog.Large && p.bytes >= mediumBatchBytes // to share a sync saves more than to overlap one
+	}
+	return p.commitDelay.MaySync(backlog, mono)
 }
 
 // submit passes the batches that are not yet proposed to Raft's step function, in their order. It reports whether Raft accepted any.
@@ -391,14 +397,6 @@ func (p *Proposals) resolve(e *pb.Entry) *Batch {
 	b := shift(&p.closed)
 	p.proposed--
 
-	if p.members.soleVoter {
-		// These publishers are about to get their PubAcks and are likely to publish again, so the next sync may wait for them.
-		var open groupcommit.Publishers
-		if p.open != nil {
-			open = p.open.publishers
-		}
-		p.commitDelay.Acknowledged(b.publishers, open)
-	}
 	p.pace.committed(b.bytes(), b.proposedAt)
 	p.storing -= b.storing
 	p.countBytes(-b.bytes())

@@ -209,7 +209,11 @@ func (h *hub) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, done fu
 	l := h.leader
 	l.header = b.Append(l.header[:0])
 	c := command.Command{Kind: command.MQTT, Header: l.header, Payload: ops}
-	l.Groups.ProposeLazily(h.group, from, &c, done)
+	if done == nil {
+		l.Groups.ProposeSoon(h.group, &c, nil)
+	} else {
+		l.Groups.ProposeAwaited(h.group, from, &c, done)
+	}
 }
 
 // addWork ends the entry once its commands take a slice to apply.

@@ -137,6 +137,7 @@ func (j *Journal) Share(a *SyncAccount, w *wal.Write) { j.syncs.Write(a, j.step.
 func (j *Journal) Append(w wal.Write) {
 	if len(j.writes) == 0 {
 		j.ticket = j.Ticket()
+		j.load.NoteWrite(j.ticket)
 	}
 	for i := range w.Entries {
 		j.writeBytes += len(w.Entries[i].Data)
@@ -209,6 +210,11 @@ func (j *Journal) Flush(out *event.Outputs, stopping bool) {
 		j.prewritten = nil // an append that is retried has no drafts, and keeps its payloads in the log
 	}
 
+	if stopping || j.full != nil {
+		j.load.Release()
+	} else if len(j.appends) > 0 {
+		j.load.NoteBusy(j.step.Mono)
+	}
 	j.turn = false
 	j.flushProbe(out)
 }
@@ -247,7 +253,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	maps.DeleteFunc(j.dropping, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
 	j.noteDuration(p.began)
 	j.turn = true
-	j.load.NoteSync(p.began, j.step.Mono, j.lastTicket)
+	j.load.NoteSync(p.ticket, p.began, j.step.Mono, j.lastTicket)
 
 	// This comes last, because the replicas now commit and apply entries, and may add writes to the next append.
 	for _, done := range p.writers {

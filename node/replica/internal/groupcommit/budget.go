@@ -1,17 +1,21 @@
 package groupcommit
 
-// Waits that time out may take one part in wasteDivisor of all time, and wasteBurstNanos at a stretch.
+// Waits that time out may take one part in wasteDivisor of all time, and wasteBurst times the longest wait at a stretch.
 const (
-	wasteDivisor    = 16
-	wasteBurstNanos = int64(8e6)
+	wasteDivisor = 16
+	wasteBurst   = 4
 )
 
-// mayWaste reports whether the budget allows another wait that may time out.
-func (p *Delay) mayWaste(now int64) bool { return p.wasteUntil-now < wasteBurstNanos*wasteDivisor }
+// budget keeps one slow client from setting the pace for all.
+type budget struct{ paidAt int64 }
 
-// chargeTimeout charges a wait that timed out to the budget. The debt is capped, so that a pause of the process
-// is soon forgotten.
-func (p *Delay) chargeTimeout(began, now int64) {
-	debt := max(p.wasteUntil-now, 0) + (now-began)*wasteDivisor
-	p.wasteUntil = now + min(debt, 2*wasteBurstNanos*wasteDivisor)
+// allows reports whether there may be another wait, which takes at most longest.
+func (b *budget) allows(longest, now int64) bool {
+	return b.paidAt-now < wasteBurst*longest*wasteDivisor
+}
+
+// charge records a wait that has timed out. The debt is capped, so that a pause of the process is soon forgotten.
+func (b *budget) charge(wasted, longest, now int64) {
+	debt := max(b.paidAt-now, 0) + wasted*wasteDivisor
+	b.paidAt = now + min(debt, 2*wasteBurst*longest*wasteDivisor)
 }

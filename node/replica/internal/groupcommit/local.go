@@ -1,109 +1,143 @@
 package groupcommit
 
 import (
-	"slices"
+	"cmp"
 
 	"weir/spec/ident"
 )
 
-// A single voter acknowledges as soon as its disk has synced. Syncs are sequential, so messages that arrive during one share the
-// next. The remaining choice is whether an idle disk waits for the publishers that were just acknowledged:
+// Publishers that send their next message when they have the PubAck fall into two halves that take turns, so that each message waits for
+// two syncs. All single voters of a server share one rule against that.
 //
-//	start now: publishers that return during this sync wait for the rest of it and for the next one
-//	wait:      publishers that are here wait for the others, and all share one sync
-//
-// If n publishers return one gap apart and n gaps take less time than a sync, the disk is the bottleneck and waiting clearly wins.
-// Otherwise the processors are. Waiting still wins while publishers return in quick succession, because each append costs processor
-// time and thread switches too, as much as four messages. Many publishers can afford a second append, so that the processors do not idle
-// during a sync: they take turns in two halves, of which one is synced while the other returns. One slow publisher could set the pace
-// for all, so waits that time out have a budget.
+// After a sync, the idle disk waits for the connections that had messages in it and have been quiet since. The wait lasts at most as long
+// as a sync, except that a few messages may wait for fastWaitNanos, and waits that time out have a budget. Because publishers may share a
+// connection, a slow disk under steady load expects a successor to each message, and now and then waits for busy connections too.
 
 const (
-	// splitMin is the smallest number of publishers that take turns in two halves.
-	splitMin = 32
-	// forgetEvery is the number of appends after which overdue publishers are assumed to have left.
-	forgetEvery = 16
+	fastWaitNanos = int64(2e6)   // longest wait of a fast disk, on which a sync mainly costs processor time
+	syncCost      = 4            // that cost, in messages
+	manyMessages  = 32           // size of a batch beside which that cost is negligible
+	freeSyncNanos = int64(100e3) // a quicker sync is worth no wait
+	slowDiskNanos = int64(1e6)   // the resolution of timers; on a faster disk, a wait in vain costs several syncs
+	steadySyncs   = 4            // fewer syncs in a row may be those of a burst, which has no successors
+	probeEvery    = 32           // syncs between two waits for busy connections
+	slots         = 256          // most messages to wait for; connections are counted by their id modulo this
 )
+
+// count has the messages that wait for the next sync, and those that are expected to join them.
+type count struct{ present, missing int64 }
+
+// company is the state of the rule.
+type company struct {
+	all         count
+	connections [slots]count
+	streak      int   // slow syncs since the last pause
+	heldAt      int64 // when the wait began, or 0
+	returnedAt  int64 // when the last expected message came, or 0 if that was in this step
+	timeoutAt   int64 // a wait that lasts until then is charged to the budget
+	timeouts    int64 // such waits in a row, of which each costs more
+	budget      budget
+}
 
 // MaySync reports whether the single voter of a group should propose its backlog now.
 func (p *Delay) MaySync(b Backlog, now int64) bool {
-	if p.deadline != 0 && now >= p.deadline {
-		p.chargeTimeout(p.returnedAt, now)
-	}
-	p.sampleReturns(now)
+	d := p.disk
 	p.deadline = 0
 	switch {
 	case b.Large:
 		return true // prepare a large append while the previous one is synced
 	case b.Appending != 0:
-		// A message can still join an append that is queued behind those of other groups.
-		return b.Messages && b.Appending > p.disk.begun
-	case !b.Messages || b.Volatile:
+		return b.Messages && !d.busy // messages join an append that has been queued, when its sync is about to start
+	case !b.Messages || b.Volatile || !d.Expects():
 		return true
+	case d.busy:
+		return false // to queue an append would leave the disk no moment at which it could wait
+	case d.written > d.synced:
+		return true // a sync starts in this step anyway
 	}
-	if at := p.waitUntil(b.Publishers, now); at > now {
-		p.deadline = at
-		return false
-	}
-	return true
+	p.deadline = d.company.waitUntil(d.syncedAt, d.usualSync(), now)
+	return p.deadline == 0
 }
 
-// waitUntil returns how long to wait for the next publisher, at most one sync, or 0.
-func (p *Delay) waitUntil(publishers int, now int64) int64 {
-	present, missing, sync := int64(max(publishers, 1)), int64(len(p.awaited)), p.disk.syncNanos
-	switch all := present + missing + int64(len(p.overdue)); {
-	case missing == 0 || present == publishersMax || missing == publishersMax:
+// Expects reports whether the next sync may wait for more messages.
+func (d *Disk) Expects() bool { return d.company.all.missing > 0 }
+
+// waitUntil returns until when the idle disk waits for the next message, or 0 if the wait is over.
+func (c *company) waitUntil(syncedAt, sync, now int64) int64 {
+	longest := max(sync, fastWaitNanos)
+	bound := longest
+	if c.all.present >= manyMessages {
+		bound = sync
+	}
+
+	// The fewer are missing, the less a wait can save, and the more messages pay for it.
+	silence := sync * (1 + c.all.missing/syncCost)
+	patience := min(bound*c.all.missing/max(c.all.present, 1), silence)
+	c.returnedAt = cmp.Or(c.returnedAt, now)
+	heldAt := cmp.Or(c.heldAt, now)
+	until := min(c.returnedAt+patience, heldAt+bound)
+	if paused := heldAt-syncedAt > 2*longest; paused || now >= until {
 		return 0
-	case (present+missing)*p.gapNanos < sync:
-		// The wait costs the publishers that are present no more than it can save the missing ones.
-		return p.returnedAt + min(missing*sync/present, sync)
-	case all >= splitMin && 2*present >= all:
-		return 0
-	case 2*p.gapNanos < sync && p.mayWaste(now):
-		return p.returnedAt + sync
 	}
-	return 0
+	c.heldAt, c.timeoutAt = heldAt, min(c.returnedAt+silence, heldAt+longest)
+	return until
 }
 
-// Published records that a client has published.
-func (p *Delay) Published(from ident.Conn) {
-	if p.awaited.remove(from) || p.overdue.remove(from) {
-		p.returned++
+// Arrived records a message that waits for the next sync. from is 0 for the clients of other servers.
+func (d *Disk) Arrived(from ident.Conn) {
+	c := &d.company
+	if alone := !d.busy && c.all == (count{missing: 1}); alone {
+		c.all.missing = 0 // one publisher may use several connections in turn
 	}
-}
+	own := &c.connections[from%slots]
+	own.present++
+	c.all.present++
+	d.Returned(from)
 
-// Synced records that an append of the group is durable. Publishers of earlier appends are now overdue.
-func (p *Delay) Synced() {
-	now := p.disk.syncedAt
-	p.sampleReturns(now)
-	if len(p.awaited) > 0 { // they stayed away for a whole sync
-		p.sampleGap(now - p.returnedAt)
-	}
-	if p.appends++; p.appends%forgetEvery == 0 {
-		p.overdue = p.overdue[:0]
-	}
-	p.overdue = append(p.overdue, p.awaited[:min(len(p.awaited), publishersMax-len(p.overdue))]...)
-	p.awaited, p.returnedAt = p.awaited[:0], now
-}
-
-// Acknowledged starts waiting for the acknowledged publishers, except for those that already have a message in the open batch.
-func (p *Delay) Acknowledged(acknowledged, open Publishers) {
-	for _, id := range acknowledged {
-		if len(p.awaited) < publishersMax && !slices.Contains(open, id) {
-			p.awaited = append(p.awaited, id)
-		}
+	keepsSending := d.busy && own.present > own.missing/4 // up to a quarter may be stragglers of the last wait
+	if probing := c.streak%probeEvery == steadySyncs; keepsSending && !probing {
+		c.all.missing -= own.missing
+		own.missing = 0
 	}
 }
 
-// sampleReturns updates the average gap with the publishers that have returned since the last call.
-func (p *Delay) sampleReturns(now int64) {
-	if p.returned > 0 {
-		p.sampleGap((now - p.returnedAt) / p.returned)
-		p.returned, p.returnedAt = 0, now
+// Returned records that a client has sent its next request, whether that needs a sync or not.
+func (d *Disk) Returned(from ident.Conn) {
+	c := &d.company
+	if own := &c.connections[from%slots]; own.missing > 0 && !d.busy {
+		own.missing--
+		c.all.missing--
+		c.returnedAt = 0
 	}
 }
 
-// sampleGap adds a gap to the average. It is capped at one sync, so that one pause of a client does not distort many rounds.
-func (p *Delay) sampleGap(gap int64) {
-	p.gapNanos += (min(gap, p.disk.syncNanos) - p.gapNanos) / 16
+// begin records that a sync has taken the messages that were present, and expects their successors.
+func (c *company) begin(syncedAt, sync, now int64) {
+	longest := max(sync, fastWaitNanos)
+	switch {
+	case c.heldAt == 0:
+	case now < c.timeoutAt:
+		c.timeouts = 0
+	default:
+		c.timeouts++
+		c.budget.charge(c.timeouts*(now-c.heldAt), longest, now)
+	}
+
+	c.streak++
+	if paused := c.heldAt == 0 && now-syncedAt > longest; paused || sync < slowDiskNanos {
+		c.streak = 0
+	}
+
+	fromEach := int64(slots)
+	if sync < freeSyncNanos || c.all.present > slots || !c.budget.allows(longest, now) {
+		fromEach = 0
+	} else if c.streak < steadySyncs {
+		fromEach = 1
+	}
+	c.all, c.heldAt, c.returnedAt = count{}, 0, 0
+	for i := range c.connections {
+		own := &c.connections[i]
+		*own = count{missing: min(own.present, fromEach)}
+		c.all.missing += own.missing
+	}
 }

@@ -1,197 +1,254 @@
 package groupcommit
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 
+	"weir/node/event"
 	"weir/spec/ident"
 )
 
-// leader is a pacer with the backlog that it decides about.
-type leader struct {
-	Delay
-	Backlog
+const (
+	slowSync  = int64(4e6)
+	fastSync  = int64(300e3)
+	roundTrip = int64(100e3)
+	stepNanos = int64(10e3)
+	runNanos  = int64(4e9)
+)
+
+// message is a publish. A looping one is sent again after its PubAck.
+type message struct {
+	at      int64
+	from    ident.Conn
+	stream  int
+	looping bool
 }
 
-// soleVoter returns a single voter whose syncs take 1 ms. It acknowledged publishers 1 to n at time 0, and expects one back every 25 us.
-func soleVoter(n int) *leader {
-	r := &leader{Delay: NewDelay(&Disk{syncNanos: 1e6})}
-	r.gapNanos = 25e3
-	var acknowledged Publishers
-	for id := range n {
-		acknowledged.Add(ident.Conn(id + 1))
+// looping returns synchronous publishers that start one after the other.
+func looping(publishers, connections, streams int) (all []message) {
+	for i := range publishers {
+		all = append(all, message{at: int64(i+1) * 700e3, from: ident.Conn(1 + i%connections), stream: i % streams, looping: true})
 	}
-	r.Acknowledged(acknowledged, nil)
-	return r
+	return all
 }
 
-// comeBack adds a message from each of the publishers first to last.
-func comeBack(r *leader, first, last ident.Conn) {
-	for id := first; id <= last; id++ {
-		r.Messages = true
-		r.Publishers++
-		r.Published(id)
+// independent returns messages that come at random times, through connections that looping does not use.
+func independent(rate float64, connections int) (all []message) {
+	chance := rand.New(rand.NewPCG(1, 2))
+	for at := stepNanos; at < runNanos; at += int64(chance.ExpFloat64() * 1e9 / rate) {
+		all = append(all, message{at: at, from: ident.Conn(100 + chance.IntN(connections))})
 	}
+	return all
 }
 
-func TestAppendWaitsForPublishersWhoAreAboutToComeBack(t *testing.T) {
-	r := soleVoter(4)
-	comeBack(r, 1, 1)
-	if r.MaySync(r.Backlog, 50e3) || r.Deadline() != 50e3+1e6 {
-		t.Fatalf("the first of four does not wait for as long as a sync takes, but until %d", r.Deadline())
-	}
-	comeBack(r, 2, 3)
-	if r.MaySync(r.Backlog, 60e3) || r.Deadline() != 60e3+1_000_000/3 {
-		t.Fatalf("three of four wait for the last one until %d, which costs more than it saves", r.Deadline())
-	}
-	comeBack(r, 4, 4)
-	if !r.MaySync(r.Backlog, 70e3) {
-		t.Error("the append waits though all are back")
-	}
+// server drives the rule for two streams as the journal and the replicas do.
+type server struct {
+	disk      Disk
+	now       int64
+	coming    []message // by time
+	open      [2][]message
+	appending [2]event.Ticket
+	queued    []message
+	syncing   []message
+	began     int64 // the start of the sync
+	clientsAt int64 // when the processor of the clients is free
+
+	syncs, looped     int
+	idle, longestIdle int64 // how long the idle disk has held messages back, in all and at a stretch
+	stretch           int64
 }
 
-func TestAppendDoesNotWaitForPublishersWhoHaveGone(t *testing.T) {
-	r := soleVoter(4)
-	comeBack(r, 1, 1)
-	r.MaySync(r.Backlog, 50e3)
-	if !r.MaySync(r.Backlog, r.Deadline()) {
-		t.Error("the append waits for ever")
+// serve runs a server whose syncs take sync. The clients need gap to handle each PubAck.
+func serve(sync, gap int64, messages []message) *server {
+	s := &server{disk: Disk{syncNanos: sync}}
+	for _, m := range messages {
+		s.send(m)
 	}
-}
-
-func TestLonePublisherWaitsForNobodyElse(t *testing.T) {
-	r := soleVoter(1)
-	comeBack(r, 1, 1)
-	if !r.MaySync(r.Backlog, 1) {
-		t.Error("the only publisher waits for itself")
-	}
-	r = soleVoter(0)
-	comeBack(r, 9, 9)
-	if !r.MaySync(r.Backlog, 1) {
-		t.Error("a publisher waits though nobody was answered")
-	}
-}
-
-// Fifteen publishers return in quick succession, and the sixteenth never does.
-func TestSlowPublisherDoesNotSetThePace(t *testing.T) {
-	r := soleVoter(0)
-	var all Publishers
-	for id := range ident.Conn(16) {
-		all.Add(id + 1)
-	}
-	var now, wasted int64
-	for now < 10e9 {
-		r.Backlog, r.disk.syncedAt = Backlog{}, now
-		r.Synced()
-		r.Acknowledged(all, nil)
-		for _, id := range all[:15] {
-			now += 100e3
-			comeBack(r, id, id)
-			r.MaySync(r.Backlog, now)
+	for s.now = stepNanos; s.now < runNanos; s.now += stepNanos {
+		if len(s.syncing) > 0 && s.now >= s.began+sync {
+			s.acknowledge(gap)
 		}
-		for !r.MaySync(r.Backlog, now) {
-			wasted += r.Deadline() - now
-			now = r.Deadline()
+		for ; len(s.coming) > 0 && s.coming[0].at <= s.now; s.coming = s.coming[1:] {
+			m := s.coming[0]
+			s.open[m.stream] = append(s.open[m.stream], m)
+			s.disk.Arrived(m.from)
 		}
-		now += r.disk.syncNanos
+		s.propose(0)
+		s.propose(1)
+		s.endStep()
 	}
-	if wasted == 0 || wasted > now/wasteDivisor+2*wasteBurstNanos {
-		t.Errorf("waited %d of %d ms in vain", wasted/1e6, now/1e6)
-	}
+	return s
 }
 
-func TestAppendWaitsOnlyForPublishersInQuickSuccession(t *testing.T) {
-	r := soleVoter(8)
-	r.gapNanos = 70e3
-	comeBack(r, 9, 16)
-	if r.MaySync(r.Backlog, 1) {
-		t.Error("sixteen publishers that return 70 us apart do not share a sync of 1 ms")
-	}
-	r.gapNanos = 500e3
-	if !r.MaySync(r.Backlog, 1) {
-		t.Error("sixteen publishers that return 500 us apart wait for each other instead of a sync of 1 ms")
-	}
-	r = soleVoter(4)
-	r.disk.syncNanos = 20e3 // nothing is synced in lazy mode
-	comeBack(r, 1, 1)
-	if !r.MaySync(r.Backlog, 1) {
-		t.Error("an append waits that takes less time than that")
-	}
+func (s *server) send(m message) {
+	i, _ := slices.BinarySearchFunc(s.coming, m.at, func(m message, at int64) int { return int(m.at - at) })
+	s.coming = slices.Insert(s.coming, i, m)
 }
 
-// closedLoop runs n synchronous publishers on one processor, which needs gap for each, and a disk that needs 1 ms for a sync. It
-// returns the sizes of the last appends.
-func closedLoop(n int, gap int64) (sizes []int) {
-	r := soleVoter(0)
-	var returning, open, syncing Publishers
-	for id := range n {
-		returning.Add(ident.Conn(id + 1))
-	}
-	returnsAt, syncedAt := gap, int64(0)
-	for now := int64(0); now < 1e9; now += 10e3 {
-		if len(syncing) > 0 && now >= syncedAt {
-			r.Appending, r.disk.syncedAt = 0, now
-			r.Synced()
-			r.Acknowledged(syncing, open)
-			if len(returning) == 0 {
-				returnsAt = now + gap
-			}
-			returning, syncing = append(returning, syncing...), nil
-		}
-		if len(returning) > 0 && now >= returnsAt {
-			comeBack(r, returning[0], returning[0])
-			open, returning, returnsAt = append(open, returning[0]), returning[1:], now+gap
-		}
-		if len(open) > 0 && r.MaySync(r.Backlog, now) {
-			sizes, syncing, open, syncedAt = append(sizes, len(open)), open, nil, now+r.disk.syncNanos
-			r.Backlog = Backlog{Appending: 1}
-			r.disk.NoteBegun(1)
+func (s *server) acknowledge(gap int64) {
+	s.disk.NoteSync(s.disk.begun, s.began, s.now, s.disk.written)
+	s.syncs++
+	for _, m := range s.syncing {
+		if m.looping {
+			s.looped++
+			s.clientsAt = max(s.clientsAt, s.now) + gap
+			m.at = s.clientsAt + roundTrip
+			s.send(m)
 		}
 	}
-	return sizes[len(sizes)-4:]
+	s.syncing = nil
 }
 
-func TestPublishersSplitInHalvesIfTheProcessorIsTheLimit(t *testing.T) {
+func (s *server) propose(stream int) {
+	if s.appending[stream] <= s.disk.synced {
+		s.appending[stream] = 0
+	}
+	delay := NewDelay(&s.disk)
+	if len(s.open[stream]) > 0 && delay.MaySync(Backlog{Messages: true, Appending: s.appending[stream]}, s.now) {
+		s.appending[stream] = s.disk.written + 1
+		s.disk.NoteWrite(s.appending[stream])
+		s.queued = append(s.queued, s.open[stream]...)
+		s.open[stream] = nil
+	}
+}
+
+func (s *server) endStep() {
+	switch {
+	case len(s.syncing) > 0:
+	case len(s.queued) > 0:
+		s.syncing, s.queued = s.queued, nil
+		s.began, s.stretch = s.now, 0
+		s.disk.NoteBegun(s.disk.written)
+		s.disk.NoteBusy(s.now)
+	case len(s.open[0])+len(s.open[1]) > 0:
+		s.idle += stepNanos
+		s.stretch += stepNanos
+		s.longestIdle = max(s.longestIdle, s.stretch)
+	}
+}
+
+func TestSynchronousPublishersShareEachSync(t *testing.T) {
 	for _, c := range []struct {
-		publishers int
-		gap        int64
-		want       int
+		name                             string
+		sync, gap                        int64
+		publishers, connections, streams int
 	}{
-		{publishers: 32, gap: 20e3, want: 32},
-		{publishers: 32, gap: 100e3, want: 16},
-		{publishers: 64, gap: 100e3, want: 32},
-		{publishers: 16, gap: 100e3, want: 16},
+		{"two", slowSync, 10e3, 2, 2, 1},
+		{"a connection each", slowSync, 10e3, 16, 16, 1},
+		{"one connection", slowSync, 10e3, 16, 1, 1},
+		{"four connections", slowSync, 10e3, 64, 4, 1},
+		{"two streams", slowSync, 10e3, 16, 16, 2},
+		{"a stream each", slowSync, 10e3, 2, 2, 2},
+		{"a disk that is faster than the clients", fastSync, 60e3, 16, 16, 1},
 	} {
-		if got := closedLoop(c.publishers, c.gap); slices.Min(got) != c.want || slices.Max(got) != c.want {
-			t.Errorf("%d publishers, %d us apart: appends of %v, want %d each", c.publishers, c.gap/1e3, got, c.want)
+		s := serve(c.sync, c.gap, looping(c.publishers, c.connections, c.streams))
+		if share := float64(s.looped) / float64(s.syncs); share < 0.95*float64(c.publishers) {
+			t.Errorf("%s: %.1f of %d publishers share a sync", c.name, share, c.publishers)
 		}
 	}
 }
 
-func TestTimeToComeBackIsLearned(t *testing.T) {
-	r := soleVoter(4)
-	comeBack(r, 1, 2)
-	r.MaySync(r.Backlog, 210e3)
-	if r.gapNanos != 30e3 {
-		t.Errorf("two who come back within 210 us make 25 us %d us", r.gapNanos/1e3)
-	}
-	r.disk.syncedAt = 90e6
-	r.Synced()
-	if want := int64(30e3 + (1e6-30e3)/16); r.gapNanos != want || len(r.awaited) != 0 {
-		t.Errorf("two who stay away for 90 ms leave %d ns, not %d, and %d who are awaited", r.gapNanos, want, len(r.awaited))
+func TestWaitsInVainAreShortAndRare(t *testing.T) {
+	// Each wait that the budget pays for may follow one that has just succeeded.
+	const allowed = 2 * (runNanos/wasteDivisor + wasteBurst*slowSync)
+	for _, c := range []struct {
+		name      string
+		sync, gap int64
+		messages  []message
+	}{
+		{"100 independent connections", slowSync, 0, independent(4000, 100)},
+		{"one connection of a service", slowSync, 0, independent(4000, 1)},
+		{"a fast disk", fastSync, 0, independent(4000, 100)},
+		{"clients that need longer than a sync", slowSync, 120e3, looping(64, 64, 1)},
+	} {
+		s := serve(c.sync, c.gap, c.messages)
+		if s.longestIdle > max(c.sync, fastWaitNanos) || s.idle > allowed {
+			t.Errorf("%s: the idle disk waited %d ms in all, and %d us at a stretch", c.name, s.idle/1e6, s.longestIdle/1e3)
+		}
 	}
 }
 
-func TestMessageJoinsAnAppendThatWaitsForItsTurn(t *testing.T) {
-	r := soleVoter(0)
-	r.Appending = 7
-	comeBack(r, 1, 1)
-	r.disk.NoteBegun(6)
-	if !r.MaySync(r.Backlog, 1) {
-		t.Error("a message does not leave though the append before it has not begun")
+func TestNobodyWaitsWhoCannotGain(t *testing.T) {
+	var bursts []message // each is followed by one message that announces it
+	for at := 10 * slowSync; at < runNanos; at += 10 * slowSync {
+		for i := range int64(10) {
+			bursts = append(bursts, message{at: at + i*stepNanos, from: 1})
+		}
+		bursts = append(bursts, message{at: at + 2*slowSync + roundTrip, from: 1})
 	}
-	r.disk.NoteBegun(7)
-	if r.MaySync(r.Backlog, 1) {
-		t.Error("a message leaves during a sync that it can not share")
+	var pooled []message
+	for i := range runNanos / (slowSync + roundTrip) {
+		pooled = append(pooled, message{at: i * (slowSync + roundTrip), from: ident.Conn(i % 4)})
+	}
+	for name, s := range map[string]*server{
+		"a synchronous publisher":        serve(slowSync, 0, looping(1, 1, 1)),
+		"one that has four connections":  serve(slowSync, 0, pooled),
+		"clients of a log without fsync": serve(20e3, 0, independent(40_000, 16)),
+		"occasional bursts":              serve(slowSync, 0, bursts),
+		"a service on a fast disk":       serve(fastSync, 0, independent(4000, 1)),
+	} {
+		if s.syncs == 0 || s.idle != 0 {
+			t.Errorf("%s waited %d us for %d syncs", name, s.idle/1e3, s.syncs)
+		}
+	}
+}
+
+func TestBusyConnectionCostsSynchronousPublishersAtMostAFifth(t *testing.T) {
+	for _, publishers := range []int{1, 16} {
+		own := looping(publishers, publishers, 1)
+		alone := serve(slowSync, 10e3, own).looped
+		beside := serve(slowSync, 10e3, append(own, independent(2000, 1)...)).looped
+		if 5*beside < 4*alone {
+			t.Errorf("%d publishers stored %d messages beside a service, and %d alone", publishers, beside, alone)
+		}
+	}
+}
+
+func TestMessageJoinsASyncThatHappensAnyway(t *testing.T) {
+	d := &Disk{syncNanos: slowSync}
+	delay := NewDelay(d)
+	d.Arrived(1)
+	d.NoteWrite(1)
+	d.NoteBegun(1)
+	d.NoteBusy(1)
+	d.Arrived(2)
+	if delay.MaySync(Backlog{Messages: true}, 2) {
+		t.Error("a message queues an append though a publisher is expected")
+	}
+
+	d.NoteWrite(2)
+	if delay.MaySync(Backlog{Messages: true, Appending: 2}, 3) {
+		t.Error("a message uses up the appends that its group may have in flight")
+	}
+
+	released := *d
+	released.Release()
+	if stopping := NewDelay(&released); !stopping.MaySync(Backlog{Messages: true}, 3) {
+		t.Error("a message waits for publishers that cannot come")
+	}
+
+	d.NoteSync(1, 1, slowSync, 2)
+	if !delay.MaySync(Backlog{Messages: true}, slowSync) || !delay.MaySync(Backlog{Messages: true, Appending: 2}, slowSync) {
+		t.Error("a message waits though the disk goes on with another append")
+	}
+}
+
+func TestWaitIsChargedIfItsTimerIsLate(t *testing.T) {
+	d := &Disk{syncNanos: fastSync}
+	delay := NewDelay(d)
+	d.Arrived(1)
+	d.Arrived(2)
+	d.NoteBusy(0)
+	d.NoteSync(0, 0, fastSync, 0)
+	d.Arrived(1)
+	if delay.MaySync(Backlog{Messages: true}, fastSync) || delay.Deadline() != 2*fastSync {
+		t.Fatalf("the first of two publishers waits until %d", delay.Deadline())
+	}
+
+	d.Arrived(2)
+	d.NoteBusy(4 * fastSync)
+	if got, want := d.company.budget.paidAt, 4*fastSync+3*fastSync*wasteDivisor; got != want {
+		t.Errorf("a wait of three syncs is paid off at %d, want %d", got, want)
 	}
 }

@@ -14,6 +14,8 @@ const (
 	recentNanos = int64(20e6)
 	// mergedMin is the smallest number of publishers that wait for each other. Fewer often coincide by chance.
 	mergedMin = 4
+	// publishersMax is the largest number that do.
+	publishersMax = 128
 )
 
 // MayReplicate reports whether the leader of several voters should propose its backlog now.
@@ -44,14 +46,14 @@ func (p *Delay) MayReplicate(b Backlog, now int64) bool {
 // commands, because those on other servers have no identity here.
 func (p *Delay) awaitsAll(b Backlog, now int64) bool {
 	all := p.counts[0] + p.overlap
-	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.syncedBy >= recentNanos || !p.mayWaste(now) {
+	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.syncedBy >= recentNanos || !p.budget.allows(commitWaitNanos, now) {
 		return false
 	}
 	if p.mergingAt == 0 {
 		p.mergingAt, p.deadline = now, now+min(2*(now-p.proposedAt), commitWaitNanos)
 	}
 	if now >= p.deadline {
-		p.chargeTimeout(p.mergingAt, now)
+		p.budget.charge(now-p.mergingAt, commitWaitNanos, now)
 	}
 	return now < p.deadline
 }

@@ -2,16 +2,22 @@ package groupcommit
 
 import "testing"
 
+// leader is a Delay with the backlog that it decides about.
+type leader struct {
+	Delay
+	Backlog
+}
+
 // replicating returns a leader of several voters, given the number of commands in its open batch and in its last two proposals. It has
 // no budget left for waits that may time out.
 func replicating(open, last, previous int) *leader {
-	return &leader{Delay{counts: [2]int{last, previous}, wasteUntil: 1e12}, Backlog{Messages: true, Commands: open}}
+	return &leader{Delay{counts: [2]int{last, previous}, budget: budget{paidAt: 1e12}}, Backlog{Messages: true, Commands: open}}
 }
 
 // halves returns a leader with its full budget. Eight messages arrived while it replicated eight others.
 func halves() *leader {
 	r := replicating(8, 8, 8)
-	r.wasteUntil, r.Uncommitted = 0, true
+	r.budget.paidAt, r.Uncommitted = 0, true
 	r.MayReplicate(r.Backlog, 1)
 	r.Uncommitted = false
 	return r
@@ -24,7 +30,7 @@ func TestPublishersThatTakeTurnsAreMerged(t *testing.T) {
 			t.Fatalf("%d of 16 publishers do not wait for the others", r.Commands)
 		}
 	}
-	if !r.MayReplicate(r.Backlog, 500_000) || r.wasteUntil != 0 {
+	if !r.MayReplicate(r.Backlog, 500_000) || r.budget.paidAt != 0 {
 		t.Error("the batch waits or is charged though it is complete")
 	}
 }
@@ -34,14 +40,14 @@ func TestMergeThatTimesOutIsCharged(t *testing.T) {
 	if r.MayReplicate(r.Backlog, 400_000) || r.Deadline() != 1_200_000 {
 		t.Fatalf("it waits until %d", r.Deadline())
 	}
-	if !r.MayReplicate(r.Backlog, 1_200_000) || r.wasteUntil != 1_200_000+800_000*wasteDivisor {
-		t.Errorf("it waits forever, or is charged until %d", r.wasteUntil)
+	if !r.MayReplicate(r.Backlog, 1_200_000) || r.budget.paidAt != 1_200_000+800_000*wasteDivisor {
+		t.Errorf("it waits forever, or is charged until %d", r.budget.paidAt)
 	}
 }
 
 func TestLonePublisherWaitsForNobody(t *testing.T) {
 	r := replicating(1, 1, 1)
-	if r.wasteUntil = 0; !r.MayReplicate(r.Backlog, 300_000) {
+	if r.budget.paidAt = 0; !r.MayReplicate(r.Backlog, 300_000) {
 		t.Error("the only message of a publisher that is alone waits")
 	}
 }
