@@ -62,7 +62,9 @@ func sixteenPublishers(connections, size int, subjects ...string) steadyLoad {
 		for i := range callers {
 			callers[i] = l.caller(0)
 		}
-		publish := func(i int) { callers[i].publish(subjects[i%len(subjects)], callers[i].inbox, strings.Repeat("x", size)) }
+		publish := func(i int) {
+			callers[i].publish(subjects[i%len(subjects)], callers[i].inbox, strings.Repeat("x", size))
+		}
 
 		started := 0
 		return func() (stored int) {
