@@ -252,3 +252,30 @@ func TestWaitIsChargedIfItsTimerIsLate(t *testing.T) {
 		t.Errorf("a wait of three syncs is paid off at %d, want %d", got, want)
 	}
 }
+
+func TestLengthOfAWait(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		messages         count
+		sync, idle, want int64
+	}{
+		{"one for another", count{1, 1}, slowSync, roundTrip, slowSync},
+		{"many for the last one", count{16, 1}, slowSync, roundTrip, slowSync / 16},
+		{"after a pause", count{1, 1}, slowSync, 3 * slowSync, 0},
+		{"a fast disk for one", count{1, 1}, fastSync, roundTrip, fastSync},
+		{"a fast disk for several", count{1, 8}, fastSync, roundTrip, 3 * fastSync},
+		{"a fast disk for many", count{1, 100}, fastSync, roundTrip, fastWaitNanos},
+		{"a fast disk with a large batch", count{manyMessages, 100}, fastSync, roundTrip, fastSync},
+	} {
+		waiting := company{all: c.messages}
+		if got := max(waiting.waitUntil(0, c.sync, c.idle)-c.idle, 0); got != c.want {
+			t.Errorf("%s: waits for %d us, want %d", c.name, got/1e3, c.want/1e3)
+		}
+	}
+}
+
+func TestFastDiskStopsWaitingForIndependentPublishers(t *testing.T) {
+	if s := serve(fastSync, 0, independent(4000, 100)); s.idle > runNanos/50 {
+		t.Errorf("the idle disk waited %d of %d ms", s.idle/1e6, runNanos/1e6)
+	}
+}
