@@ -80,6 +80,9 @@ func (c *company) waitUntil(syncedAt, sync, now int64) int64 {
 		return 0
 	}
 	c.heldAt, c.timeoutAt = heldAt, min(c.returnedAt+silence, heldAt+longest)
+	if nobodyCame := c.returnedAt == heldAt; nobodyCame {
+		c.timeoutAt = until
+	}
 	return until
 }
 

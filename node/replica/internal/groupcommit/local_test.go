@@ -279,3 +279,26 @@ func TestFastDiskStopsWaitingForIndependentPublishers(t *testing.T) {
 		t.Errorf("the idle disk waited %d of %d ms", s.idle/1e6, runNanos/1e6)
 	}
 }
+
+// The client awaits each batch before it sends the next one, so nobody can join a batch that is smaller than the last.
+func TestBatchesOfChangingSizeHardlyWait(t *testing.T) {
+	d := &Disk{syncNanos: slowSync}
+	delay := NewDelay(d)
+	var now, waited int64
+	for round := 0; now < runNanos; round++ {
+		now += roundTrip
+		for range []int{10, 6}[round%2] {
+			d.Arrived(1)
+		}
+		for !delay.MaySync(Backlog{Messages: true}, now) {
+			waited += delay.Deadline() - now
+			now = delay.Deadline()
+		}
+		d.NoteBusy(now)
+		d.NoteSync(0, now, now+slowSync, 0)
+		now += slowSync
+	}
+	if waited > now/50 {
+		t.Errorf("the batches waited %d of %d ms", waited/1e6, now/1e6)
+	}
+}
