@@ -55,3 +55,22 @@ func (s *State) computeTotals(r *history.Record) (totals []int64) {
 	}
 	return nil
 }
+
+// restartCounter computes the totals of a counter again, given that it was 0 before the message first. It reports whether the next
+// reported total, if there is any, agrees.
+func (s *State) restartCounter(first *message) bool {
+	var total int64
+	for m := first; m != nil; m = s.nextOnSubject(m) {
+		if m.Counter != nil {
+			return m.Counter.Total == total+m.Counter.Incr
+		}
+		if !m.Adds {
+			break
+		}
+		total += m.Incr
+		restarted := *m
+		restarted.computedTotals = []int64{total}
+		s.replace(&restarted)
+	}
+	return true
+}

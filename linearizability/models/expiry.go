@@ -55,20 +55,40 @@ func (s *State) stays(r *history.Record, m *message) bool {
 	return !mayBeUnwanted || !s.mayBeGone(m, s.now)
 }
 
-// expire removes a message before an operation, with the older ones that cannot outlast it. It reports whether all of them are due.
+// expire removes a message before an operation, with the older ones that cannot outlast it. It reports whether all of them may be gone.
 func (s *State) expire(r *history.Record, m *message) bool {
 	leaving := []*message{m}
 	if !s.limits.ExpiresOutOfOrder {
 		leaving = s.allButLast(0, "", m.seq+1)
 	}
 	for _, m := range leaving {
-		if s.stays(r, m) {
+		if s.stays(r, m) || !s.hideFromBatch(m) {
 			return false
 		}
 		s.notBefore = max(s.notBefore, s.expiry(m))
 		s.removeSingle(m)
 	}
 	return true
+}
+
+// hideFromBatch reports whether the members that an open batch has stored so far are right without a message, and corrects their totals.
+// Nothing expires during a batch, so a message that is gone for one member was already gone for the earlier members.
+func (s *State) hideFromBatch(gone *message) bool {
+	if s.batch.Seq == 0 || gone.seq > s.beforeBatch {
+		return true
+	}
+
+	next := s.nextOnSubject(gone)
+	switch {
+	case next.sequence() <= s.beforeBatch:
+		return true // No member has seen the message as the last of its subject.
+	case next.ExpectSubject.Set && next.ExpectSubject.Seq == gone.seq:
+		return false
+	case s.limits.ExpiresOutOfOrder:
+		return true // A counter may continue from an older message.
+	default:
+		return s.restartCounter(next)
+	}
 }
 
 // noteFullness advances s.overflow past the messages for which max_bytes may leave no room. That includes a new message which is too
