@@ -174,9 +174,13 @@ func (t *Table) Silent(id ident.Server) bool {
 // paused, and lose no message.
 func (t *Table) Watch(mono, patienceNanos int64) {
 	for _, p := range t.all {
-		// The window does not record this ping, because each pong would make an idle window fade. That fading protects heartbeats, which
-		// this server does not send, and costs a large message several round trips.
-		t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: p.sender.window.nextToken(mono)})
+		// The window records this ping only if frames wait for it, because each pong would make an idle window fade. That fading protects
+		// heartbeats, which this server does not send, and costs a large message several round trips.
+		token := p.sender.window.nextToken
+		if p.Queued() > 0 {
+			token = p.sender.window.ping
+		}
+		t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: token(mono)})
 		p.unheard = mono-p.HeardNanos > patienceNanos
 	}
 }

@@ -53,3 +53,13 @@ func TestIdleWindowFadesOnlyOnAServerWithJetStream(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchOpensAWindowWhosePingsWereLost(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Msg, 1, message)
+	r.flush()
+	r.pings = nil
+
+	r.sender.Watch(r.mono, second)
+	r.expect(t, 1)
+}
