@@ -151,7 +151,7 @@ func TestSynchronousPublishersShareEachSync(t *testing.T) {
 
 func TestWaitsInVainAreShortAndRare(t *testing.T) {
 	// Each wait that the budget pays for may follow one that has just succeeded.
-	const allowed = 2 * (runNanos/wasteDivisor + wasteBurst*slowSync)
+	const allowed = 2 * runNanos / wasteDivisor
 	for _, c := range []struct {
 		name      string
 		sync, gap int64
