@@ -120,6 +120,42 @@ func TestPullThatHasOnlyExpiredGetsItsCountInOneTimeout(t *testing.T) {
 	}
 }
 
+// The next leader gets the request with a shorter interval of heartbeats, but the client goes on counting with its own.
+func TestPullLapsesByItsOwnHeartbeatAfterAChangeOfLeader(t *testing.T) {
+	const unserved = " Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0"
+	expired := []string{"408 Request Timeout" + unserved}
+	lapsed := []string{"409 Batch Completed" + unserved, "408 Request Timeout Nats-Pending-Messages: 0 Nats-Pending-Bytes: 0"}
+	for _, c := range []struct {
+		name        string
+		originLeads bool
+		outage      time.Duration
+		want        []string
+	}{
+		{name: "expired at another server", outage: 9 * time.Second, want: expired},
+		{name: "expired at the client's server", originLeads: true, outage: 9 * time.Second, want: expired},
+		{name: "lapsed at the client's server", originLeads: true, outage: 30 * time.Second, want: lapsed},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			f.pull(`{"batch":2,"expires":21000000000,"idle_heartbeat":10000000000}`)
+			f.runFor(12 * time.Second)
+
+			next := f.bystander()
+			if c.originLeads {
+				next = f.origin
+			}
+			f.expect(f.origin, "$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n`+itoa(next+1)+`"}}`, `"success":true`)
+			f.finish()
+			f.expectReceived(firstHeartbeat, firstHeartbeat)
+
+			end := f.loseMajority()
+			f.runFor(c.outage)
+			end()
+			f.expectReceived(c.want...)
+		})
+	}
+}
+
 func TestPullsWithoutAnExpiryDoNotReplaceEachOther(t *testing.T) {
 	f := newFailover(t, 3, "")
 	f.pull("1")

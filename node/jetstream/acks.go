@@ -92,7 +92,9 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		r.noteNak(g, m.Sender(), c.Consumer)
 	}
 	if next && len(m.Reply) > 0 {
-		pull := api.Request{Account: account.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Body: m.Payload, From: m.From}
+		pull := api.Request{
+			Account: account.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Body: m.Payload, From: m.From, PullTimes: path.PullTimes,
+		}
 		if reply := r.forwarder.Pull(g, &pull); reply != "" {
 			r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{Group: g.ID, Consumer: consumer.ID(), Reply: reply, Body: body.Next, Client: m.Sender()})
 		}

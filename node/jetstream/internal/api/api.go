@@ -11,6 +11,8 @@
 package api
 
 import (
+	"time"
+
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/cost"
@@ -128,10 +130,22 @@ type Request struct {
 	Sender uint64
 	// Repeated says that an earlier leader may have had the request.
 	Repeated bool
+	// PullTimes is zero unless this server has kept or suspended the pull request before.
+	PullTimes PullTimes
 	// Confirmation is that of the follower that has forwarded the request, or zero.
 	Confirmation replica.Confirmation
 	// Client describes the requester for the audit; nil leaves it out.
 	Client func() *advisory.ClientInfo
+}
+
+// PullTimes are the times of a pull request as its client counts them, which a change of leader does not affect. They are monotonic.
+type PullTimes struct {
+	// AskedAt is when the client's server first kept the request.
+	AskedAt int64
+	// LapsesAt is when the request will have missed two heartbeats.
+	LapsesAt int64
+	// Heartbeat is the interval from which LapsesAt follows. The body of a repeated request may name a shorter one.
+	Heartbeat time.Duration
 }
 
 //go:generate go tool stringer -type=Outcome,form -output=enum_string.go

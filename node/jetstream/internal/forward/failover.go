@@ -542,9 +542,7 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 		r.trimCommands(o)
 	}
 	if k := o.requests.byNumber[at.number]; k != nil {
-		m.askedAt = k.askedAt
-		m.lapsesAt = k.lapsesAt
-		m.heartbeat = k.heartbeat
+		m.times = k.times
 		o.requestBytes -= r.releaseRequest(&o.requests, at.number)
 	}
 

@@ -22,7 +22,7 @@ const (
 	lapseMargin = 250 * time.Millisecond
 	// repeatGap is the least time between a request and its repeat. Requests that are closer together count as concurrent.
 	repeatGap = 100 * time.Millisecond
-	// neverLapses is Message.lapsesAt of a request without heartbeats.
+	// neverLapses is PullTimes.LapsesAt of a request without heartbeats.
 	neverLapses = math.MaxInt64
 	// These bound writeOffTime.
 	shortestWriteOff = 1500 * time.Millisecond
@@ -31,12 +31,12 @@ const (
 
 // heard notes that the client of a pull request begins to count missed heartbeats anew.
 func (m *Message) heard(now int64) {
-	if m.heartbeat <= 0 {
-		m.lapsesAt = neverLapses
+	if m.times.Heartbeat <= 0 {
+		m.times.LapsesAt = neverLapses
 		return
 	}
-	silence := 2*m.heartbeat - min(lapseMargin, m.heartbeat/2)
-	m.lapsesAt = now + min(int64(silence), neverLapses-now)
+	silence := 2*m.times.Heartbeat - min(lapseMargin, m.times.Heartbeat/2)
+	m.times.LapsesAt = now + min(int64(silence), neverLapses-now)
 }
 
 // fate is what becomes of a suspended pull request.

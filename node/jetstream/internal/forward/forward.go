@@ -154,6 +154,8 @@ type Path struct {
 	// applied before the client's server first passed it on.
 	Repeated bool
 	After    uint64
+	// PullTimes is that of api.Request.
+	PullTimes api.PullTimes
 	// Confirmation is that of the follower that has forwarded the request, or zero.
 	Confirmation replica.Confirmation
 }
@@ -245,7 +247,7 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 
 	fw.subjects = append(append(fw.subjects[:0], r.Subject...), r.Reply...)
 	m := fw.outgoing.Get(Message{
-		Request: true, Account: r.Account, From: r.From, repeated: r.Repeated,
+		Request: true, Account: r.Account, From: r.From, repeated: r.Repeated, times: r.PullTimes,
 		Subject: fw.subjects[:len(r.Subject)], Reply: fw.subjects[len(r.Subject):], Header: r.Header, Payload: r.Body,
 	})
 	defer fw.outgoing.Put(m)

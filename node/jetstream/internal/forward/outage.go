@@ -102,7 +102,7 @@ func (r *Relay) suspendQueued(group ident.Group, l *queue) {
 // suspendReturned suspends a returned pull request that has lapsed at the end of an outage, and reports whether it did. A server that is
 // elected just after its restart returns all requests until the catalog has a leader too. The client may replace its request meanwhile.
 func (r *Relay) suspendReturned(now int64, group ident.Group, l *queue, m *Message) bool {
-	lapsed := m.lapsesAt != 0 && now >= m.lapsesAt
+	lapsed := m.times.LapsesAt != 0 && now >= m.times.LapsesAt
 	return l.recovering && lapsed && r.suspend(group, m, now)
 }
 
@@ -227,9 +227,9 @@ func (r *Relay) reviewSuspended(group ident.Group) {
 // describe gathers the facts that decide the fate of a suspended request.
 func (r *Relay) describe(group ident.Group, o *suspension, k *keptRequest) suspendedPull {
 	return suspendedPull{
-		heartbeat:      k.heartbeat,
-		askedAt:        k.askedAt,
-		lapsesAt:       k.lapsesAt,
+		heartbeat:      k.times.Heartbeat,
+		askedAt:        k.times.AskedAt,
+		lapsesAt:       k.times.LapsesAt,
 		expiresAt:      k.expiresAt,
 		outageAt:       o.beganAt,
 		workerPulledAt: o.pulledAt[workerOf(&k.Message)],

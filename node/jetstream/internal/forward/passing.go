@@ -79,7 +79,8 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 	switch {
 	case !taken:
 	case m.Request:
-		taken = fw.Handler.Dispatch(a, routed, Path{Taken: g.ID, Client: clientOf(m.Client), Repeated: m.repeated, After: m.after})
+		path := Path{Taken: g.ID, Client: clientOf(m.Client), Repeated: m.repeated, After: m.after, PullTimes: m.times}
+		taken = fw.Handler.Dispatch(a, routed, path)
 	default:
 		taken = fw.Handler.Store(g, routed, Source{Publisher: replica.Publisher{Conn: m.From, Token: uint64(m.Until)}})
 	}

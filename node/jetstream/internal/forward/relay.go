@@ -3,12 +3,12 @@ package forward
 import (
 	"math"
 	"slices"
-	"time"
 
 	"weir/model/rules"
 	"weir/model/stream/outcomes"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
+	"weir/node/jetstream/internal/api"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -69,12 +69,8 @@ type Message struct {
 	slowBefore int64
 	// queuedAt is when the message last entered a queue; see lessQueuedTime.
 	queuedAt int64
-	// askedAt is when a pull request was first kept.
-	askedAt int64
-	// lapsesAt is when a pull request will have missed two heartbeats (fate.go). It is 0 until the request has been kept.
-	lapsesAt int64
-	// heartbeat is the interval from which lapsesAt follows. The body of a repeated request may name a shorter one.
-	heartbeat time.Duration
+	// times is zero until a pull request has been kept; see fate.go.
+	times api.PullTimes
 	// repeated and after are Repeated and After of Path.
 	repeated bool
 	after    uint64

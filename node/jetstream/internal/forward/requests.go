@@ -57,9 +57,9 @@ func (k *keptRequest) setPull(now int64, pull jsapi.PullRequest) {
 	k.isPull = true
 	k.owed = pull
 	k.expiresAt = expiryOf(now, &pull)
-	if k.lapsesAt == 0 {
-		k.askedAt = now
-		k.heartbeat = pull.IdleHeartbeat
+	if k.times.LapsesAt == 0 {
+		k.times.AskedAt = now
+		k.times.Heartbeat = pull.IdleHeartbeat
 		k.heard(now)
 	}
 }
