@@ -77,18 +77,16 @@ func (s *State) hideFromBatch(gone *message) bool {
 	if s.batch.Seq == 0 || gone.seq > s.beforeBatch {
 		return true
 	}
+	if s.limits.ExpiresOutOfOrder {
+		return true // The message leaves alone, so the members on other subjects are not affected.
+	}
+	if s.oldestExpected != 0 && gone.seq >= s.oldestExpected {
+		return false // The expected message would have expired too, even if the batch has replaced it since.
+	}
 
 	next := s.nextOnSubject(gone)
-	switch {
-	case next.sequence() <= s.beforeBatch:
-		return true // No member has seen the message as the last of its subject.
-	case next.ExpectSubject.Set && next.ExpectSubject.Seq == gone.seq:
-		return false
-	case s.limits.ExpiresOutOfOrder:
-		return true // A counter may continue from an older message.
-	default:
-		return s.restartCounter(next)
-	}
+	seenByMember := next.sequence() > s.beforeBatch
+	return !seenByMember || s.restartCounter(next)
 }
 
 // noteFullness advances s.overflow past the messages for which max_bytes may leave no room. That includes a new message which is too

@@ -45,6 +45,8 @@ type State struct {
 	batch history.Member
 	// deferred counts the last members of that batch whose limits have not acted yet.
 	deferred uint64
+	// oldestExpected is the oldest message that a member of that batch has expected as the last of its subject, or 0.
+	oldestExpected uint64
 	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id.
 	messages, subjects, ids *tree
 
@@ -96,7 +98,8 @@ func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.
 func (s *State) Equal(other *State) bool {
 	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore && s.batch == other.batch &&
 		s.limits.MaxMsgs == other.limits.MaxMsgs && s.limits.MaxMsgsPerSubject == other.limits.MaxMsgsPerSubject &&
-		s.deferred == other.deferred && s.messages.equal(other.messages) && s.ids.equal(other.ids)
+		s.deferred == other.deferred && s.oldestExpected == other.oldestExpected &&
+		s.messages.equal(other.messages) && s.ids.equal(other.ids)
 }
 
 // fork returns a copy that the unexported methods may change.
@@ -114,9 +117,13 @@ func (s *State) assign(r *history.Record) *message {
 		s.ids = s.ids.with(m, byID)
 	}
 
-	s.batch = history.Member{}
-	if r.Batch != nil && !r.Batch.Commit {
-		s.batch = *r.Batch
+	if r.Batch == nil || r.Batch.Commit {
+		s.batch, s.oldestExpected = history.Member{}, 0
+		return m
+	}
+	s.batch = *r.Batch
+	if expected := r.ExpectSubject; expected.Set && expected.Seq != 0 {
+		s.oldestExpected = min(cmp.Or(s.oldestExpected, expected.Seq), expected.Seq)
 	}
 	return m
 }

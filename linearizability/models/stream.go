@@ -166,7 +166,10 @@ func (s *State) defersLimits(r *history.Record) bool {
 	if r.Batch == nil || r.Batch.Commit {
 		return false
 	}
-	evicts := s.limits.MaxMsgs > 0 && s.messages.len() >= s.limits.MaxMsgs && s.limits.Discard != DiscardNew
+	full := s.limits.MaxMsgs > 0 && s.messages.len() >= s.limits.MaxMsgs
+	// If a later member shows that the previous message of a counter had expired, hideFromBatch must still find that message.
+	mayReplaceTotal := (r.Adds || r.Counter != nil) && s.limits.MaxMsgsPerSubject > 0 && !s.exact()
+	evicts := (full || mayReplaceTotal) && s.limits.Discard != DiscardNew
 	return evicts || r.RollupAll || s.deferred > 0
 }
 

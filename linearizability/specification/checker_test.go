@@ -103,6 +103,22 @@ func TestTheCheckerAgreesWithBruteForce(t *testing.T) {
 	}
 }
 
+func TestTheMembersOfABatchAgreeOnWhatHasExpired(t *testing.T) {
+	for _, focus := range []feature{conditions, counters} {
+		t.Run(string(focus), func(t *testing.T) {
+			counts := map[string]int{}
+			checkCases(t, soak.Cases(300, 10_000), func(t *rapid.T) {
+				h := newGenerator(t, focus, []feature{discardNew, rollups}).batchAfterExpiry()
+				counts[compare(t, h, h.solvableWith())]++
+			})
+			t.Log(counts)
+			if counts["right"] == 0 || counts["wrong"] == 0 {
+				t.Error("one verdict never occurs, so the property says nothing about it")
+			}
+		})
+	}
+}
+
 // If nothing is removed and every request is answered, the rules that name a violation are exact, and so is the search without pruning.
 func TestRulesAndUnprunedSearchAreExactOnAPlainLog(t *testing.T) {
 	checkCases(t, soak.Cases(200, 2000), func(t *rapid.T) {

@@ -203,6 +203,41 @@ func (g *generator) history(length int, buggy bool) *history {
 	return h
 }
 
+// batchAfterExpiry returns a history in which max_age removes a message shortly before a batch. That message need not be the oldest, so the
+// history may be wrong. The method history draws such a case too seldom.
+func (g *generator) batchAfterExpiry() *history {
+	s := g.stream
+	s.MaxAge, s.MaxMsgs, s.MaxMsgsPerSubject = 3, pick(g, 0, 3, 4), pick(g, 0, 1, 1, 2)
+	g.keys = []string{"a", "b", "c"}
+	h := &history{Config: s.Config}
+	run := func(r request) {
+		h.operations = append(h.operations, &operation{request: r, answer: r.serve(s), called: g.now, returned: g.now})
+	}
+	write := func(subjects ...string) {
+		r := request{kind: publish}
+		for i, subject := range subjects {
+			g.values++
+			d := Draft{Subject: subject, Value: g.values, Sent: g.now, Incr: pickFor(g, counters, 1, 2, 5)}
+			if !slices.Contains(subjects[:i], subject) {
+				d.Rollup = pickFor(g, rollups, false, true)
+				d.ExpectOnSubject = pickFor(g, conditions, nil, new(s.GetLast(subject).Seq), new(s.GetLast(subject).Seq))
+			}
+			r.drafts = append(r.drafts, d)
+		}
+		run(r)
+	}
+
+	write("a")
+	write("b")
+	write(pick(g, g.keys...))
+	g.now += s.MaxAge
+	s.Delete(pick(g, 1, 2, 2, 3))
+	write(pick(g, g.keys...), pick(g, g.keys...), pick(g, g.keys...))
+	write(pick(g, g.keys...))
+	run(g.request(g.now))
+	return h
+}
+
 // aimAck chooses a delivery for an ack, and lets it arrive before the ack is sent.
 func (g *generator) aimAck(h *history, o *operation) {
 	deliveries := slices.DeleteFunc(slices.Clone(h.operations), func(d *operation) bool { return d.kind != deliver })

@@ -157,7 +157,7 @@ func weakenFinalState(p *puzzle) {
 }
 
 func weakenOrderOfExpiry(p *puzzle) {
-	if p.MaxAge == 0 {
+	if p.MaxAge == 0 || !p.leavesInAnyOrder() {
 		return
 	}
 	expireAny := func(s *Stream, now Time) (states []*Stream) {
@@ -166,26 +166,7 @@ func weakenOrderOfExpiry(p *puzzle) {
 		}
 		return states
 	}
-	if p.leavesInAnyOrder() {
-		p.unasked = append(p.unasked, expireAny)
-		return
-	}
-
-	// The members of a batch need not agree on how far max_age has got.
-	for i, e := range p.events {
-		if len(e.drafts) > 1 {
-			p.events[i].step = func(s *Stream, now Time) []*Stream { return afterAny(expireAny, e.step, s, now) }
-		}
-	}
-}
-
-// afterAny takes the step last after any number of repetitions of the step first.
-func afterAny(first, last step, s *Stream, now Time) []*Stream {
-	states := last(s, now)
-	for _, next := range first(s, now) {
-		states = append(states, afterAny(first, last, next, now)...)
-	}
-	return states
+	p.unasked = append(p.unasked, expireAny)
 }
 
 // leavesInAnyOrder reports whether acks or TTLs remove messages.
