@@ -3,6 +3,8 @@ package forward
 import (
 	"testing"
 	"time"
+
+	"weir/node/jetstream/internal/api"
 )
 
 func TestFateOfASuspendedPull(t *testing.T) {
@@ -53,9 +55,9 @@ func TestFateOfASuspendedPull(t *testing.T) {
 		{name: "endless, unsubscribed", pull: suspendedPull{unsubscribed: true}, now: second,
 			inOutage: fateDrop, onceServed: fateDrop},
 	} {
-		m := Message{heartbeat: c.pull.heartbeat}
+		m := Message{times: api.PullTimes{Heartbeat: c.pull.heartbeat}}
 		m.heard(0)
-		c.pull.lapsesAt = m.lapsesAt
+		c.pull.lapsesAt = m.times.LapsesAt
 		if got := c.pull.fate(c.now, false); got != c.inOutage {
 			t.Errorf("%s: in the outage the request %s, want: %s", c.name, got, c.inOutage)
 		}
