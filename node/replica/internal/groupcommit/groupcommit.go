@@ -36,6 +36,7 @@ func (d *Disk) Release() { d.busy, d.company = false, company{} }
 func (d *Disk) NoteSync(ticket event.Ticket, began, now int64, next event.Ticket) {
 	d.syncNanos += (now - began - d.syncNanos) / 8
 	d.synced, d.syncedAt, d.busy = ticket, now, false
+	d.company.end()
 	d.NoteBegun(next)
 }
 

@@ -21,6 +21,8 @@ const (
 	slowDiskNanos = int64(1e6)   // the resolution of timers; on a faster disk, a wait in vain costs several syncs
 	steadySyncs   = 4            // fewer syncs in a row may be those of a burst, which has no successors
 	probeEvery    = 32           // syncs between two waits for busy connections
+	vainProbes    = 4            // if a connection stays busy through so many of them, it does not seem to await its PubAcks
+	probeRarely   = 512          // replaces probeEvery then, which keeps the waits out of its 99th percentile
 	slots         = 256          // most messages to wait for; connections are counted by their id modulo this
 )
 
@@ -32,6 +34,7 @@ type company struct {
 	all         count
 	connections [slots]count
 	streak      int   // slow syncs since the last pause
+	overlapped  int   // syncs in a row during which a message has arrived
 	heldAt      int64 // when the wait began, or 0
 	returnedAt  int64 // when the last expected message came, or 0 if that was in this step
 	timeoutAt   int64 // a wait that lasts until then is charged to the budget
@@ -98,9 +101,25 @@ func (d *Disk) Arrived(from ident.Conn) {
 	d.Returned(from)
 
 	keepsSending := d.busy && own.present > own.missing/4 // up to a quarter may be stragglers of the last wait
-	if probing := c.streak%probeEvery == steadySyncs; keepsSending && !probing {
+	if keepsSending && !c.probing() {
 		c.all.missing -= own.missing
 		own.missing = 0
+	}
+}
+
+// probing reports whether the wait after the current sync includes busy connections.
+func (c *company) probing() bool {
+	if min(c.overlapped, c.streak) >= vainProbes*probeEvery {
+		return c.streak%probeRarely == steadySyncs
+	}
+	return c.streak%probeEvery == steadySyncs
+}
+
+// end records that a sync is complete.
+func (c *company) end() {
+	c.overlapped++
+	if c.all.present == 0 {
+		c.overlapped = 0
 	}
 }
 

@@ -57,6 +57,7 @@ type server struct {
 	syncs, looped     int
 	idle, longestIdle int64 // how long the idle disk has held messages back, in all and at a stretch
 	stretch           int64
+	delayed           int // syncs that began after such a wait
 }
 
 // serve runs a server whose syncs take sync. The clients need gap to handle each PubAck.
@@ -118,6 +119,9 @@ func (s *server) endStep() {
 	case len(s.syncing) > 0:
 	case len(s.queued) > 0:
 		s.syncing, s.queued = s.queued, nil
+		if s.stretch > 0 {
+			s.delayed++
+		}
 		s.began, s.stretch = s.now, 0
 		s.disk.NoteBegun(s.disk.written)
 		s.disk.NoteBusy(s.now)
@@ -166,6 +170,24 @@ func TestWaitsInVainAreShortAndRare(t *testing.T) {
 		if s.longestIdle > max(c.sync, fastWaitNanos) || s.idle > allowed {
 			t.Errorf("%s: the idle disk waited %d ms in all, and %d us at a stretch", c.name, s.idle/1e6, s.longestIdle/1e3)
 		}
+	}
+}
+
+// More waits would raise the 99th percentile of the service's latency by a sync.
+func TestBusyConnectionWaitsBeforeFewerThanOneSyncIn100(t *testing.T) {
+	if s := serve(slowSync, 0, independent(4000, 1)); 100*s.delayed >= s.syncs {
+		t.Errorf("%d of %d syncs were delayed", s.delayed, s.syncs)
+	}
+}
+
+func TestPublishersOfOneConnectionShareSyncsAgainAfterItWasBusy(t *testing.T) {
+	messages := looping(16, 1, 1)
+	for at := stepNanos; at < runNanos/4; at += slowSync / 16 {
+		messages = append(messages, message{at: at, from: 1})
+	}
+	s := serve(slowSync, 10e3, messages)
+	if waiting := len(s.open[0]); len(s.syncing) > 0 && waiting > 0 {
+		t.Errorf("at the end, %d publishers wait for the sync of %d others", waiting, len(s.syncing))
 	}
 }
 
