@@ -21,8 +21,8 @@ const (
 	slowDiskNanos = int64(1e6)   // the resolution of timers; on a faster disk, a wait in vain costs several syncs
 	steadySyncs   = 4            // fewer syncs in a row may be those of a burst, which has no successors
 	probeEvery    = 32           // syncs between two waits for busy connections
-	vainProbes    = 4            // if a connection stays busy through so many of them, it does not seem to await its PubAcks
-	probeRarely   = 512          // replaces probeEvery then, which keeps the waits out of its 99th percentile
+	vainProbes    = 4            // if messages still arrive during every sync after so many of them, their senders await no PubAcks
+	probeRarely   = 512          // replaces probeEvery then, which keeps the waits out of the 99th percentile
 	slots         = 256          // most messages to wait for; connections are counted by their id modulo this
 )
 
@@ -109,7 +109,7 @@ func (d *Disk) Arrived(from ident.Conn) {
 
 // probing reports whether the wait after the current sync includes busy connections.
 func (c *company) probing() bool {
-	if min(c.overlapped, c.streak) >= vainProbes*probeEvery {
+	if c.overlapped >= vainProbes*probeEvery {
 		return c.streak%probeRarely == steadySyncs
 	}
 	return c.streak%probeEvery == steadySyncs

@@ -180,14 +180,26 @@ func TestBusyConnectionWaitsBeforeFewerThanOneSyncIn100(t *testing.T) {
 	}
 }
 
-func TestPublishersOfOneConnectionShareSyncsAgainAfterItWasBusy(t *testing.T) {
-	messages := looping(16, 1, 1)
-	for at := stepNanos; at < runNanos/4; at += slowSync / 16 {
-		messages = append(messages, message{at: at, from: 1})
+func TestPublishersThatStartLaterOnABusyConnectionComeToShareSyncs(t *testing.T) {
+	const start = runNanos / 4
+	later := looping(16, 1, 1)
+	for i := range later {
+		later[i].at += start
 	}
-	s := serve(slowSync, 10e3, messages)
-	if waiting := len(s.open[0]); len(s.syncing) > 0 && waiting > 0 {
-		t.Errorf("at the end, %d publishers wait for the sync of %d others", waiting, len(s.syncing))
+	service := slices.DeleteFunc(independent(4000, 1), func(m message) bool { return m.at > start })
+	for _, c := range []struct {
+		name    string
+		earlier []message
+		// share is the least average of synchronous publishers in a sync. Two halves that take turns to the end give less.
+		share float64
+	}{
+		{"at the next probe, beside publishers that share syncs", looping(16, 1, 1), 26},
+		{"at a rare probe, after a service", service, 9},
+	} {
+		s := serve(slowSync, 10e3, slices.Concat(c.earlier, later))
+		if share := float64(s.looped) / float64(s.syncs); share < c.share {
+			t.Errorf("%s: %.1f publishers share a sync, want %.0f", c.name, share, c.share)
+		}
 	}
 }
 
