@@ -80,7 +80,7 @@ func (h *Host) openAccepted(first *net.TCPConn, waiting <-chan *net.TCPConn, way
 	}
 
 	var conns []*connection
-	var inputs []event.Input
+	inputs := make([]event.Input, 0, 1) // an Input is large, and this keeps the usual single one off the heap
 	for _, sock := range socks {
 		if c, opened := h.addConnection(sock, way); c != nil {
 			conns = append(conns, c)
