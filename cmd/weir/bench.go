@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -69,10 +70,26 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
+	c.AddCommand(bystanderCommand())
 	return c
 }
 
-func (f *benchFlags) run() (err error) {
+// bystanderName is the hidden command that runs the bystander of a fleet.
+const bystanderName = "bystander"
+
+func bystanderCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    bystanderName + " PLAN",
+		Short:  "Time publishes and new connections until the standard input ends",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return bench.RunBystander(rootContext, args[0], os.Stdin, os.Stdout)
+		},
+	}
+}
+
+func (f *benchFlags) run() error {
 	if f.Replicas != 1 && f.Replicas != bench.ReplicasOfClusters {
 		return fmt.Errorf("--replicas %d is not supported: it is 1 or %d", f.Replicas, bench.ReplicasOfClusters)
 	}
@@ -86,11 +103,12 @@ func (f *benchFlags) run() (err error) {
 	if f.quick {
 		f.Rounds, f.Span, f.Stored, f.Streams, f.Missed = 1, f.Span/4, f.Stored/10, f.Streams/10, f.Missed/10
 	}
-	if f.Binary = f.binary; f.Binary == "" {
-		if f.Binary, err = os.Executable(); err != nil {
-			return err
-		}
+	self, err := os.Executable()
+	if err != nil {
+		return err
 	}
+	f.Binary = cmp.Or(f.binary, self)
+	f.Bystander = []string{self, "bench", bystanderName} // the binary of --weir may be too old to have this command
 	f.Peer = f.peer != "none"
 	if f.Peer && f.peer != "reference" {
 		f.PeerBinary = f.peer

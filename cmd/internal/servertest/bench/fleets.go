@@ -3,7 +3,6 @@
 package bench
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -33,9 +32,7 @@ const (
 	storedPerJob         = 500
 	objectBytesPerStored = 16
 
-	// probePause is the time between two requests of a bystander.
-	probePause = 25 * time.Millisecond
-	// fleetPatience replaces the timeout for connecting, so that a long wait is a figure and not an error.
+	// fleetPatience replaces the timeouts of the clients, so that a long wait is a figure and not an error.
 	fleetPatience = time.Minute
 )
 
@@ -120,39 +117,32 @@ type fleetClient func(js jetstream.JetStream, i int) error
 
 // besideFleet runs a fleet. Its figures are the longest waits of a publish and of a new connection, and the time of the whole fleet.
 func (t *trial) besideFleet(size int, client fleetClient) (sample, error) {
-	const other = "BYSTANDER"
-	js, _, err := t.streamAs(jetstream.StreamConfig{Name: other})
+	js, _, err := t.streamAs(jetstream.StreamConfig{Name: bystanderStream})
 	if err != nil {
 		return nil, err
 	}
-	if err := t.awaitReplicas(js, other); err != nil {
+	if err := t.awaitReplicas(js, bystanderStream); err != nil {
 		return nil, err
 	}
-	publish := probe{do: func() error {
-		_, err := js.Publish(t.ctx, other, payload)
-		return err
-	}}
-	connects := 0
-	connect := probe{do: func() error {
-		connects++ // each server has its turn, because the fleet may keep only one of them busy
-		return t.runClient(connects, func(jetstream.JetStream, int) error { return nil })
-	}}
+	plan := bystanderPlan{PublishURL: js.Conn().ConnectedUrl(), CAFile: t.caFile()}
+	for _, n := range t.nodes {
+		plan.ConnectURLs = append(plan.ConnectURLs, n.URL())
+	}
 
-	running, stop := context.WithCancel(t.ctx)
-	var probing sync.WaitGroup
-	probing.Go(func() { publish.repeat(running) })
-	probing.Go(func() { connect.repeat(running) })
+	bystander, err := startBystander(t.ctx, t.Bystander, plan)
+	if err != nil {
+		return nil, err
+	}
 	began := time.Now()
-	err = t.runFleet(size, client)
+	fleetErr := t.runFleet(size, client)
 	took := time.Since(began)
-	stop()
-	probing.Wait()
+	longest, err := bystander.stop()
 
 	return sample{
-		{work: t.work + "-publish", unit: "ms", value: publish.longest.Seconds() * 1e3},
-		{work: t.work + "-connect", unit: "ms", value: connect.longest.Seconds() * 1e3},
+		{work: t.work + "-publish", unit: "ms", value: longest.Publish.Seconds() * 1e3},
+		{work: t.work + "-connect", unit: "ms", value: longest.Connect.Seconds() * 1e3},
 		{work: t.work + "-fleet", unit: "ms", value: took.Seconds() * 1e3},
-	}, errors.Join(err, publish.err, connect.err)
+	}, errors.Join(fleetErr, err)
 }
 
 // runFleet starts all clients at once, and waits for them.
@@ -184,26 +174,4 @@ func (t *trial) runClient(i int, client fleetClient) error {
 		return err
 	}
 	return client(js, i)
-}
-
-// probe times one kind of request of a bystander.
-type probe struct {
-	do      func() error
-	longest time.Duration
-	err     error
-}
-
-// repeat makes the request at least once, and then until it fails or ctx ends.
-func (p *probe) repeat(ctx context.Context) {
-	for p.err == nil {
-		began := time.Now()
-		p.err = p.do()
-		p.longest = max(p.longest, time.Since(began))
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(probePause):
-		}
-	}
 }

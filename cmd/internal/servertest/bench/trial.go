@@ -118,11 +118,23 @@ func (t *trial) await(n *testbed.Server, try func(jetstream.JetStream) error) er
 
 // dial connects a client that stays with one server.
 func (t *trial) dial(n *testbed.Server, timeout time.Duration) (*nats.Conn, error) {
-	options := []nats.Option{nats.Timeout(timeout), nats.NoReconnect()}
-	if t.TLS {
-		options = append(options, nats.RootCAs(t.certificate.file))
+	return dialURL(n.URL(), t.caFile(), timeout)
+}
+
+// caFile returns the certificate that clients must trust, or "" without TLS.
+func (t *trial) caFile() string {
+	if !t.TLS {
+		return ""
 	}
-	return nats.Connect(n.URL(), options...)
+	return t.certificate.file
+}
+
+func dialURL(url, caFile string, timeout time.Duration) (*nats.Conn, error) {
+	options := []nats.Option{nats.Timeout(timeout), nats.NoReconnect()}
+	if caFile != "" {
+		options = append(options, nats.RootCAs(caFile))
+	}
+	return nats.Connect(url, options...)
 }
 
 // connect opens a connection that lasts as long as the trial, to the node whose turn it is.
