@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -145,18 +144,22 @@ func (t *trial) besideFleet(size int, client fleetClient) (sample, error) {
 	}, errors.Join(fleetErr, err)
 }
 
-// runFleet starts all clients at once, and waits for them.
+// runFleet starts all clients at once, and waits until all have finished, one has failed, or the trial ends.
 func (t *trial) runFleet(size int, client fleetClient) error {
-	errs := make([]error, size)
-	var fleet sync.WaitGroup
+	results := make(chan error, size)
 	for i := range size {
-		fleet.Go(func() { errs[i] = t.runClient(i, client) })
+		go func() { results <- t.runClient(i, client) }()
 	}
-	fleet.Wait()
 
-	for i, err := range errs {
-		if err != nil {
-			return fmt.Errorf("client %d of the fleet: %w", i, err)
+	for range size {
+		select {
+		case err := <-results:
+			if err != nil {
+				return fmt.Errorf("a client of the fleet: %w", err)
+			}
+		case <-t.ctx.Done():
+			// A client that waits for a chunk of an object notices neither an interrupt nor the loss of its server.
+			return t.ctx.Err()
 		}
 	}
 	return nil
