@@ -52,7 +52,8 @@ func newCertificate(dir string) (*certificate, error) {
 
 // block returns the settings that make a port require TLS.
 func (c *certificate) block() string {
-	return fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %[1]q }\n", c.file, c.keyFile)
+	// On a busy machine, the handshakes of a fleet take longer than the default timeout.
+	return fmt.Sprintf("tls { cert_file: %q, key_file: %q, ca_file: %q, timeout: %.0f }\n", c.file, c.keyFile, c.file, fleetPatience.Seconds())
 }
 
 // supportingTLS returns the works whose clients can use TLS. If the user has named the works, any other one is an error.
