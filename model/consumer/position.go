@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/spec/assert"
@@ -58,8 +60,17 @@ func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []u
 	}
 
 	// The same messages are selected again if none that matches has been stored since.
-	if stored, exists := s.log.Time(s.log.LastMatch(s.policy.filters)); !exists || stored < s.created {
-		return s.log.LastSeqs(s.policy.filters), s.log.Last() + 1, true
+	if stored, exists := s.log.Time(s.log.LastMatch(s.policy.filters)); exists && stored >= s.created {
+		return nil, 0, false
 	}
-	return nil, 0, false
+
+	// But a newer message can have an older timestamp, in a mirror or after a clock was set back. So the client must also have received
+	// nothing but the beginning of the new selection. If it has received updates, that selection would skip some of the next ones.
+	selected = s.log.LastSeqs(s.policy.filters)
+	received, _ := slices.BinarySearch(selected, at.Stream+1)
+	skips := s.log.Count(s.policy.filters, at.Stream+1) > uint64(len(selected)-received)
+	if skips && uint64(received) != at.Consumer {
+		return nil, 0, false
+	}
+	return selected, s.log.Last() + 1, true
 }
