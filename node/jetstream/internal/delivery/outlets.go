@@ -206,9 +206,6 @@ func (o *outbox) mayLeave(it *item) bool {
 		if onCredit && r != nil && through == r.outlet {
 			named.creditedUntil = after(o.now, int64(outletIdleOnCredit))
 		}
-		if through == o.self {
-			os.sentSelf = consumer.Position{Consumer: it.consumerSeq, Stream: it.streamSeq}
-		}
 		return true
 	}
 
@@ -222,4 +219,13 @@ func (o *outbox) mayLeave(it *item) bool {
 	os.use(o.now, through)
 	c.proposeOutlets() // if it is refused, the caller's next attempt proposes it again
 	return false
+}
+
+// noteLeaving must precede the sending of a message. mayLeave is too early for that: the leadership can end while the message is being
+// read, and the next leader would then take it for received.
+func (o *outbox) noteLeaving(it *item) {
+	c := o.consumer
+	if len(c.outlets.all) > 0 && c.outletOf(it.request) == o.self {
+		c.outlets.sentSelf = consumer.Position{Consumer: it.consumerSeq, Stream: it.streamSeq}
+	}
 }
