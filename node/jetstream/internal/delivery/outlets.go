@@ -221,8 +221,8 @@ func (o *outbox) mayLeave(it *item) bool {
 	return false
 }
 
-// noteLeaving must precede the sending of a message. mayLeave is too early for that: the leadership can end while the message is being
-// read, and the next leader would then take it for received.
+// noteLeaving records a delivery for which this leader is the outlet. Call it immediately before the send. The leadership can end while
+// a message is being read, and after an earlier call the next leader would assume that a worker has the message.
 func (o *outbox) noteLeaving(it *item) {
 	c := o.consumer
 	if len(c.outlets.all) > 0 && c.outletOf(it.request) == o.self {
