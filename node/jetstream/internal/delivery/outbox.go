@@ -343,6 +343,7 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	// A push consumer has no requests, and sends to its deliver subject.
 	if it.request == nil {
 		push := o.consumer.push
+		o.noteLeaving(it)
 		receivers := o.send(o.consumer.key.group, push.subject)
 		switch {
 		case receivers > 0:
@@ -367,6 +368,9 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	// The delivery is recorded already, and the record names no client. So any waiting request can have the message instead.
 	for it.request != nil {
 		r := it.request
+		if !r.lost {
+			o.noteLeaving(it)
+		}
 		received := !r.lost && o.send(o.consumer.key.group, r.inbox) > 0
 		if received {
 			o.consumer.pull.sent(r, size)

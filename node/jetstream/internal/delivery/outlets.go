@@ -206,9 +206,6 @@ func (o *outbox) mayLeave(it *item) bool {
 		if onCredit && r != nil && through == r.outlet {
 			named.creditedUntil = after(o.now, int64(outletIdleOnCredit))
 		}
-		if through == o.self {
-			os.sentSelf = consumer.Position{Consumer: it.consumerSeq, Stream: it.streamSeq}
-		}
 		return true
 	}
 
@@ -222,4 +219,13 @@ func (o *outbox) mayLeave(it *item) bool {
 	os.use(o.now, through)
 	c.proposeOutlets() // if it is refused, the caller's next attempt proposes it again
 	return false
+}
+
+// noteLeaving records a delivery for which this leader is the outlet. Call it immediately before the send. The leadership can end while
+// a message is being read, and after an earlier call the next leader would assume that a worker has the message.
+func (o *outbox) noteLeaving(it *item) {
+	c := o.consumer
+	if len(c.outlets.all) > 0 && c.outletOf(it.request) == o.self {
+		c.outlets.sentSelf = consumer.Position{Consumer: it.consumerSeq, Stream: it.streamSeq}
+	}
 }
