@@ -68,8 +68,8 @@ func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []u
 	// nothing but the beginning of the new selection. If it has received updates, that selection would skip some of the next ones.
 	selected = s.log.LastSeqs(s.policy.filters)
 	received, _ := slices.BinarySearch(selected, at.Stream+1)
-	skips := s.log.Count(s.policy.filters, at.Stream+1) > uint64(len(selected)-received)
-	if skips && uint64(received) != at.Consumer {
+	omitsLaterMessages := s.log.Count(s.policy.filters, at.Stream+1) > uint64(len(selected)-received)
+	if omitsLaterMessages && uint64(received) != at.Consumer {
 		return nil, 0, false
 	}
 	return selected, s.log.Last() + 1, true

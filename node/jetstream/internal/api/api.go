@@ -138,7 +138,8 @@ type Request struct {
 	Client func() *advisory.ClientInfo
 }
 
-// PullTimes are the times of a pull request as its client counts them, which a change of leader does not affect. They are monotonic.
+// PullTimes are the times of a pull request as its client counts them, which a change of leader does not affect. The instants are
+// nanoseconds on the monotonic clock.
 type PullTimes struct {
 	// AskedAt is when the client's server first kept the request.
 	AskedAt int64
