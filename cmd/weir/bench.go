@@ -70,21 +70,21 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
-	c.AddCommand(bystanderCommand())
+	c.AddCommand(fleetCommand())
 	return c
 }
 
-// bystanderName is the hidden command that runs the bystander of a fleet.
-const bystanderName = "bystander"
+// fleetName is the hidden command that runs the clients of a fleet.
+const fleetName = "fleet"
 
-func bystanderCommand() *cobra.Command {
+func fleetCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    bystanderName + " PLAN",
-		Short:  "Time publishes and new connections until the standard input ends",
+		Use:    fleetName + " PLAN",
+		Short:  "Run many clients at once, and print how long they took",
 		Hidden: true,
 		Args:   cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			return bench.RunBystander(rootContext, args[0], os.Stdin, os.Stdout)
+			return bench.RunFleet(rootContext, args[0], os.Stdout)
 		},
 	}
 }
@@ -108,7 +108,7 @@ func (f *benchFlags) run() error {
 		return err
 	}
 	f.Binary = cmp.Or(f.binary, self)
-	f.Bystander = []string{self, "bench", bystanderName} // the binary of --weir may be too old to have this command
+	f.Fleet = []string{self, "bench", fleetName} // the binary of --weir may be too old to have this command
 	f.Peer = f.peer != "none"
 	if f.Peer && f.peer != "reference" {
 		f.PeerBinary = f.peer

@@ -244,7 +244,7 @@ func driveSerialWorker(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.once(t.work, func() (int, error) { return total, t.consumeAll(consumer, total) })
+	return t.once(t.work, func() (int, error) { return total, consumeAll(t.ctx, consumer, total) })
 }
 
 // workers share a consumer. Each has its own connection, and fetches a batch when it has acknowledged the one before.

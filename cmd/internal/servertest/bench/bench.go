@@ -24,8 +24,8 @@ import (
 type Options struct {
 	// Binary is the Weir executable. It is started as `Binary serve -c FILE`.
 	Binary string
-	// Bystander is a command that calls RunBystander with the one argument that is appended to it. The works with a fleet need it.
-	Bystander []string
+	// Fleet is a command that calls RunFleet with the one argument that is appended to it. The works with a fleet need it.
+	Fleet []string
 	// Peer is whether the reference server is built and measured too.
 	Peer bool
 	// PeerBinary is a reference server to use instead of building one.

@@ -45,7 +45,7 @@ func (size backlogOf) drive(t *trial) (sample, error) {
 			if err != nil {
 				return n, err
 			}
-			if err := t.consumeAll(consumer, count); err != nil {
+			if err := consumeAll(t.ctx, consumer, count); err != nil {
 				return n, err
 			}
 		}

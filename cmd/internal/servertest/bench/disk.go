@@ -97,7 +97,7 @@ func driveDiskQueues(t *trial) (sample, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := t.consumeAll(worker, each); err != nil {
+		if err := consumeAll(t.ctx, worker, each); err != nil {
 			return nil, fmt.Errorf("queue %s: %w", name, err)
 		}
 	}

@@ -3,9 +3,6 @@
 package bench
 
 import (
-	"errors"
-	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -14,15 +11,19 @@ import (
 
 // fleetWorks start many clients at once, as a deploy does, and time a bystander that uses another stream.
 var fleetWorks = []work{
-	{name: "beside-watchers", about: "longest wait of a publish and of a new connection, while 500 watchers of 4,000 keys start",
+	{name: besideWatchers, about: "longest wait of a publish and of a new connection, while 500 watchers of 4,000 keys start",
 		drive: driveBesideWatchers, unsynced: true},
-	{name: "beside-workers", about: "the same, while 200 workers each consume a backlog of 2,000 messages",
+	{name: besideWorkers, about: "the same, while 200 workers each consume a backlog of 2,000 messages",
 		drive: driveBesideWorkers, unsynced: true},
-	{name: "beside-downloads", about: "the same, while 50 clients get an object of 16 MB",
+	{name: besideDownloads, about: "the same, while 50 clients get an object of 16 MB",
 		drive: driveBesideDownloads, unsynced: true},
 }
 
 const (
+	besideWatchers  = "beside-watchers"
+	besideWorkers   = "beside-workers"
+	besideDownloads = "beside-downloads"
+
 	fleetWorkers   = 200
 	fleetDownloads = 50
 
@@ -51,24 +52,7 @@ func driveBesideWatchers(t *trial) (sample, error) {
 		return nil, err
 	}
 
-	return t.besideFleet(watchers, func(js jetstream.JetStream, _ int) error {
-		kv, err := js.KeyValue(t.ctx, bucket)
-		if err != nil {
-			return err
-		}
-		watcher, err := kv.WatchAll(t.ctx)
-		if err != nil {
-			return err
-		}
-		got := 0
-		for <-watcher.Updates() != nil {
-			got++
-		}
-		if got != keys {
-			return fmt.Errorf("the watcher has got %d of %d keys", got, keys)
-		}
-		return nil
-	})
+	return t.besideFleet(fleetPlan{Work: besideWatchers, Clients: watchers, Backlog: keys})
 }
 
 func driveBesideWorkers(t *trial) (sample, error) {
@@ -83,13 +67,7 @@ func driveBesideWorkers(t *trial) (sample, error) {
 		}
 	}
 
-	return t.besideFleet(fleetWorkers, func(js jetstream.JetStream, i int) error {
-		consumer, err := js.Consumer(t.ctx, streamName, strconv.Itoa(i))
-		if err != nil {
-			return err
-		}
-		return t.consumeAll(consumer, jobs)
-	})
+	return t.besideFleet(fleetPlan{Work: besideWorkers, Clients: fleetWorkers, Backlog: jobs})
 }
 
 func driveBesideDownloads(t *trial) (sample, error) {
@@ -97,25 +75,11 @@ func driveBesideDownloads(t *trial) (sample, error) {
 		return nil, err
 	}
 
-	return t.besideFleet(fleetDownloads, func(js jetstream.JetStream, _ int) error {
-		store, err := js.ObjectStore(t.ctx, bucket)
-		if err != nil {
-			return err
-		}
-		object, err := store.Get(t.ctx, objectName)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(io.Discard, object) // it checks the digest
-		return errors.Join(err, object.Close())
-	})
+	return t.besideFleet(fleetPlan{Work: besideDownloads, Clients: fleetDownloads})
 }
 
-// fleetClient is what client i of a fleet does on its own connection.
-type fleetClient func(js jetstream.JetStream, i int) error
-
 // besideFleet runs a fleet. Its figures are the longest waits of a publish and of a new connection, and the time of the whole fleet.
-func (t *trial) besideFleet(size int, client fleetClient) (sample, error) {
+func (t *trial) besideFleet(plan fleetPlan) (sample, error) {
 	js, _, err := t.streamAs(jetstream.StreamConfig{Name: bystanderStream})
 	if err != nil {
 		return nil, err
@@ -123,58 +87,21 @@ func (t *trial) besideFleet(size int, client fleetClient) (sample, error) {
 	if err := t.awaitReplicas(js, bystanderStream); err != nil {
 		return nil, err
 	}
-	plan := bystanderPlan{PublishURL: js.Conn().ConnectedUrl(), CAFile: t.caFile()}
+	plan.CAFile = t.caFile()
 	for _, n := range t.nodes {
-		plan.ConnectURLs = append(plan.ConnectURLs, n.URL())
+		plan.URLs = append(plan.URLs, n.URL())
 	}
 
-	bystander, err := startBystander(t.ctx, t.Bystander, plan)
-	if err != nil {
-		return nil, err
-	}
-	began := time.Now()
-	fleetErr := t.runFleet(size, client)
-	took := time.Since(began)
-	longest, err := bystander.stop()
+	var took time.Duration
+	b := bystander{publishURL: js.Conn().ConnectedUrl(), connectURLs: plan.URLs, caFile: plan.CAFile}
+	longest, err := b.during(t.ctx, func() (err error) {
+		took, err = plan.runWith(t.ctx, t.Fleet)
+		return err
+	})
 
 	return sample{
-		{work: t.work + "-publish", unit: "ms", value: longest.Publish.Seconds() * 1e3},
-		{work: t.work + "-connect", unit: "ms", value: longest.Connect.Seconds() * 1e3},
+		{work: t.work + "-publish", unit: "ms", value: longest.publish.Seconds() * 1e3},
+		{work: t.work + "-connect", unit: "ms", value: longest.connect.Seconds() * 1e3},
 		{work: t.work + "-fleet", unit: "ms", value: took.Seconds() * 1e3},
-	}, errors.Join(fleetErr, err)
-}
-
-// runFleet starts all clients at once, and waits until all have finished, one has failed, or the trial ends.
-func (t *trial) runFleet(size int, client fleetClient) error {
-	results := make(chan error, size)
-	for i := range size {
-		go func() { results <- t.runClient(i, client) }()
-	}
-
-	for range size {
-		select {
-		case err := <-results:
-			if err != nil {
-				return fmt.Errorf("a client of the fleet: %w", err)
-			}
-		case <-t.ctx.Done():
-			// A client that waits for a chunk of an object notices neither an interrupt nor the loss of its server.
-			return t.ctx.Err()
-		}
-	}
-	return nil
-}
-
-// runClient connects client i, runs it, and closes its connection.
-func (t *trial) runClient(i int, client fleetClient) error {
-	nc, err := t.dial(t.nodes[i%len(t.nodes)], fleetPatience)
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(fleetPatience))
-	if err != nil {
-		return err
-	}
-	return client(js, i)
+	}, err
 }

@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -56,9 +57,9 @@ func (t *trial) consumer(n int) (jetstream.Consumer, error) {
 }
 
 // acknowledge acks one message, the last one with a confirmation, so that all acks have been taken.
-func (t *trial) acknowledge(m jetstream.Msg, last bool) error {
+func acknowledge(ctx context.Context, m jetstream.Msg, last bool) error {
 	if last {
-		return m.DoubleAck(t.ctx)
+		return m.DoubleAck(ctx)
 	}
 	return m.Ack()
 }
@@ -74,11 +75,11 @@ func (t *trial) consumeWith(options ...jetstream.PullMessagesOpt) (sample, error
 	if err != nil {
 		return nil, err
 	}
-	return t.once(t.work, func() (int, error) { return consumed, t.consumeAll(consumer, consumed, options...) })
+	return t.once(t.work, func() (int, error) { return consumed, consumeAll(t.ctx, consumer, consumed, options...) })
 }
 
 // consumeAll receives and acknowledges count messages.
-func (t *trial) consumeAll(consumer jetstream.Consumer, count int, options ...jetstream.PullMessagesOpt) error {
+func consumeAll(ctx context.Context, consumer jetstream.Consumer, count int, options ...jetstream.PullMessagesOpt) error {
 	messages, err := consumer.Messages(options...)
 	if err != nil {
 		return err
@@ -89,7 +90,7 @@ func (t *trial) consumeAll(consumer jetstream.Consumer, count int, options ...je
 		if err != nil {
 			return fmt.Errorf("message %d: %w", n, err)
 		}
-		if err := t.acknowledge(m, n == count); err != nil {
+		if err := acknowledge(ctx, m, n == count); err != nil {
 			return fmt.Errorf("ack of message %d: %w", n, err)
 		}
 	}
@@ -115,7 +116,7 @@ func (t *trial) fetchAll(consumer jetstream.Consumer, count, size int) error {
 		before := n
 		for m := range batch.Messages() {
 			n++
-			if err := t.acknowledge(m, n == count); err != nil {
+			if err := acknowledge(t.ctx, m, n == count); err != nil {
 				return err
 			}
 		}

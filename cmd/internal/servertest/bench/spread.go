@@ -124,7 +124,7 @@ func driveSpreadConsume(t *trial) (sample, error) {
 		errs := make([]error, len(consumers))
 		var wait sync.WaitGroup
 		for i, consumer := range consumers {
-			wait.Go(func() { errs[i] = t.consumeAll(consumer, each) })
+			wait.Go(func() { errs[i] = consumeAll(t.ctx, consumer, each) })
 		}
 		wait.Wait()
 		return each * len(consumers), errors.Join(errs...)
