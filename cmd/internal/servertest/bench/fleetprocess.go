@@ -66,6 +66,10 @@ func RunFleet(ctx context.Context, argument string, out io.Writer) error {
 		return fmt.Errorf("%q is not a plan for a fleet; `weir bench` starts this command itself", argument)
 	}
 
+	// Without a deadline, nats.go allows only five seconds for the creation of a watcher, whatever the default timeout is.
+	ctx, cancel := context.WithTimeout(ctx, sampleMax)
+	defer cancel()
+
 	began := time.Now()
 	results := make(chan error, plan.Clients)
 	for i := range plan.Clients {
