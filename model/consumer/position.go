@@ -14,6 +14,9 @@ type ClientPosition struct {
 	Consumer, Stream uint64
 	// Time is when the message was stored, in Unix nanoseconds.
 	Time int64
+	// InitialEnd is one more than the number of messages that were pending at the consumer's creation. So none of those messages has this
+	// consumer sequence or a higher one. It is 0 if that number is unknown. Releases before 0.9.0 neither send nor read it.
+	InitialEnd uint64 `json:",omitempty"`
 }
 
 // Fits reports whether a position can be one in the consumer's stream. It cannot if the stream has used its sequences a second time since,
@@ -54,7 +57,8 @@ func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []u
 	}
 
 	selects := s.config.DeliverPolicy == jsapi.DeliverLastPerSubject && !s.log.OnePerSubject()
-	pastSelection := at.Time > s.created
+	counted := at.InitialEnd != 0
+	pastSelection := at.Time > s.created || counted && at.Consumer+1 >= at.InitialEnd
 	if !selects || pastSelection {
 		return nil, 0, true
 	}
@@ -64,12 +68,14 @@ func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []u
 		return nil, 0, false
 	}
 
-	// But a newer message can have an older timestamp, in a mirror or after a clock was set back. So the client must also have received
-	// nothing but the beginning of the new selection. If it has received updates, that selection would skip some of the next ones.
+	// But a newer message can have an older timestamp, in a mirror or after a clock was set back. If the client would get more initial
+	// values than the consumer began with, the new selection contains updates. The messages that it omits may then be updates too.
 	selected = s.log.LastSeqs(s.policy.filters)
-	received, _ := slices.BinarySearch(selected, at.Stream+1)
-	omitsLaterMessages := s.log.Count(s.policy.filters, at.Stream+1) > uint64(len(selected)-received)
-	if omitsLaterMessages && uint64(received) != at.Consumer {
+	passed, _ := slices.BinarySearch(selected, at.Stream+1)
+	remaining := uint64(len(selected) - passed)
+	hasUpdates := counted && at.Consumer+remaining >= at.InitialEnd
+	omitsMessages := s.log.Count(s.policy.filters, at.Stream+1) > remaining
+	if hasUpdates && omitsMessages {
 		return nil, 0, false
 	}
 	return selected, s.log.Last() + 1, true

@@ -13,25 +13,44 @@ func TestResumedWatcherSkipsNoUpdateWithAnOldTimestamp(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		subjects string
-		// The client has received so many messages, up to the sequence last.
-		received, last uint64
-		wantExact      bool
-		wantPending    uint64
+		removed  []uint64
+		// The client has received so many messages, up to the sequence last. The consumer began with initial values.
+		initial, received, last uint64
+		uncounted               bool
+		wantExact               bool
+		wantPending             uint64
 	}{
-		{name: "before its initial values", subjects: "a b b", wantExact: true, wantPending: 2},
-		{name: "among its initial values", subjects: "a b b", received: 1, last: 1, wantExact: true, wantPending: 1},
-		{name: "before two updates of a key", subjects: "a a a", received: 1, last: 1, wantPending: 2},
-		{name: "after an update of another key", subjects: "a a b b", received: 2, last: 2, wantPending: 2},
-		{name: "before one update of each key", subjects: "a b a b", received: 2, last: 2, wantExact: true, wantPending: 2},
+		{name: "before its initial values", subjects: "a b b", initial: 2, wantExact: true, wantPending: 2},
+		{name: "among its initial values", subjects: "a b b", initial: 2, received: 1, last: 1, wantExact: true, wantPending: 1},
+		{name: "with an unknown number of them", subjects: "a b b", uncounted: true, received: 1, last: 1, wantExact: true, wantPending: 1},
+		{name: "a received value has expired", subjects: "a b b", removed: []uint64{1}, initial: 2, received: 1, last: 1,
+			wantExact: true, wantPending: 1},
+		{name: "the next value has expired too", subjects: "a b c c", removed: []uint64{1, 2}, initial: 3, received: 1, last: 1,
+			wantExact: true, wantPending: 1},
+		{name: "among them, before one update", subjects: "a b a", initial: 2, received: 1, last: 1, wantExact: true, wantPending: 2},
+		{name: "among them, before two updates", subjects: "a b a a", initial: 2, received: 1, last: 1, wantPending: 3},
+		{name: "among them, before two values of a new key", subjects: "a b c c", initial: 2, received: 1, last: 1, wantPending: 3},
+		{name: "before two updates of a key", subjects: "a a a", initial: 1, received: 1, last: 1, wantExact: true, wantPending: 2},
+		{name: "before two values of a new key", subjects: "a b b", initial: 1, received: 1, last: 1, wantExact: true, wantPending: 2},
+		{name: "of a bucket that was empty", subjects: "a a", wantExact: true, wantPending: 2},
+		{name: "after an update of another key", subjects: "a a b b", initial: 1, received: 2, last: 2, wantExact: true, wantPending: 2},
+		{name: "before one update of each key", subjects: "a b a b", initial: 2, received: 2, last: 2, wantExact: true, wantPending: 2},
 	} {
 		log := &fakeLog{}
 		for subject := range strings.FieldsSeq(c.subjects) {
 			log.store(subject, storedAt, 1)
 		}
+		for _, seq := range c.removed {
+			log.remove(seq)
+		}
 		config := &jsapi.ConsumerConfig{AckPolicy: jsapi.AckNone, DeliverPolicy: jsapi.DeliverLastPerSubject}
 		s := New(Params{ID: 1, Name: "C", Config: config}, log, createdAt)
 
-		exact := s.ContinueAfter(ClientPosition{Consumer: c.received, Stream: c.last, Time: storedAt}, gap)
+		at := ClientPosition{Consumer: c.received, Stream: c.last, Time: storedAt}
+		if !c.uncounted {
+			at.InitialEnd = c.initial + 1
+		}
+		exact := s.ContinueAfter(at, gap)
 		if exact != c.wantExact || s.NumPending() != c.wantPending {
 			t.Errorf("%s: exact %t with %d pending, want %t with %d", c.name, exact, s.NumPending(), c.wantExact, c.wantPending)
 		}

@@ -16,7 +16,8 @@ type ConsumerSummary struct {
 	Name    string
 	Created Time
 	// Delivered has no time.
-	Delivered SequenceInfo
+	Delivered  SequenceInfo
+	NumPending uint64
 	// Config is the JSON of the configuration. It aliases the response, and is nil if that is an error.
 	Config            []byte
 	DeliverSubject    string
@@ -37,7 +38,9 @@ func SummarizeConsumer(response []byte) (s ConsumerSummary) {
 			s.readConfig(value)
 		case "delivered":
 			s.readDelivered(value)
-			return s // the other three come before it
+		case "num_pending":
+			s.NumPending = numberOf(value)
+			return s // the other four come before it
 		}
 	}
 	return ConsumerSummary{}

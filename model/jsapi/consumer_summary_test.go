@@ -35,13 +35,13 @@ func TestSummaryAgreesWithEachFieldOfTheConfiguration(t *testing.T) {
 		}
 		config := &ConsumerConfig{AckPolicy: AckNone, MemoryStorage: true, Replicas: 1, DeliverSubject: "inbox", IdleHeartbeat: time.Second}
 		toggle(reflect.ValueOf(config).Elem().FieldByIndex(field.Index))
-		info := &ConsumerInfo{Name: awkwardText, Created: 1e18 + 1, Config: config, Delivered: SequenceInfo{Consumer: 3, Stream: 45}}
+		info := &ConsumerInfo{Name: awkwardText, Created: 1e18 + 1, Config: config, Delivered: SequenceInfo{Consumer: 3, Stream: 45}, NumPending: 6}
 		response := AppendJSON(nil, ConsumerCreateResponse{ConsumerInfo: info})
 
 		want := ConsumerSummary{
 			Name: info.Name, Created: info.Created, Delivered: info.Delivered, Config: config.AppendJSON(nil),
 			DeliverSubject: config.DeliverSubject, Resumable: config.Ordered() && config.ClientStartsOver(),
-			InactiveThreshold: config.InactiveThreshold,
+			InactiveThreshold: config.InactiveThreshold, NumPending: info.NumPending,
 		}
 		if got := SummarizeConsumer(response); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: the summary of %s is %+v, want %+v", field.Name, response, got, want)

@@ -263,11 +263,15 @@ func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		stored string
-		want   string
+		// deletesFirst removes the message that the client has received. With readsBoth, it receives the other selected message too.
+		deletesFirst, readsBoth bool
+		want                    string
 	}{
 		{name: "the stream is unchanged", want: "3/2"},
 		{name: "another subject has changed", stored: "s.c", want: "3/2"},
 		{name: "a selected subject has changed", stored: "s.b", want: "2/1000000002 3/1000000003 4/1000000004"},
+		{name: "a received message is gone", deletesFirst: true, want: "3/2"},
+		{name: "the client has the whole selection", readsBoth: true, stored: "s.b", want: "4/3"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLockstep(t, 3, "")
@@ -279,6 +283,13 @@ func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
 			reader.ask(createC, orderedConsumer(`,"deliver_policy":"last_per_subject","filter_subjects":["s.a","s.b"]`), `"created"`)
 			reader.publish(nextC, reader.inbox, "1")
 			reader.expectDeliveries("1/1")
+			if c.readsBoth {
+				reader.publish(nextC, reader.inbox, "1")
+				reader.expectDeliveries("3/2")
+			}
+			if c.deletesFirst {
+				writer.ask("$JS.API.STREAM.MSG.DELETE.S", `{"seq":1,"no_erase":true}`, `"success":true`)
+			}
 			if c.stored != "" {
 				writer.ask(c.stored, "", `"seq":4`)
 			}

@@ -232,6 +232,7 @@ func (rs *Readers) noteResponse(to origin, body []byte) {
 	r.term, r.inactiveThreshold = request.term, info.InactiveThreshold
 	// If the consumer has existed before, its deliveries may have gone anywhere.
 	r.at.Stream, r.located = info.Delivered.Stream, info.Delivered.Consumer == 0
+	r.at.InitialEnd = info.NumPending + 1
 	rs.add(r)
 }
 
@@ -404,6 +405,9 @@ func (r *reader) expects(next consumer.ClientPosition) bool {
 func (r *reader) advance(to consumer.ClientPosition) bool {
 	if r.located && !r.expects(to) {
 		return false
+	}
+	if r.located { // otherwise the consumer sequence may have had a gap, and no longer counts the messages
+		to.InitialEnd = r.at.InitialEnd
 	}
 	r.at, r.located = to, true
 	return true
