@@ -29,6 +29,8 @@ type Commits struct {
 	// lastSeqs has the highest sequence that each stream has had. copied has, by origin, the highest position that each copy has had.
 	lastSeqs map[string]uint64
 	copied   map[string]map[copyName]uint64
+	// passedBelow has, for deleted feeds, the sequence below which they owed nothing.
+	passedBelow map[feedName]uint64
 
 	violation *Violation
 }
@@ -48,7 +50,10 @@ const unlogged command.Kind = 0
 
 // NewCommits returns an empty record. now gives the virtual time of the run.
 func NewCommits(now func() int64) *Commits {
-	return &Commits{now: now, latest: map[change]uint64{}, lastSeqs: map[string]uint64{}, copied: map[string]map[copyName]uint64{}}
+	return &Commits{
+		now: now, latest: map[change]uint64{}, lastSeqs: map[string]uint64{}, copied: map[string]map[copyName]uint64{},
+		passedBelow: map[feedName]uint64{},
+	}
 }
 
 // Violated returns the first confirmation or delivery that a server had no right to send, or nil. It does not stop the run, because a loss

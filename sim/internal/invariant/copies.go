@@ -3,6 +3,7 @@ package invariant
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"weir/disk/wal"
 	"weir/model/command"
@@ -30,6 +31,27 @@ func (c *Commits) noteCopied(name string, origin *jsapi.StreamSource, through ui
 	c.copied[origin.Name][key] = max(c.copied[origin.Name][key], through)
 }
 
+// feedName identifies a feed together with its successors that select the same messages.
+type feedName struct{ origin, consumer, filters string }
+
+func feedNameOf(origin *stream.Machine, feed *consumer.State) feedName {
+	return feedName{origin.Name(), feed.Name(), strings.Join(feed.Filters(), " ")}
+}
+
+// noteDeletedFeed records how far a feed has come. That can be beyond its copy, if it has skipped messages with an earlier filter. Its
+// successor starts at the beginning of an interest stream, and may acknowledge those messages. feed may be nil.
+func (c *Commits) noteDeletedFeed(origin *stream.Machine, feed *consumer.State) {
+	if feed != nil && feed.Config().Sourcing {
+		name := feedNameOf(origin, feed)
+		c.passedBelow[name] = max(c.passedBelow[name], feed.LowestOwed())
+	}
+}
+
+// wasPassed reports whether a predecessor of a feed has passed a message. That is no reason to remove a job from a work queue.
+func (c *Commits) wasPassed(origin *stream.Machine, feed *consumer.State, seq uint64) bool {
+	return origin.Config().Retention != jsapi.WorkQueueRetention && seq < c.passedBelow[feedNameOf(origin, feed)]
+}
+
 // checkCopyAcks checks an entry that is being appended, if this server has proposed it.
 func (m *Monitor) checkCopyAcks(group ident.Group, e *wal.Entry) {
 	c := m.checker.Commits
@@ -47,6 +69,9 @@ func (m *Monitor) checkCopyAcks(group ident.Group, e *wal.Entry) {
 
 	batch, err := command.Read(e.Data)
 	for cmd := new(command.Command); err == nil && batch.Next(cmd); {
+		if deletion, deletes := cmd.Args.(command.DeleteConsumerArgs); deletes {
+			c.noteDeletedFeed(origin, origin.ConsumerByName(deletion.Name))
+		}
 		// A copy in another account or domain acknowledges as a client does.
 		if cmd.Kind != command.AckCopied && cmd.Kind != command.Ack {
 			continue
@@ -74,7 +99,7 @@ func (m *Monitor) checkCopyAck(origin *stream.Machine, feed *consumer.State, ack
 	const searchedMax = 1024
 	for seq := acked; seq > through && acked-seq < searchedMax; seq-- {
 		stored, held := origin.Get(seq)
-		if !held || !feed.Owes(seq) {
+		if !held || !feed.Owes(seq) || m.checker.Commits.wasPassed(origin, feed, seq) {
 			continue
 		}
 		selects := func(filter string) bool { return subject.Matches(stored.Subject, filter) }
