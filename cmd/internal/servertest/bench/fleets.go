@@ -11,7 +11,7 @@ import (
 
 // fleetWorks start many clients at once, as a deploy does, and time a bystander that uses another stream.
 var fleetWorks = []work{
-	{name: besideWatchers, about: "longest wait of a publish and of a new connection, while 500 watchers of 4,000 keys start",
+	{name: besideWatchers, about: "longest wait of a publish and of a new connection, while 500 watchers of 4,000 keys start; the time of that fleet",
 		drive: driveBesideWatchers, unsynced: true},
 	{name: besideWorkers, about: "the same, while 200 workers each consume a backlog of 2,000 messages",
 		drive: driveBesideWorkers, unsynced: true},
