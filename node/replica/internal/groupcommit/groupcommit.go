@@ -30,7 +30,10 @@ func (d *Disk) NoteBusy(now int64) {
 }
 
 // Release replaces NoteBusy if no more messages can come, or no sync may complete. The next step holds no message back.
-func (d *Disk) Release() { d.busy, d.company = false, company{} }
+func (d *Disk) Release() {
+	d.busy = false
+	d.company = company{} // in a multiple assignment, this large value would be built on the stack
+}
 
 // NoteSync records that an append submitted at began completed now, and that the disk continues with all appends up to next.
 func (d *Disk) NoteSync(ticket event.Ticket, began, now int64, next event.Ticket) {
