@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	recordingsPerVersion = 50
+	recordingsPerVersion = 90
 	firstMQTTRecording   = 40
+	firstRareRecording   = 50
 	entriesPerRecording  = 120
 )
 
@@ -95,13 +96,20 @@ type generator struct {
 	mqttBatches []mqtt.Batch
 	// wrongClock is set if the clock of the log steps back and forth.
 	wrongClock bool
+	// rare is set if the log also has the options of generate_options_test.go.
+	rare bool
 }
 
-// generate records a random log of a version: every fifth of the catalog, the others of a stream, and the last ones of MQTT sessions.
+// generate records a random log of a version: every fifth of the catalog, and the others of a stream. The logs from firstMQTTRecording on
+// are of MQTT sessions, and those from firstRareRecording on are of streams with rare options.
 func generate(t *testing.T, seed uint64, v rules.Version, r release) *recording {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(v))), version: v, release: r, now: 1e18, consumers: map[string]object{}}
 	g.wrongClock = v.Has(rules.ClockCorrections) && seed%2 == 0
-	if seed >= firstMQTTRecording {
+	g.rare = seed >= firstRareRecording
+	for g.rare && g.config == nil {
+		g.config = g.rareStream(seed)
+	}
+	if seed >= firstMQTTRecording && !g.rare {
 		g.mqttBatches = []mqtt.Batch{{Server: 1, Epoch: 1, First: 1}, {Server: 2, Epoch: 1, First: 1}}
 		g.config = r.Stream([]byte(`{"name":"S"}`), nil)
 	}
@@ -217,6 +225,9 @@ func (g *generator) changeConfig(o object) {
 		o["discard"] = pick(g, "old", "new")
 		o["discard_new_per_subject"] = o["discard"] == "new" && !g.oneIn(3)
 	}
+	if g.rare {
+		g.changeRareStreamOptions(o)
+	}
 }
 
 // streamCommand returns a command, or none if the one that it drew is not possible.
@@ -326,6 +337,8 @@ func (g *generator) store() command.Command {
 		}
 		c.Kind = command.CopySource
 		c.Origin = command.Origin{Source: []byte(name), Incarnation: at.Incarnation, After: at.Through, Seq: at.Through + 1, Time: g.now}
+	case config.KeepsTTL() && g.oneIn(2):
+		return g.renewal()
 	case config.AllowAtomic && g.oneIn(3):
 		members := command.AppendMember(nil, c.Subject, c.Header, nil)
 		for range g.IntN(4) {
@@ -352,6 +365,9 @@ func (g *generator) consumerConfig(name string) []byte {
 		if g.version.Has(rules.LocalConsumers) && o["ack_policy"] == "none" && g.oneIn(2) {
 			o["durable_name"], o["mem_storage"] = "", true
 		}
+		if g.rare {
+			g.addRareConsumerOptions(o)
+		}
 		g.consumers[name] = o
 	}
 	if o["deliver_subject"] != nil {
@@ -369,6 +385,9 @@ func (g *generator) consumerConfig(name string) []byte {
 		o["metadata"] = extensions
 	}
 	g.maybe(20, o, "pause_until", time.Unix(0, g.now+2e9).UTC(), nil)
+	if g.rare {
+		g.changeRareConsumerOptions(o)
+	}
 	return g.release.Consumer(jsapi.AppendJSON(nil, o), parseConfig(g.config).Restored().AppendJSON(nil))
 }
 
