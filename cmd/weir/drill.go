@@ -64,7 +64,8 @@ func upgradeDrillCommand() *cobra.Command {
 		Short: "Upgrade servers of the previous release under load, and roll back",
 		Long: "Starts one server of the previous release, and later a cluster of three. It replaces each server three times: by this binary\n" +
 			"pinned to the old cluster version, by the previous release again, and by this binary without the pin. The exit code is 1 if a\n" +
-			"request fails, a message is lost, or a publish waits a second longer than in a rolling restart without an upgrade.",
+			"request fails, a message is lost, or a publish waits a second longer than in a rolling restart without an upgrade.\n" +
+			"If both releases have the same cluster version, no pin is used.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Previous == "" {

@@ -14,8 +14,9 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 5a72a130, can read. It uses that release's numbers and none of today's constants, so that
-// a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
+// This file describes what the simulator's previous release can read. That is 5a72a130, the last release whose newest version is
+// rules.Previous. The file uses that release's numbers and none of today's constants, so that a new kind or layout counts as too new without
+// anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
 

@@ -49,6 +49,9 @@ type upgrade struct {
 // waitsForAnswersSince is the cluster version of the first release whose servers wait for all answers to their clients before they exit.
 const waitsForAnswersSince = 9
 
+// raises reports whether the upgrade activates a new cluster version. If it does not, the way back has to stay open without a pin.
+func (u *upgrade) raises() bool { return u.previous.newest < u.next.newest }
+
 // exitsEarly implements traffic.exitsEarly for the cluster.
 func (u *upgrade) exitsEarly(server string) bool {
 	_, runsPrevious := u.outdated.Load(server)
@@ -57,7 +60,7 @@ func (u *upgrade) exitsEarly(server string) bool {
 
 // Upgrade does what the manual tells operators, first to a single server and then to three under load: it tries the next release with the
 // version held, goes back to the previous one, and upgrades for good. Nothing that was acknowledged may be lost, servers of both releases
-// have to be healthy side by side, and afterwards the previous release has to be turned away.
+// have to be healthy side by side, and afterwards the previous release has to be turned away, unless it knows the same cluster version.
 func Upgrade(ctx context.Context, o UpgradeOptions) (*Report, error) {
 	previous, err := o.previousRelease(ctx)
 	if err != nil {
@@ -67,6 +70,9 @@ func Upgrade(ctx context.Context, o UpgradeOptions) (*Report, error) {
 		previous: previous,
 		held:     release{binary: o.Binary, settings: fmt.Sprintf("hold_version: %d", previous.newest), newest: previous.newest, reports: true},
 		next:     release{binary: o.Binary, newest: rules.Latest, reports: true},
+	}
+	if !u.raises() {
+		u.held = u.next
 	}
 
 	o.Binary = o.Previous
@@ -112,8 +118,8 @@ func (o *UpgradeOptions) previousRelease(ctx context.Context) (release, error) {
 			return release{}, fmt.Errorf("%s -v prints %q: %w", o.Previous, line, err)
 		}
 	}
-	if previous.newest >= rules.Latest {
-		return release{}, fmt.Errorf("%s knows cluster version %d; --previous needs a release from before version %d", o.Previous, previous.newest, rules.Latest)
+	if previous.newest > rules.Latest {
+		return release{}, fmt.Errorf("%s knows cluster version %d; --previous needs a release of version %d or earlier", o.Previous, previous.newest, rules.Latest)
 	}
 	return previous, nil
 }
@@ -142,6 +148,11 @@ func (u *upgrade) single(ctx context.Context, r *run) error {
 			return err
 		}
 	}
+	if !u.raises() {
+		r.say("single server: went forth and back without a pin, because both releases have version %d", u.next.newest)
+		return nil
+	}
+
 	if err := s.Configure(u.next.settings); err != nil {
 		return err
 	}
@@ -172,10 +183,14 @@ func (u *upgrade) cluster(ctx context.Context, r *run) error {
 	if err != nil {
 		return err
 	}
+	trial := "upgrade with the version held"
+	if !u.raises() {
+		trial = "trial upgrade"
+	}
 	for _, phase := range []struct {
 		name string
 		to   release
-	}{{"upgrade with the version held", u.held}, {"going back", u.previous}, {"upgrade", u.next}} {
+	}{{trial, u.held}, {"going back", u.previous}, {"upgrade", u.next}} {
 		slowest, err := u.roll(ctx, r, data, phase.name, phase.to)
 		if err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
@@ -184,8 +199,10 @@ func (u *upgrade) cluster(ctx context.Context, r *run) error {
 			r.report.Late = append(r.report.Late, fmt.Sprintf("%s: a publish waited %v, in a restart %v", phase.name, slowest, usual))
 		}
 	}
-	if err := u.turnsAway(ctx, r, r.cluster.Servers[0]); err != nil {
-		return err
+	if u.raises() {
+		if err := u.turnsAway(ctx, r, r.cluster.Servers[0]); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(checkLogs(r.cluster), data.verify(ctx))
 }
