@@ -14,6 +14,7 @@ import (
 
 const programHelp = `With a PROGRAM, your program is the only client. It finds the servers in NATS_URL, and the faults aim at the streams that it creates.
 After --duration all faults are healed. The run ends when the program does, and with its exit code. See "weir help testing-applications".
+The fault lose-message breaks a connection of the program at a PubAck or an ack, which is lost. It is not part of "--faults all".
 
 `
 

@@ -12,7 +12,7 @@ import (
 	"weir/node/config/spelling"
 )
 
-// The names that stand for every kind of fault, and for no fault.
+// The names that stand for all of Kinds, and for no fault.
 const (
 	allFaults = "all"
 	noFaults  = "none"
@@ -36,7 +36,7 @@ func Select(names []string) (faults, warnings []string, err error) {
 		switch name := strings.ReplaceAll(strings.TrimSpace(typed), "_", "-"); {
 		case name == allFaults:
 			faults = append(faults, Kinds()...)
-		case name == noFaults, slices.Contains(Kinds(), name):
+		case name == noFaults, name == LoseMessage, slices.Contains(Kinds(), name):
 			faults = append(faults, name)
 		case name == faultsOff:
 			faults = append(faults, noFaults)
@@ -55,17 +55,17 @@ func Select(names []string) (faults, warnings []string, err error) {
 
 // advice says what to type instead of an unknown name.
 func advice(name string) string {
-	known := slices.Concat(Kinds(), slices.Sorted(maps.Keys(synonyms)), []string{allFaults, noFaults})
+	known := slices.Concat(Kinds(), slices.Sorted(maps.Keys(synonyms)), []string{LoseMessage, allFaults, noFaults})
 	if meant := spelling.Closest(strings.ToLower(name), known); meant != "" {
 		return fmt.Sprintf("did you mean %s?", meant)
 	}
-	return "there are " + strings.Join(Kinds(), ", ")
+	return "there are " + strings.Join(append(Kinds(), LoseMessage), ", ")
 }
 
 // Missed reports whether a run was to inject faults, and none of its events succeeded. The run may have been too short, or its cluster
 // may not allow the faults.
 func (o *Options) Missed(events []Event) bool {
-	wanted := slices.ContainsFunc(Kinds(), o.Wants)
+	wanted := slices.ContainsFunc(Kinds(), o.Wants) || o.Wants(LoseMessage)
 	injected := slices.ContainsFunc(events, func(e Event) bool { return e.Error == "" })
 	return wanted && !injected
 }

@@ -25,7 +25,7 @@ import (
 type Options struct {
 	// Seed determines the schedule.
 	Seed uint64
-	// Faults names the Kinds to draw from; empty means all but ThinLink and HungDisk.
+	// Faults names the Kinds to draw from; empty means all but ThinLink and HungDisk. It may also name LoseMessage.
 	Faults []string
 	// Quiet is the mean time between the end of a fault and the next one, Hold the mean duration of a fault.
 	Quiet, Hold time.Duration
@@ -33,6 +33,8 @@ type Options struct {
 	LinkRate int
 	// Attack is a command that calls noisy.Run. Without one, Hostile faults are skipped.
 	Attack []string
+	// Proxies carry the connections of the clients. Set them if, and only if, Faults names LoseMessage.
+	Proxies *testbed.LossyProxies
 }
 
 // DefaultLinkRate is 2 Mbit/s.
@@ -119,6 +121,7 @@ type Nemesis struct {
 	observer Observer
 	seed     uint64
 	attacker []string
+	proxies  *testbed.LossyProxies
 	linkRate int
 	breaks   schedule
 	asks     schedule
@@ -133,7 +136,7 @@ type Nemesis struct {
 
 // New returns a nemesis for the cluster.
 func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observer) *Nemesis {
-	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack}
+	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack, proxies: o.Proxies}
 	n.linkRate = cmp.Or(o.LinkRate, DefaultLinkRate)
 	n.breaks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 1)), quiet: o.Quiet, hold: o.Hold}
 	n.asks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 2)), quiet: askEvery * o.Quiet, hold: o.Hold}
@@ -158,12 +161,12 @@ const askEvery = 3
 func (o *Options) Wants(kind string) bool {
 	if len(o.Faults) == 0 {
 		// One more kind in the default would change the schedule of every seed.
-		return kind != ThinLink && kind != HungDisk
+		return kind != ThinLink && kind != HungDisk && kind != LoseMessage
 	}
 	return slices.Contains(o.Faults, kind)
 }
 
-// Kinds are the names of all kinds of faults.
+// Kinds are the names of all kinds of faults that hit servers.
 func Kinds() []string {
 	var names []string
 	for _, k := range kinds {
@@ -175,8 +178,7 @@ func Kinds() []string {
 // draw makes up the next fault.
 func (s *schedule) draw() (kind, fault) {
 	roll := s.rng.IntN(s.weight)
-	spread := func(mean time.Duration) time.Duration { return mean/2 + time.Duration(s.rng.Int64N(int64(mean)+1)) }
-	f := fault{quiet: spread(s.quiet), hold: spread(s.hold), at: s.rng.Uint64()}
+	f := fault{quiet: spread(s.rng, s.quiet), hold: spread(s.rng, s.hold), at: s.rng.Uint64()}
 	for _, k := range s.kinds {
 		if roll -= k.weight; roll < 0 {
 			f.kind = k.name
@@ -184,6 +186,11 @@ func (s *schedule) draw() (kind, fault) {
 		}
 	}
 	panic("nemesis: the weights do not add up")
+}
+
+// spread draws a time between a half and one and a half times the mean.
+func spread(rng *rand.Rand, mean time.Duration) time.Duration {
+	return mean/2 + time.Duration(rng.Int64N(int64(mean)+1))
 }
 
 // Run injects faults until ctx ends, then heals the cluster and returns what happened. Call it once.
@@ -197,8 +204,12 @@ func (n *Nemesis) Run(ctx context.Context) (events []Event, err error) {
 	}
 	defer n.system.Conn.Close()
 	n.observer.Changed(true, "nothing")
-	var asking sync.WaitGroup
-	asking.Go(func() {
+	var background sync.WaitGroup
+	if n.proxies != nil {
+		background.Go(func() { n.loseMessages(ctx, testbed.PubAck, rand.New(rand.NewPCG(n.seed, 3))) })
+		background.Go(func() { n.loseMessages(ctx, testbed.Ack, rand.New(rand.NewPCG(n.seed, 4))) })
+	}
+	background.Go(func() {
 		for n.asks.weight > 0 {
 			k, f := n.asks.draw()
 			if !testbed.Sleep(ctx, f.quiet) {
@@ -218,7 +229,7 @@ func (n *Nemesis) Run(ctx context.Context) (events []Event, err error) {
 		n.one(ctx, k, f)
 	}
 	<-ctx.Done()
-	asking.Wait()
+	background.Wait()
 	n.observer.Logf("everything heals")
 	if err := n.cluster.Heal(); err != nil {
 		n.observer.Failed(fmt.Errorf("heal: %w", err))
@@ -253,6 +264,10 @@ func (n *Nemesis) one(ctx context.Context, k kind, f fault) {
 		e.Error = err.Error()
 		n.observer.Logf("%s %s: %v", k.name, what, err)
 	}
+	n.record(e)
+}
+
+func (n *Nemesis) record(e Event) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.events = append(n.events, e)
