@@ -59,6 +59,8 @@ type Permissions struct {
 	subscribeAllow, subscribeDeny []rule
 	publishesAll, subscribesAll   bool
 	reads                         *readrules.Rules
+	// hidesLogins is set in the account of a callout service, for everybody but that service.
+	hidesLogins bool
 }
 
 // NewPermissions checks the entries and returns the permissions.
@@ -137,7 +139,7 @@ func (p *Permissions) MayPublish(to []byte) bool {
 
 // Denies reports whether a publish deny rule matches the subject.
 func (p *Permissions) Denies(to []byte) bool {
-	return slices.ContainsFunc(p.publishDeny, func(r rule) bool { return subject.Matches(to, r.pattern) })
+	return p.HidesLogin(to) || slices.ContainsFunc(p.publishDeny, func(r rule) bool { return subject.Matches(to, r.pattern) })
 }
 
 // MayPublishAll reports whether messages may be published to every subject that matches the pattern.

@@ -21,7 +21,7 @@ import (
 // CalloutTimeoutDefault bounds an auth callout if no authorization timeout is configured.
 const CalloutTimeoutDefault = 2 * time.Second
 
-var errCalloutLate = errors.New("authorization callout: no answer in time")
+var errCalloutLate = errors.New("authorization callout: no answer in time; check that the service runs, and logs in as one of auth_users")
 
 // delegate completes an authentication by auth callout, if the configuration requires one. In operator mode it returns the account in which
 // the service places the client, otherwise "".
