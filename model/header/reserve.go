@@ -3,6 +3,8 @@ package header
 import (
 	"bytes"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Without prepares a client's header for fields that only the server may set. No client library finds a field with one of the names in the
@@ -39,6 +41,33 @@ func Without(hdr []byte, names ...string) []byte {
 		return nil
 	}
 	return AppendEnd(kept)
+}
+
+// Mentions counts the places at which some client library might find a field of the name: the name in any case, before a colon. It is much
+// faster than Without. The name must end with a letter.
+func Mentions(hdr []byte, name string) (count int) {
+	const lowerCase = 0x20
+	for from := len(name); from < len(hdr); from++ {
+		colon := bytes.IndexByte(hdr[from:], ':')
+		if colon < 0 {
+			break
+		}
+		from += colon
+
+		last := hdr[from-1]
+		isVisible := last > ' ' && last < utf8.RuneSelf
+		if isVisible && last|lowerCase != name[len(name)-1]|lowerCase {
+			continue
+		}
+		before := hdr[:from]
+		if !isVisible {
+			before = bytes.TrimRightFunc(before, unicode.IsSpace)
+		}
+		if len(before) >= len(name) && bytes.EqualFold(before[len(before)-len(name):], []byte(name)) {
+			count++
+		}
+	}
+	return count
 }
 
 func breaksLine(text []byte) bool {

@@ -69,7 +69,10 @@ func start() (*host, *Router) {
 const publish = "PUB a 1\r\nx\r\n"
 
 func TestRoutingStopsAtTheFirstOperationForTheEngine(t *testing.T) {
-	for _, op := range []string{"PING\r\n", "PUB stream 0\r\n\r\n", "PUB nobody reply 0\r\n\r\n"} {
+	for _, op := range []string{
+		"PING\r\n", "PUB stream 0\r\n\r\n", "PUB nobody reply 0\r\n\r\n", "PUB a $JS.API.INFO 0\r\n\r\n",
+		"HPUB a 38 38\r\nNATS/1.0\r\nNats-Consumer-Stalled: b\r\n\r\n\r\n",
+	} {
 		h, r := start()
 		h.connect(t, "SUB a 1\r\n")
 		h.table.Subscribe(&subs.Sub{Receiver: bridge.StreamReceiver{}, Pattern: "stream", Home: true})

@@ -173,6 +173,9 @@ func (r *router) routeToGroup(members []*Sub, m *Message) bool {
 // relayHome passes m to Relay if all servers agree that one stream is its only Home receiver. Choosing a server for each message would let
 // messages overtake each other when the leader changes. The relay does not continue traces.
 func (r *router) relayHome(remotes []*Sub, m *Message) bool {
+	if m.ShowsLogin() {
+		return false // the leader would store a relayed message without looking at it
+	}
 	stream := remotes[0].remote.stream
 	differs := func(s *Sub) bool { return s.remote.stream != stream }
 	return stream != 0 && r.Relay != nil && m.Trace == nil && !slices.ContainsFunc(remotes, differs) && r.Relay(stream, m)

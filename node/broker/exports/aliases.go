@@ -1,0 +1,80 @@
+package exports
+
+import (
+	"weir/model/jsapi"
+	"weir/model/subject"
+	"weir/node/broker/subs"
+)
+
+// AliasesRequest reports whether the mappings of an account, which may be nil, or its service imports can turn a subject into a request.
+// An account that imports the JetStream API of another one under a prefix is the usual example.
+func (s *Services) AliasesRequest(account *subs.Table, mappings *Mappings, to []byte) bool {
+	search := aliasSearch{services: s}
+	return search.published(account, mappings, to)
+}
+
+// aliasSearch follows a subject along every path that a message could take.
+type aliasSearch struct {
+	services  *Services
+	crossings int
+}
+
+func (a *aliasSearch) published(account *subs.Table, mappings *Mappings, to []byte) bool {
+	for _, mapped := range mappings.destinations(to) {
+		if a.routed(account, mapped) {
+			return true
+		}
+	}
+	return a.routed(account, to)
+}
+
+func (a *aliasSearch) routed(account *subs.Table, to []byte) bool {
+	if jsapi.IsRequest(to) {
+		return true
+	}
+	for _, v := range a.services.importsOf(account, to) {
+		a.crossings++
+		if a.crossings > CrossingsMax {
+			return false // mappings can close a cycle, which a message does not follow either
+		}
+		if a.published(v.Routes, v.Mappings, v.names.AppendThere(nil, to)) {
+			return true
+		}
+	}
+	return false
+}
+
+// importsOf returns the service imports of an account that take a subject.
+func (s *Services) importsOf(account *subs.Table, to []byte) (found []*service) {
+	if len(s.imports[account]) == 0 {
+		return nil
+	}
+	for _, sub := range account.Internal(to) {
+		if v, isImport := sub.Receiver.(*service); isImport {
+			found = append(found, v)
+		}
+	}
+	return found
+}
+
+// destinations returns all subjects among which Append chooses, apart from the unchanged one. The receiver may be nil.
+func (m *Mappings) destinations(literal []byte) (all [][]byte) {
+	if m == nil {
+		return nil
+	}
+	for i := range m.list {
+		if !subject.Matches(literal, m.list[i].pattern) {
+			continue
+		}
+		for _, s := range m.list[i].destinations {
+			if s.to == nil {
+				continue
+			}
+			if to, mapped := s.to.Append(nil, literal, 0); mapped && len(to) > 0 {
+				all = append(all, to)
+			}
+		}
+		break
+	}
+	return all
+}

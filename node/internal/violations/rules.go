@@ -1,0 +1,24 @@
+package violations
+
+import "fmt"
+
+// Rule is a rule of access that holds whatever the permissions say. Its text is for the log, and gives the reason and the remedy.
+type Rule string
+
+// The rules.
+const (
+	ReplyIsRequest Rule = "a reply subject or response topic must not lead to a request, because the response would run with the rights " +
+		"of the responder; let the requester use an inbox, and make that request itself"
+	DestinationIsRequest Rule = "the destination of a consumer, of republish or of a snapshot must not be a request, because it would run " +
+		"with the rights of the server; choose another destination"
+	ForgedHeartbeat Rule = "only a consumer's heartbeat may have the header field Nats-Consumer-Stalled, because client libraries publish " +
+		"to the subject in it; let the publisher use another name for its field"
+	LoginIsSecret Rule = "a login that is not encrypted is neither stored in a stream nor exported, because it shows credentials; set xkey " +
+		"for the authorization callout, or narrow the subjects of the stream or export"
+	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
+)
+
+// Withheld returns the line for a rule that has removed something from the traffic of an account.
+func Withheld(rule Rule, account, subject string) string {
+	return fmt.Sprintf("Access Violation - Account %.256q - Subject %.256q - %s (logged once an hour)", account, subject, rule)
+}
