@@ -30,6 +30,8 @@ func (f *failover) loseMajority() (end func()) {
 func TestPullsInAnOutage(t *testing.T) {
 	const unserved = " Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0"
 	ended := []string{"409 Batch Completed" + unserved, "408 Request Timeout Nats-Pending-Messages: 0 Nats-Pending-Bytes: 0"}
+	const singlePull = `{"batch":1,"expires":60000000000,"idle_heartbeat":5000000000}`
+	const singleCompleted = "409 Batch Completed Nats-Pending-Messages: 1 Nats-Pending-Bytes: 0"
 	for _, c := range []struct {
 		name string
 		// before and during are the bodies of pull requests. then is done when the outage has lasted.
@@ -69,6 +71,16 @@ func TestPullsInAnOutage(t *testing.T) {
 			name: "followed by a request for info", before: pullWithHeartbeats, lasts: 19 * time.Second,
 			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
 			wantAfter: ended,
+		},
+		{
+			name: "single, followed by a request for info", before: singlePull, lasts: 19 * time.Second,
+			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
+			wantAfter: []string{singleCompleted},
+		},
+		{
+			name: "single, followed by a request about another consumer", before: singlePull, lasts: 19 * time.Second,
+			then:      func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.other", "unheard", "") },
+			wantAfter: []string{singleCompleted, ended[1]},
 		},
 		{name: "unsubscribed", before: pullWithHeartbeats, then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") }},
 	} {

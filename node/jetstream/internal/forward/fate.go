@@ -48,6 +48,7 @@ const (
 	fateResume    fate = "goes to the leader"
 	fateRefuse    fate = "gets no responders"
 	fateTimeOut   fate = "ends with a timeout"
+	fateComplete  fate = "ends with an error"
 	fateEndLapsed fate = "ends with an error and a timeout"
 )
 
@@ -58,8 +59,10 @@ type suspendedPull struct {
 	askedAt, lapsesAt, expiresAt int64
 	// outageAt is suspension.beganAt.
 	outageAt int64
-	// workerPulledAt is when its connection has last pulled from the same consumer.
-	workerPulledAt int64
+	// workerPulledAt is when its connection has last pulled from the same consumer, and workerInfoAt when it has asked for its info.
+	workerPulledAt, workerInfoAt int64
+	// single says that it is owed one message.
+	single bool
 	// indirect says that the client's next request may take another way, and not be seen here.
 	indirect bool
 	// disconnected says that its connection has closed, and unsubscribed that nobody listens on its inbox.
@@ -80,6 +83,11 @@ func (p suspendedPull) fate(now int64, served bool) fate {
 		return fateRefuse
 	case lapsed && now-p.lapsesAt < int64(p.writeOffTime()):
 		return fateWait
+	case lapsed && p.single && p.workerInfoAt >= p.lapsesAt:
+		// consume of nats.js asks for the info after missed heartbeats, and later pulls by itself. A timeout would wake it sooner, but it
+		// would keep both requests for good. A worker that takes one job at a time would then always hold a second job, for which nobody
+		// reports progress, and which so runs twice.
+		return fateComplete
 	case lapsed:
 		return fateEndLapsed
 	case expired:
