@@ -12,14 +12,16 @@ func _() {
 	_ = x[fetching-1]
 	_ = x[watching-2]
 	_ = x[getting-3]
+	_ = x[listing-4]
+	_ = x[paging-5]
 }
 
-const _readStyle_name = "pullingfetchingwatchinggetting"
+const _readStyle_name = "pullingfetchingwatchinggettinglistingpaging"
 
-var _readStyle_index = [...]uint8{0, 7, 15, 23, 30}
+var _readStyle_index = [...]uint8{0, 7, 15, 23, 30, 37, 43}
 
 func (i readStyle) String() string {
-	if i < 0 || i > 3 {
+	if i < 0 || i > 5 {
 		return "readStyle(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := int64(i) - 0

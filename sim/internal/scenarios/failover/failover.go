@@ -4,7 +4,8 @@
 // There are clients on every server, behind a leaf node, and in an account that imports the stream. None of them ever repeats a request.
 // While its server and a majority stay up, a client must notice nothing but the election: each publish, pull request, ack and read is
 // answered once, without an error, and within answerBound of the election. service.go has the exceptions. And if all workers of a consumer are
-// on one such server, none of its messages may come late (teams.go). An ordered consumer goes on without a gap (ordered.go).
+// on one such server, none of its messages may come late (teams.go). An ordered consumer goes on without a gap (ordered.go),
+// also in the middle of a list of keys (lists.go).
 //
 // Under any fault, no request is answered twice, no pull request gets more than it has asked for, publishes are stored at most once and in
 // order, and no ack affects a later delivery or a consumer that was reset.

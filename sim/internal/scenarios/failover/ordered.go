@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
@@ -25,10 +26,16 @@ const (
 	// getting reads a few stored messages through a push consumer, and deletes it. That is how an object is read. Most of these consumers
 	// end before they are recorded.
 	getting
+	// listing reads the last message of each subject and a few updates through a push consumer, and deletes it. That is how keys are listed.
+	// It subscribes only when it has the response, so that a strike can fall between the response and the few messages.
+	listing
+	// paging reads the same through a pull consumer, one message at a time.
+	paging
 )
 
 // orderedReader reads the stream through ordered consumers. The stream removes nothing, so consecutive consumer sequences must have
-// consecutive stream sequences, whatever happens. While its server stays up, the reader also sees no gap, and never waits for long.
+// consecutive stream sequences, except within a list of keys. While its server stays up, the reader also sees no gap, and never waits for
+// long.
 type orderedReader struct {
 	*client
 	style readStyle
@@ -44,6 +51,7 @@ type orderedReader struct {
 	unseen bool
 	// delivered and last are the consumer sequence and the stream sequence of the last message. A get ends at the stream sequence end.
 	delivered, last, end uint64
+	list                 keyList
 	// owed is the number of messages that its pull requests have yet to bring.
 	owed int
 	// progressAt is the last time at which it has got a message, or has had nothing to wait for. It does nothing before nextAt.
@@ -60,9 +68,9 @@ const (
 
 // addOrderedReaders gives a client its readers.
 func (c *client) addOrderedReaders() {
-	styles := []readStyle{keyed.Pick(c.rand, pulling, pulling, fetching)}
+	styles := []readStyle{keyed.Pick(c.rand, pulling, pulling, fetching, paging)}
 	if c.api != importedAPI { // the partner imports no deliver subject
-		styles = append(styles, keyed.Pick(c.rand, getting, getting, watching))
+		styles = append(styles, keyed.Pick(c.rand, getting, getting, watching, listing))
 	}
 	for _, style := range styles {
 		if c.rand.Chance(600) {
@@ -75,7 +83,9 @@ func (o *orderedReader) String() string {
 	return fmt.Sprintf("the ordered consumer %s, which %s asked for at %v,", o.consumer, o.name, o.askedAt)
 }
 
-func (o *orderedReader) pushed() bool { return o.style == watching || o.style == getting }
+func (o *orderedReader) pushed() bool {
+	return o.style == watching || o.style == getting || o.style == listing
+}
 
 // behind reports whether the reader is still to get a message that was acknowledged.
 func (o *orderedReader) behind() bool {
@@ -97,10 +107,16 @@ func (o *orderedReader) act() {
 	case o.ofStream.overdue(o.server, o.progressAt):
 		o.startOver(unanswered, "has delivered nothing after sequence %d since %v", o.last, o.progressAt)
 	case o.created && (o.style == pulling && o.owed < orderedBatch*3/4 || o.style == fetching && o.owed == 0):
-		body := terms{Batch: orderedBatch - o.owed, Expires: time.Hour, Heartbeat: orderedHeartbeat}
-		o.owed = orderedBatch
-		o.conn.PublishRequest(o.api+"CONSUMER.MSG.NEXT."+o.stream+"."+o.consumer, o.inbox, []byte(body.String()))
+		o.request(orderedBatch - o.owed)
+	case o.created && o.style == paging && o.owed == 0:
+		o.request(1)
 	}
+}
+
+func (o *orderedReader) request(batch int) {
+	body := terms{Batch: batch, Expires: time.Hour, Heartbeat: orderedHeartbeat}
+	o.owed += batch
+	o.conn.PublishRequest(o.api+"CONSUMER.MSG.NEXT."+o.stream+"."+o.consumer, o.inbox, []byte(body.String()))
 }
 
 func (o *orderedReader) noteLossDuringCreation() {
@@ -109,7 +125,7 @@ func (o *orderedReader) noteLossDuringCreation() {
 	}
 }
 
-// create asks for a consumer that begins after the last message, or for that of the next get.
+// create asks for a consumer that begins after the last message, or for that of the next get or list.
 func (o *orderedReader) create() {
 	if o.style == getting && o.last >= o.end {
 		o.end = o.newestStored.ackedSeq
@@ -118,19 +134,23 @@ func (o *orderedReader) create() {
 		o.end += uint64(o.rand.Below(objectChunks))
 	}
 
+	start := fmt.Sprintf(`"deliver_policy":"by_start_sequence","opt_start_seq":%d`, o.last+1)
+	if o.lists() {
+		start = `"deliver_policy":"last_per_subject"`
+		o.last, o.end, o.list = 0, math.MaxUint64, keyList{acked: o.newestStored.ackedSeq}
+	}
+
 	o.orderedConsumers++
 	name := fmt.Sprint("ordered", o.orderedConsumers)
 	o.consumer, o.askedAt, o.progressAt = name, o.Now(), o.Now()
 	o.created, o.unseen, o.delivered, o.owed = false, false, 0, 0
 	o.inbox = o.conn.Inbox() + "read." + name
-	o.unsubscribe = o.conn.Subscribe(o.inbox, "", func(m *sites.Message) {
-		if o.consumer == name {
-			o.receive(m)
-		}
-	})
+	o.unsubscribe = func() {}
+	if !o.lists() {
+		o.listen()
+	}
 
-	config := fmt.Sprintf(`"ack_policy":"none","mem_storage":true,"num_replicas":1,"inactive_threshold":%d,`, patience) +
-		fmt.Sprintf(`"deliver_policy":"by_start_sequence","opt_start_seq":%d`, o.last+1)
+	config := fmt.Sprintf(`"ack_policy":"none","mem_storage":true,"num_replicas":1,"inactive_threshold":%d,`, patience) + start
 	if o.pushed() {
 		config += fmt.Sprintf(`,"deliver_subject":%q,"flow_control":true,"idle_heartbeat":%d`, o.inbox, orderedHeartbeat)
 	}
@@ -140,9 +160,23 @@ func (o *orderedReader) create() {
 		switch {
 		case o.consumer != name:
 		case response.Status(m.Header) == 0 && m.Succeeded():
+			if o.lists() && !o.created {
+				o.noteLength(m)
+				o.listen()
+			}
 			o.created, o.progressAt = true, o.Now()
 		default:
 			o.startOver(failed, "is refused with %q", m)
+		}
+	})
+}
+
+// listen subscribes to the inbox of the present consumer.
+func (o *orderedReader) listen() {
+	name := o.consumer
+	o.unsubscribe = o.conn.Subscribe(o.inbox, "", func(m *sites.Message) {
+		if o.consumer == name {
+			o.receive(m)
 		}
 	})
 }
@@ -151,12 +185,12 @@ func (o *orderedReader) create() {
 // among the forms that client libraries use. Their filters match every message of the stream.
 func (o *orderedReader) creationForm() (names, fields string) {
 	all := "jobs." + o.stream + ".*"
-	switch o.orderedConsumers % 4 {
-	case 0:
+	switch form := o.orderedConsumers % 4; {
+	case form == 0 && !o.lists(): // last_per_subject needs a filter
 		return o.stream + "." + o.consumer, ""
-	case 1:
+	case form == 1:
 		return o.stream, fmt.Sprintf(`,"name":%q,"filter_subjects":[%q]`, o.consumer, all)
-	case 2:
+	case form == 2:
 		return o.stream + "." + o.consumer + "." + all, fmt.Sprintf(`,"filter_subject":%q`, all)
 	default:
 		return o.stream, fmt.Sprintf(`,"name":%q,"filter_subjects":[%q,"unused"]`, o.consumer, all)
@@ -172,16 +206,19 @@ func (o *orderedReader) receive(m *sites.Message) {
 		o.startOver(readerGap, "makes delivery %d after %d", d.ConsumerSeq, o.delivered)
 	case d.StreamSeq <= o.last:
 		o.Fail("reader-order", "%v delivers sequence %d after %d, without a gap", o, d.StreamSeq, o.last)
-	case d.StreamSeq > o.last+1:
+	case d.StreamSeq > o.last+1 && !o.inList():
 		o.Fail("reader-skipped", "%v delivers sequence %d after %d, without a gap", o, d.StreamSeq, o.last)
 	default:
+		if o.inList() {
+			o.checkListed(m.Subject, d.StreamSeq)
+		}
 		o.delivered, o.last, o.progressAt = d.ConsumerSeq, d.StreamSeq, o.Now()
 		o.owed--
 		if o.style == fetching && o.owed == 0 {
 			o.nextAt = o.Now() + o.millis(0, 100)
 			o.progressAt = o.nextAt
 		}
-		if o.style == getting && o.last >= o.end {
+		if (o.style == getting || o.lists()) && o.last >= o.end {
 			o.leave()
 		}
 	}
