@@ -8,7 +8,7 @@ import (
 )
 
 // keyList is the start of a last_per_subject consumer. A client library takes as many messages for the list of keys as were pending at the
-// consumer's creation. So a subject that comes twice among those messages pushes another subject out of the list.
+// consumer's creation. So an old value among those messages pushes another subject out of the list.
 type keyList struct {
 	// acked is the highest sequence that was acknowledged before the consumer was asked for.
 	acked uint64
@@ -40,7 +40,9 @@ func (o *orderedReader) inList() bool { return o.lists() && len(o.list.subjects)
 // checkListed checks the next message of a list, which has the sequence seq.
 func (o *orderedReader) checkListed(subject string, seq uint64) {
 	l := &o.list
-	if slices.Contains(l.subjects, subject) {
+	// A creation that is repeated after a failover can find its consumer, and then counts the updates since the first attempt too.
+	mayBeUpdate := seq > l.acked && seq == o.last+1
+	if slices.Contains(l.subjects, subject) && !mayBeUpdate {
 		o.Fail("list-cut", "%v delivers %s twice among its %d initial values", o, subject, l.length)
 	}
 	l.subjects = append(l.subjects, subject)
