@@ -288,3 +288,13 @@ func TestAddressing(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheTimeoutOfARequestEndsTheWaitForItsAnswer(t *testing.T) {
+	transport, err := newTransport(true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if transport.ResponseHeaderTimeout != 0 {
+		t.Errorf("the transport gives up after %v", transport.ResponseHeaderTimeout)
+	}
+}
