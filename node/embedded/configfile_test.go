@@ -3,6 +3,7 @@
 package embedded
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -23,6 +24,22 @@ func TestIncludesMayNotFormACycle(t *testing.T) {
 		writeFile(t, "server.conf", text)
 		if err := p.reload(); (err != nil) != cycle || cycle && !strings.Contains(err.Error(), "includes itself") {
 			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestOversizedFilesAreNotRead(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, "outer.conf", "include huge")
+	writeFile(t, "huge", "")
+	if err := os.Truncate("huge", configFileBytesMax+1); err != nil {
+		t.Fatal(err)
+	}
+
+	_, named := readText("huge")
+	for _, err := range []error{(&settings{file: "huge"}).readFile(), (&settings{file: "outer.conf"}).readFile(), named} {
+		if err == nil || !strings.Contains(err.Error(), "at most 256 MiB") {
+			t.Errorf("got %v, want the limit", err)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func Main(o Options, stdout io.Writer) int {
 		o.HTML, o.Trace, o.Save, o.WritePlan = "", "", "", ""
 	}
 	if o.Plan != "" && !o.loadQuestion(stdout) {
-		return 2
+		return notRun(o.Plan)
 	}
 	if o.Plant != "" {
 		return planted(&o, stdout)
