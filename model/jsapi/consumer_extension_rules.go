@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -26,22 +27,61 @@ func (c *ConsumerConfig) checkExtensions(stream *StreamConfig, _ *Limits) *Error
 
 // extensionProblem says what is wrong with one option, or returns "".
 func extensionProblem(c *ConsumerConfig, stream *StreamConfig, key string) string {
-	known := []string{MetadataDeadLetter, MetadataSubjectOrder, MetadataNakBackOff}
-	switch value := c.Metadata[key]; {
-	case !slices.Contains(known, key):
+	i := slices.IndexFunc(ConsumerExtensions, func(e ConsumerExtension) bool { return e.Key == key })
+	if i < 0 {
+		var known []string
+		for _, e := range ConsumerExtensions {
+			known = append(known, e.Key)
+		}
 		return "is unknown; the options are " + strings.Join(known, ", ")
-	case key != MetadataDeadLetter && value == "false":
+	}
+
+	extension, value := &ConsumerExtensions[i], c.Metadata[key]
+	switch {
+	case extension.Switch && value == "false":
 		return ""
 	case c.AckPolicy != AckExplicit:
 		return "requires ack policy explicit"
-	case key == MetadataDeadLetter:
-		return deadLetterProblem(c, stream)
-	case value != "true":
+	case extension.Switch && value != "true":
 		return `must be "true" or "false"`
-	case key == MetadataSubjectOrder && c.Push():
+	}
+	return extension.Problem(c, stream)
+}
+
+// RequireExtensions calls require for each option in the metadata, and returns the first error. A switch counts even if it is off, because
+// an older server rejects the keys that it does not know.
+func (c *ConsumerConfig) RequireExtensions(require func(change rules.Change, what string) *Error) *Error {
+	for _, e := range ConsumerExtensions {
+		if _, named := c.Metadata[e.Key]; !named {
+			continue
+		}
+		if err := require(e.Since, "the metadata "+e.Key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PossibleSwitches returns the keys of the switches that the consumer could turn on under a version of the rules.
+func (c *ConsumerConfig) PossibleSwitches(v rules.Version) (keys []string) {
+	for _, e := range ConsumerExtensions {
+		if e.Switch && v.Has(e.Since) && c.AckPolicy == AckExplicit && e.Problem(c, nil) == "" {
+			keys = append(keys, e.Key)
+		}
+	}
+	return keys
+}
+
+func subjectOrderProblem(c *ConsumerConfig, _ *StreamConfig) string {
+	if c.Push() {
 		// Held messages leave gaps in the consumer sequence, which push clients take for lost messages.
 		return "requires a pull consumer"
-	case key == MetadataNakBackOff && len(c.BackOff) == 0:
+	}
+	return ""
+}
+
+func nakBackOffProblem(c *ConsumerConfig, _ *StreamConfig) string {
+	if len(c.BackOff) == 0 {
 		return "requires backoff"
 	}
 	return ""

@@ -1,5 +1,7 @@
 package jsapi
 
+import "weir/model/rules"
+
 // The metadata keys that turn on Weir's own consumer options. Clients pass metadata through, so they need no support for them.
 const (
 	// ExtensionPrefix begins all of the keys. Unknown keys with this prefix are rejected.
@@ -11,6 +13,25 @@ const (
 	// MetadataNakBackOff, if "true", delays the redelivery after a plain NAK by the consumer's back-off.
 	MetadataNakBackOff = ExtensionPrefix + "nak_backoff"
 )
+
+// ConsumerExtension describes one of Weir's own consumer options. All of them require the ack policy explicit.
+type ConsumerExtension struct {
+	// Key is the key in the metadata.
+	Key string
+	// Since is the change that has introduced the option. The key is refused until that change is in force in the cluster.
+	Since rules.Change
+	// Switch is set if the value is "true" or "false". The generators of tests draw such an option without being told of it.
+	Switch bool
+	// Problem says why a consumer of a stream cannot have the option, or returns "". A switch must not depend on the stream.
+	Problem func(*ConsumerConfig, *StreamConfig) string
+}
+
+// ConsumerExtensions lists all of these options. CONTRIBUTING.md says how to add one.
+var ConsumerExtensions = []ConsumerExtension{
+	{Key: MetadataDeadLetter, Since: rules.Change(rules.V2), Problem: deadLetterProblem},
+	{Key: MetadataSubjectOrder, Since: rules.Change(rules.V2), Switch: true, Problem: subjectOrderProblem},
+	{Key: MetadataNakBackOff, Since: rules.Change(rules.V2), Switch: true, Problem: nakBackOffProblem},
+}
 
 // DeadLetterSubject returns the dead-letter subject of the consumer, or "" if it has none.
 func (c *ConsumerConfig) DeadLetterSubject() string { return c.Metadata[MetadataDeadLetter] }

@@ -100,7 +100,8 @@ func (g *generator) changeRareConsumerOptions(o object) {
 		o["filter_subject"], o["filter_subjects"] = "", pick(g, []string{"s.a", "s.b"}, []string{"s.b", "s.c", "s.d.>"}, []string{"*.a", "s.c"})
 	}
 	if o["ack_policy"] == "explicit" && g.oneIn(2) {
-		o["metadata"], o["backoff"], o["max_deliver"] = object{jsapi.MetadataNakBackOff: "true"}, []float64{2e9, 5e9}, 4
+		o["backoff"], o["max_deliver"] = []float64{2e9, 5e9}, 4
+		o["metadata"] = g.switches(o)
 	}
 	g.maybe(5, o, "description", "first", "second")
 	g.maybe(5, o, "sample_freq", "50%")
@@ -115,6 +116,19 @@ func (g *generator) changeRareConsumerOptions(o object) {
 	g.maybe(5, o, "max_batch", 2)
 	g.maybe(5, o, "max_bytes", 1000)
 	g.maybe(5, o, "max_expires", time.Second)
+}
+
+// switches draws the metadata that turns some of a consumer's extensions on.
+func (g *generator) switches(consumer object) object {
+	var config jsapi.ConsumerConfig
+	if err := jsapi.Unmarshal(jsapi.AppendJSON(nil, consumer), &config); err != nil {
+		panic(err)
+	}
+	metadata := object{}
+	for _, key := range config.PossibleSwitches(g.version) {
+		g.maybe(2, metadata, key, "true")
+	}
+	return metadata
 }
 
 // renewal returns a write with a TTL, or a compare-and-set that succeeds if the stream's last message has its subject.

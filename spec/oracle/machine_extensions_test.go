@@ -9,6 +9,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // TestExtensionsAgreeWithOracle is TestMachineAgreesWithOracle for consumers with dead letters, order per subject and NAK back-off.
@@ -29,9 +30,9 @@ func startExtensions(t *rapid.T) *machineRun {
 // drawExtensions adds options to the metadata of a consumer.
 func (r *machineRun) drawExtensions(c *jsapi.ConsumerConfig) {
 	c.AckPolicy = jsapi.AckExplicit
-	c.Metadata = map[string]string{
-		jsapi.MetadataSubjectOrder: fmt.Sprint(!c.Push() && oneOf(r.t, "order", true, true, false)),
-		jsapi.MetadataNakBackOff:   fmt.Sprint(len(c.BackOff) > 0 && oneOf(r.t, "nak backoff", true, false)),
+	c.Metadata = map[string]string{}
+	for _, key := range c.PossibleSwitches(rules.Latest) {
+		c.Metadata[key] = fmt.Sprint(oneOf(r.t, key, true, true, false))
 	}
 	if to := oneOf(r.t, "dead letters", "S.dead.letter", "S.c.b", ""); to != "" {
 		c.Metadata[jsapi.MetadataDeadLetter] = to

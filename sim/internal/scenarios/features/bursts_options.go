@@ -164,14 +164,13 @@ func (b *bursts) putConsumer(r *keyed.Rand) {
 	}
 
 	if config["ack_policy"] == "explicit" {
-		options := object{"weir.order_per_subject": fmt.Sprint(r.Chance(600))}
-		if filtered && b.kind != burstCounters && r.Chance(500) {
-			options["weir.dead_letter_subject"] = b.subjects[0] + ".dead"
-		}
 		allowsBackOff := config["max_deliver"] == -1 || config["max_deliver"] == 3
 		if allowsBackOff && r.Chance(400) {
 			config["backoff"] = []int64{b.fewSteps(r), b.fewSteps(r)}
-			options["weir.nak_backoff"] = fmt.Sprint(r.Chance(500))
+		}
+		options := drawSwitches(r, config)
+		if filtered && b.kind != burstCounters && r.Chance(500) {
+			options["weir.dead_letter_subject"] = b.subjects[0] + ".dead"
 		}
 		config["metadata"] = options
 	}

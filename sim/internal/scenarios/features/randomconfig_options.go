@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"maps"
 
+	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/sim/internal/keyed"
+	"weir/spec/assert"
 )
 
 // object is a JSON object.
@@ -91,7 +94,7 @@ func (m *randomConfig) putConsumer(r *keyed.Rand) {
 		}
 	}
 	if config["ack_policy"] == "explicit" && r.Chance(400) {
-		options := object{"weir.order_per_subject": fmt.Sprint(r.Chance(600)), "weir.nak_backoff": fmt.Sprint(config["backoff"] != nil)}
+		options := drawSwitches(r, config)
 		if filter := config["filter_subject"]; filter != nil && filter != m.spec.Name+".>" {
 			options["weir.dead_letter_subject"] = m.spec.Name + ".dead.letter"
 		}
@@ -107,4 +110,17 @@ func (m *randomConfig) putConsumer(r *keyed.Rand) {
 	m.api("CONSUMER.DURABLE.CREATE."+m.spec.Name+"."+name, map[string]any{"stream_name": m.spec.Name, "config": config}, func(json.RawMessage) {
 		m.consumers[name] = config
 	})
+}
+
+// drawSwitches returns metadata that turns on or off each extension which a consumer's configuration allows.
+func drawSwitches(r *keyed.Rand, consumer object) object {
+	var config jsapi.ConsumerConfig
+	err := jsapi.Unmarshal(jsapi.AppendJSON(nil, consumer), &config)
+	assert.True(err == nil, "a drawn configuration can be decoded")
+
+	metadata := object{}
+	for _, key := range config.PossibleSwitches(rules.Latest) {
+		metadata[key] = fmt.Sprint(r.Chance(600))
+	}
+	return metadata
 }
