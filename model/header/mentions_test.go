@@ -6,6 +6,7 @@ func TestMentionsFindsWhatAnyLibraryMight(t *testing.T) {
 	for fields, want := range map[string]int{
 		"Nats-Msg-Id: 1":                                       0,
 		"Nats-Consumer-Stalled-Not: a":                         0,
+		"X-Nats-Consumer-Stalled: a":                           0,
 		"Other: Nats-Consumer-Stalled":                         0,
 		"Nats-Consumer-Stalled: a":                             1,
 		"NATS-CONSUMER-STALLED:a":                              1,

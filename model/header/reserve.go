@@ -63,7 +63,9 @@ func Mentions(hdr []byte, name string) (count int) {
 		if !isVisible {
 			before = bytes.TrimRightFunc(before, unicode.IsSpace)
 		}
-		if len(before) >= len(name) && bytes.EqualFold(before[len(before)-len(name):], []byte(name)) {
+		start := len(before) - len(name)
+		endsLongerName := start > 0 && before[start-1] == '-'
+		if start >= 0 && !endsLongerName && bytes.EqualFold(before[start:], []byte(name)) {
 			count++
 		}
 	}

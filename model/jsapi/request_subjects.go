@@ -1,6 +1,9 @@
 package jsapi
 
-import "bytes"
+import (
+	"bytes"
+	"strings"
+)
 
 // IsRequest reports whether a server would execute a message on the subject: as a request to the JetStream API of any domain, as an ack,
 // or as a request to the system account. Whoever makes somebody else publish to such a subject borrows that publisher's rights.
@@ -34,6 +37,12 @@ func isRequest(subject []byte) bool {
 	default:
 		return !hasPrefix(call, "$KV.") && !hasPrefix(call, "$OBJ.")
 	}
+}
+
+// NamesRequest reports whether the destination is spelled out as a request. A destination such as ">" is not, although a publisher could
+// make one of it.
+func (r *Republish) NamesRequest() bool {
+	return strings.HasPrefix(r.Destination, "$JS.") && isRequest([]byte(r.Destination))
 }
 
 // IsAck reports whether a subject is one on which deliveries are acknowledged.

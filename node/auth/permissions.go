@@ -201,6 +201,11 @@ func (p *Permissions) Filters(pattern []byte) bool {
 	return false
 }
 
+// FiltersOrdinary is Filters for the subjects that do not begin with "$".
+func (p *Permissions) FiltersOrdinary(pattern string) bool {
+	return slices.ContainsFunc(p.subscribeDeny, func(r rule) bool { return r.pattern[0] != '$' && subject.Overlaps(pattern, r.pattern) })
+}
+
 // MayDeliver reports whether a message with this subject may be delivered to a subscription that was allowed.
 func (p *Permissions) MayDeliver(to []byte, queue string) bool {
 	for i := range p.subscribeDeny {

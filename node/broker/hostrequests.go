@@ -73,5 +73,5 @@ func (a *Account) Request(r *event.Request) {
 		a.routes.Subscribe(&subs.Sub{Receiver: (*hostInbox)(b), Pattern: pattern, Handler: a.number, NoImports: true})
 	}
 	to := []byte(r.Subject)
-	a.Publish(to, subs.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body, OfHost: true})
+	a.Publish(to, subs.Message{Subject: to, Reply: []byte(r.Reply), Header: r.Header, Payload: r.Body, Authorized: true})
 }

@@ -53,14 +53,20 @@ func newTenants(t *testing.T, servers int) *tenants {
 	shared := []exports.Account{
 		{Name: "THIRD", Exports: []exports.Export{api}},
 		{
-			Name:    "OWNER",
-			Exports: []exports.Export{api, {Kind: exports.Service, Subject: "s.open"}, {Kind: exports.Stream, Subject: "$SYS.REQ.USER.AUTH"}},
+			Name: "OWNER",
+			Exports: []exports.Export{
+				api, {Kind: exports.Service, Subject: "s.open"}, {Kind: exports.Service, Subject: "in.*"},
+				{Kind: exports.Stream, Subject: "$SYS.REQ.USER.AUTH"},
+			},
 			Imports: []exports.Import{
 				{Kind: exports.Stream, Account: "GUEST", Subject: "news"},
 				{Kind: exports.Stream, Account: "GUEST", Subject: "s.exported"},
 				{Kind: exports.Service, Account: "THIRD", Subject: "$JS.API.>", To: "third.API.>"},
 			},
-			Mappings: []exports.Mapping{{Subject: "purge.*", Destinations: []exports.Destination{{Subject: "$JS.API.STREAM.PURGE.$1", Weight: 100}}}},
+			Mappings: []exports.Mapping{
+				{Subject: "purge.*", Destinations: []exports.Destination{{Subject: "$JS.API.STREAM.PURGE.$1", Weight: 100}}},
+				{Subject: "in.*", Destinations: []exports.Destination{{Subject: "s.mapped.$1", Weight: 100}}},
+			},
 		},
 		{
 			Name:    "GUEST",
@@ -68,6 +74,7 @@ func newTenants(t *testing.T, servers int) *tenants {
 			Imports: []exports.Import{
 				{Kind: exports.Service, Account: "OWNER", Subject: "$JS.API.>", To: "owner.API.>"},
 				{Kind: exports.Service, Account: "OWNER", Subject: "s.open", To: "owner.open"},
+				{Kind: exports.Service, Account: "OWNER", Subject: "in.*"},
 				{Kind: exports.Stream, Account: "OWNER", Subject: "$SYS.REQ.USER.AUTH"},
 			},
 		},
@@ -161,7 +168,7 @@ func TestNoDestinationIsExecutedBeyondALink(t *testing.T) {
 			{subject: "$JS.far.API.STREAM.DELETE.S"},
 			{subject: "$JS.ACK.FAR.c.1.1.1.1.0"},
 			{subject: "$JS.far.API.$KV.b.k", crosses: true},
-			{subject: "archive", crosses: true},
+			{subject: "far.archive.in", crosses: true},
 		} {
 			expect := func(way string, crosses bool) {
 				c.run(10)
@@ -171,9 +178,23 @@ func TestNoDestinationIsExecutedBeyondALink(t *testing.T) {
 			}
 			name := fmt.Sprint("S", i)
 			c.last.send(ownerLink, "LS+ "+d.subject+"\r\n")
-			c.must(guestConn, "owner.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"republish":{"src":%[1]q,"dest":%q}}`, name, d.subject))
+			config := fmt.Sprintf(`{"name":%q,"republish":{"src":%[1]q,"dest":%q}}`, name, d.subject)
+			c.must(ownerConn, "$JS.API.STREAM.CREATE."+name, config)
 			c.must(ownerConn, name, "")
-			expect("republish", d.crosses)
+			expect("the owner's republish", true)
+
+			for _, call := range [][2]string{{"CREATE.", config}, {"UPDATE.", "{}" + config}, {"RESTORE.", `{"config":` + config + "}"}} {
+				if got := c.ask(guestConn, "owner.API.STREAM."+call[0]+name, call[1]); strings.Contains(got, `"code":403`) == d.crosses {
+					t.Errorf("%d servers, the importer's %s: %s", servers, call, got)
+				}
+			}
+
+			// Here the publisher completes the destination.
+			first, rest, _ := strings.Cut(d.subject, ".")
+			config = fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"republish":{"src":"%[1]s.*","dest":"$1.%s"}}`, name, rest)
+			c.must(guestConn, "owner.API.STREAM.UPDATE."+name, config)
+			c.must(ownerConn, name+"."+first, "")
+			expect("the importer's republish", d.crosses)
 
 			c.must(guestConn, "owner.API.CONSUMER.CREATE."+name, fmt.Sprintf(`{"stream_name":%q,"config":{"deliver_subject":%q}}`, name, d.subject))
 			expect("a consumer", d.crosses)
@@ -222,6 +243,8 @@ func TestNoReaderGetsAForgedHeartbeat(t *testing.T) {
 		c.publishWithHeader(guestConn, "news", hdr, "")
 		expectHarmless("an import", c.first.read(ownerConn))
 		expectHarmless("a link", c.last.read(ownerLink))
+		c.publishWithHeader(guestConn, "news", strings.Replace(hdr, "NATS/1.0", "NATS/1.0 100", 1), "body")
+		expectHarmless("a status with a body", c.first.read(ownerConn))
 		c.expectLog("Nats-Consumer-Stalled")
 	}
 }
@@ -248,7 +271,9 @@ func TestImportersNameOnlyDeadLetterSubjectsThatTheyCanPublishTo(t *testing.T) {
 			{from: guestConn, consumer: "new", to: "s.closed", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.open", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.exported", refused: true},
+			{from: visitorConn, consumer: "new", to: "s.mapped.x", refused: true},
 			{from: guestConn, consumer: "new", to: "s.open"},
+			{from: guestConn, consumer: "new", to: "s.mapped.x"},
 			{from: guestConn, consumer: "new", to: "s.exported"},
 			{from: guestConn, consumer: "new", to: "s.closed", refused: true},
 			{from: ownerConn, consumer: "existing", to: "s.closed"},

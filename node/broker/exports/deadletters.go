@@ -17,7 +17,7 @@ import (
 
 // markDeadLetter returns the header of a request that is crossing the last import of the chain.
 func (s *Services) markDeadLetter(request *subs.Message) []byte {
-	api, creates := consumerAPI(request.Subject)
+	api, creates := apiPrefixOf(request.Subject, ".API.CONSUMER.", "CREATE.", "DURABLE.CREATE.")
 	if !creates {
 		return request.Header
 	}
@@ -27,6 +27,9 @@ func (s *Services) markDeadLetter(request *subs.Message) []byte {
 	}
 
 	owner := s.chain[len(s.chain)-1].Routes
+	if onlyPassesOn(owner, request.Subject) {
+		return request.Header // the next import decides
+	}
 	permitted := decoded && s.canPublish(request.From, s.chain, owner, to)
 	if bytes.HasPrefix(to, []byte("$KV.")) && string(api) != "$JS.API." {
 		permitted = permitted || s.canPublish(request.From, s.chain, owner, slices.Concat(api, to)) // a put through the domain
@@ -37,16 +40,25 @@ func (s *Services) markDeadLetter(request *subs.Message) []byte {
 	return header.Set(request.Header, header.LimitedClient, "true")
 }
 
-// consumerAPI reports whether a request on the subject creates or updates a consumer, and returns the subject's prefix up to "API.".
-func consumerAPI(to []byte) (prefix []byte, creates bool) {
+// apiPrefixOf reports whether a subject is that of a request to one of some endpoints, and returns its prefix up to and including "API.".
+func apiPrefixOf(to []byte, family string, verbs ...string) (prefix []byte, found bool) {
 	if !jsapi.IsRequest(to) {
 		return nil, false
 	}
-	before, call, _ := bytes.Cut(to, []byte(".API.CONSUMER."))
-	if !bytes.HasPrefix(call, []byte("CREATE.")) && !bytes.HasPrefix(call, []byte("DURABLE.CREATE.")) {
+	before, call, _ := bytes.Cut(to, []byte(family))
+	if !slices.ContainsFunc(verbs, func(verb string) bool { return bytes.HasPrefix(call, []byte(verb)) }) {
 		return nil, false
 	}
 	return to[:len(before)+len(".API.")], true
+}
+
+// onlyPassesOn reports whether nothing in an account takes a subject, except for service imports.
+func onlyPassesOn(account *subs.Table, to []byte) bool {
+	takers := account.Match(to)
+	return len(takers.Groups)+len(takers.Peers) == 0 && !slices.ContainsFunc(takers.Plain, func(sub *subs.Sub) bool {
+		_, isImport := sub.Receiver.(*service)
+		return !isImport
+	})
 }
 
 // deadLetterSubject decodes a request as the API does, so that the two cannot disagree.
@@ -59,8 +71,8 @@ func deadLetterSubject(body []byte) (to []byte, decoded bool) {
 	return []byte(request.Config.DeadLetterSubject()), true
 }
 
-// canPublish reports whether the client at the start of the current chain can cause a message on a subject of an account. The message may
-// pass through the accounts that have the imports in via.
+// canPublish reports whether the client at the start of the current chain can cause messages on a subject or a whole pattern of an account.
+// They may pass through the accounts that have the imports in via.
 func (s *Services) canPublish(client ident.Conn, via []*service, account *subs.Table, to []byte) bool {
 	origin := s.chain[0].importer
 	permitted := func(to []byte) bool { return s.permits(client, to) }
@@ -75,9 +87,14 @@ func (s *Services) canPublish(client ident.Conn, via []*service, account *subs.T
 
 	for i, passed := range via {
 		for _, v := range s.imports[passed.importer] {
-			leadsThere := v.Routes == account && subject.Matches(to, v.names.There())
-			if leadsThere && s.spend() && s.canPublish(client, via[:i], v.importer, v.names.AppendHere(nil, to)) {
-				return true
+			if v.Routes != account {
+				continue
+			}
+			for _, sent := range append(v.Mappings.sourcesOf(to), to) {
+				isImported := subject.Subset(sent, v.names.There())
+				if isImported && s.spend() && s.canPublish(client, via[:i], v.importer, v.names.AppendHere(nil, sent)) {
+					return true
+				}
 			}
 		}
 	}
@@ -88,4 +105,17 @@ func (s *Services) canPublish(client ident.Conn, via []*service, account *subs.T
 func (s *Services) spend() bool {
 	s.crossings++
 	return s.crossings <= CrossingsMax
+}
+
+// sourcesOf returns the patterns of the mappings that can produce a subject or pattern. The receiver may be nil.
+func (m *Mappings) sourcesOf(to []byte) (patterns [][]byte) {
+	if m == nil {
+		return nil
+	}
+	for _, mapping := range m.list {
+		if slices.ContainsFunc(mapping.destinations, func(s share) bool { return s.to != nil && subject.Subset(to, s.pattern) }) {
+			patterns = append(patterns, []byte(mapping.pattern))
+		}
+	}
+	return patterns
 }

@@ -127,3 +127,19 @@ func TestHugeFanoutIsLeftToTheEngine(t *testing.T) {
 		t.Errorf("routed %d operations into %d parcels", n, len(r.Parcels()))
 	}
 }
+
+// TestOnlyDenyRulesForOrdinarySubjectsCostTheFastPath matters in the account of a callout, where every client is denied the logins.
+func TestOnlyDenyRulesForOrdinarySubjectsCostTheFastPath(t *testing.T) {
+	for denied, routed := range map[string]int{auth.CalloutSubject: 1, "a": 0} {
+		permissions, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{denied}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h, r := start()
+		h.permissions = permissions
+		h.connect(t, "SUB > 1\r\n")
+		if n := r.Route(h.connect(t, ""), parse(t, publish)); n != routed {
+			t.Errorf("%s is denied: routed %d operations, want %d", denied, n, routed)
+		}
+	}
+}

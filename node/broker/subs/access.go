@@ -49,7 +49,7 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 // MayLeave reports whether a message on the subject to may be sent over a route or a leaf connection. This server never executes what it
 // publishes to a subject of a client's choice (see Message.FromClient), but another server would take that for a client's request.
 func (t *Table) MayLeave(to []byte, m *Message) bool {
-	if !jsapi.IsRequest(to) || m.FromClient() || m.OfHost {
+	if !jsapi.IsRequest(to) || m.FromClient() || m.Authorized {
 		return true
 	}
 	isWill := m.Logged // its subject was checked like that of a publish
@@ -64,24 +64,28 @@ func (t *Table) MayLeave(to []byte, m *Message) bool {
 
 // ShownHeader returns the header with which a message is sent to a connection.
 func (t *Table) ShownHeader(m *Message) []byte {
-	if len(m.Payload) > 0 {
-		return m.Header
+	if len(m.Header) == 0 {
+		return m.Header // inlined, for the many messages without a header
 	}
-	return t.headerOfEmpty(m)
+	return t.shownHeader(m)
 }
 
-func (t *Table) headerOfEmpty(m *Message) []byte {
-	if !ForgesHeartbeat(m.Header) {
+func (t *Table) shownHeader(m *Message) []byte {
+	if !ForgesHeartbeat(m.Header, m.Payload) {
 		return m.Header
 	}
 	t.Guard.Withheld(violations.ForgedHeartbeat, m.Subject)
 	return header.Without(m.Header, header.ConsumerStalled)
 }
 
-// ForgesHeartbeat reports whether an empty message with this header could make a client publish to a subject of the sender's choice.
-// Libraries take such a message for a heartbeat, and answer on the subject in header.ConsumerStalled. In a real heartbeat, which may come
-// from another account or over a link, that is a subject of flow control.
-func ForgesHeartbeat(hdr []byte) bool {
+// ForgesHeartbeat reports whether a message could make a client publish to a subject of the sender's choice. Libraries can take a message
+// for a heartbeat if it is empty or has a status, and then answer on the subject in header.ConsumerStalled. In a real heartbeat, which may
+// come from another account or over a link, that is a subject of flow control.
+func ForgesHeartbeat(hdr, payload []byte) bool {
+	const withoutStatus = "NATS/1.0\r\n"
+	if len(payload) > 0 && bytes.HasPrefix(hdr, []byte(withoutStatus)) {
+		return false
+	}
 	switch header.Mentions(hdr, header.ConsumerStalled) {
 	case 0:
 		return false

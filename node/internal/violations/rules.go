@@ -13,8 +13,8 @@ const (
 		"with the rights of the server; choose another destination"
 	ForgedHeartbeat Rule = "only a consumer's heartbeat may have the header field Nats-Consumer-Stalled, because client libraries publish " +
 		"to the subject in it; let the publisher use another name for its field"
-	LoginIsSecret Rule = "a login that is not encrypted is neither stored in a stream nor exported, because it shows credentials; set xkey " +
-		"for the authorization callout, or narrow the subjects of the stream or export"
+	LoginIsSecret Rule = "a login that is not encrypted reaches no stream and passes no stream export, because it shows credentials; " +
+		"set xkey for the authorization callout, or narrow the subjects of the stream or export"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
 )
 
