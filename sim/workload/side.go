@@ -100,6 +100,8 @@ func (s sideClient) Unsubscribe(sid string, limit int) {
 	}
 }
 
+func (s sideClient) OnError(each func(text string)) { s.onError = each }
+
 func (s sideClient) Flush(done func()) { s.whenReady(func() { s.ping(done) }) }
 func (s sideClient) Server() int       { return s.link.Machine() }
 

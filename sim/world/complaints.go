@@ -22,10 +22,16 @@ type complaint struct {
 	caused func(*machine) bool
 }
 
+// accessViolation begins the line about a message that a rule of access has withheld or changed. No fault explains such a line.
+const accessViolation = "Access Violation"
+
+// ExpectViolations declares that clients break the rules of access with subjects that contain one of these texts.
+func (w *World) ExpectViolations(subjects ...string) { w.misused = append(w.misused, subjects...) }
+
 // complaints lists the lines that need a particular cause, or none. The first kind that matches decides. Any other line needs a recent fault
 // of any server or route.
 var complaints = []complaint{
-	{[]string{"because of a defect", "too large to send"}, func(*machine) bool { return false }},
+	{[]string{"because of a defect", "too large to send", accessViolation}, func(*machine) bool { return false }},
 
 	// Clients and operators cause these, and the checkers of their scenarios know when.
 	{[]string{
@@ -78,6 +84,9 @@ func (m *machine) checkLogLine(line event.LogLine) {
 
 	caused := (*machine).anyFaultIsRecent
 	has := func(phrase string) bool { return strings.Contains(line.Text, phrase) }
+	if has(accessViolation) && slices.ContainsFunc(m.w.misused, has) {
+		return
+	}
 	at := slices.IndexFunc(complaints, func(c complaint) bool { return slices.ContainsFunc(c.phrases, has) })
 	if at >= 0 {
 		caused = complaints[at].caused

@@ -125,6 +125,8 @@ type World struct {
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
 	configure []func(server int, c *node.Config) // see Configure
+	// misused holds the arguments of ExpectViolations.
+	misused []string
 	// listFallbacks has the results of ListFallback.
 	listFallbacks map[string]string
 	takeClaims    func(server int, request event.Claims) // see OnClaims

@@ -32,6 +32,7 @@ var promises = []struct {
 	{"corrupt data", []string{"corrupt-served", "corrupt-skipped", "not-mended"}},
 	{"backups", []string{"backup", "restore", "restored-in-part", "round-trip"}},
 	{"MQTT", []string{"mqtt-confirmed-before-commit", "mqtt-doubled", "mqtt-lost", "mqtt-order", "mqtt-queue-lost", "mqtt-session-lost"}},
+	{"access rules", []string{"checked-leak", "checked-pull", "reload-denies", "reload-keeps-user", "reload-permits", "rights-borrowed"}},
 }
 
 // breakNoPromise are the classes of late answers and needless warnings. They still fail their run.

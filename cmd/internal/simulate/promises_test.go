@@ -14,6 +14,7 @@ func TestAFailureNamesItsPromise(t *testing.T) {
 		"mqtt-lost":         " (breaks promise 8 of the guarantees: MQTT)",
 		"queue-lost":        " (breaks promise 1 of the guarantees: durable writes)",
 		"queue-redelivered": " (breaks promise 4 of the guarantees: deliveries and acks)",
+		"rights-borrowed":   " (breaks promise 9 of the guarantees: access rules)",
 		"answered-late":     " (breaks no promise of the guarantees)",
 		"no-progress":       "",
 		"panic":             "",

@@ -21,7 +21,7 @@ func TestScenarioFlags(t *testing.T) {
 		want    string
 	}{
 		{Options{Scenario: "reload", Seeds: 1}, 0, `1 passed, 0 failed`},
-		{Options{Scenario: "reload", ListScenarios: true, From: 5, Seeds: 3}, 0, `(?m)^reload +3 of 3 seeds  5 6 7 +After a configuration reload, .*\.$`},
+		{Options{Scenario: "reload", ListScenarios: true, From: 5, Seeds: 3}, 0, `(?m)^reload +3 of 3 seeds  5 6 7 +While reloads change .*\.$`},
 		{Options{Scenario: "relaod"}, 2, `no scenario "relaod"; the scenarios are .*reload`},
 		{Options{Scenario: "growth", Nodes: 1}, 2, `try it with --nodes 3`},
 	} {

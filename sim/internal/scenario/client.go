@@ -38,6 +38,8 @@ type Client interface {
 	// Unsubscribe ends a subscription once it has had limit messages in total, or now if limit is 0. Its handler stays in place, so that
 	// it sees any message that the server should not have sent.
 	Unsubscribe(sid string, limit int)
+	// OnError sets the handler for the text of each -ERR, on this connection and all later ones.
+	OnError(each func(text string))
 	// Flush calls done once the server has processed everything sent so far, or the connection has been given up.
 	Flush(done func())
 	// Connection numbers the client's current connection, and is 0 while there is none. Server is the machine that it leads to.

@@ -158,6 +158,9 @@ func (c *Client) Inbox() string { return c.inbox }
 // Interrupted reports whether the first connection has ended at either end. After a crash, a real client may not know that yet.
 func (c *Client) Interrupted() bool { return c.redialed || !c.link.Alive() }
 
+// ExpectErrors keeps the errors that the server sends from now on from failing the run.
+func (c *Client) ExpectErrors() { c.expectsError = true }
+
 // Close ends the connection.
 func (c *Client) Close() { c.site.Hangup(c.link) }
 

@@ -1,6 +1,14 @@
 package reload
 
-import "slices"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// violation begins the errors that are about permissions.
+const violation = "Permissions Violation"
 
 // record is what the operator has done and the users have seen. Times are virtual nanoseconds.
 type record struct {
@@ -9,6 +17,9 @@ type record struct {
 	messages      []*message
 	subscriptions []*subscription
 	pings         []ping
+	refusals      []refusal
+	// stored are the messages that the owner of each account has found in its stream.
+	stored [accounts][]arrival
 }
 
 // load is a start or a reload of a server.
@@ -26,6 +37,15 @@ type act struct {
 type message struct {
 	act
 	subject int
+	// handledAt is a time by which its server had handled it, or 0 if that is unknown.
+	handledAt int64
+}
+
+// refusal is a violation of permissions that a server has reported at some time from the act until its arrival.
+type refusal struct {
+	act
+	until int64
+	text  string
 }
 
 type ping struct {
@@ -41,8 +61,14 @@ type subscription struct {
 	subject    int
 	connection uint64
 	confirmed  bool
+	// unfiltered is set for an inbox, unless the connection has subscribed to the wildcard first.
+	unfiltered bool
 	// received are the messages that came, and due those that had to have come, if they were permitted.
 	received, due []arrival
+}
+
+func (s *subscription) got(m *message) bool {
+	return slices.ContainsFunc(s.received, func(a arrival) bool { return a.message == m })
 }
 
 type arrival struct {
@@ -50,8 +76,8 @@ type arrival struct {
 	at      int64
 }
 
-// holds reports whether a test of a user's grant held at some moment, and at all moments, from an act until a time.
-func (r *record) holds(a act, until int64, test func(grant) bool) (sometimes, always bool) {
+// holds reports whether a rule held for a user at some moment, and at all moments, from an act until a time.
+func (r *record) holds(a act, until int64, test rule) (sometimes, always bool) {
 	loads := r.loads[a.server]
 	always = true
 	for i, l := range loads {
@@ -65,9 +91,32 @@ func (r *record) holds(a act, until int64, test func(grant) bool) (sometimes, al
 	return sometimes, always
 }
 
-func present(g grant) bool                  { return !g.removed }
-func (m *message) publishable(g grant) bool { return !g.removed && !g.denyPublish[m.subject] }
-func (m *message) visible(g grant) bool     { return !g.removed && !g.denySubscribe[m.subject] }
+// mayHaveEntered reports whether the sender of a message that has arrived was allowed to get it into an account.
+func (r *record) mayHaveEntered(got arrival, into account) bool {
+	m := got.message
+	until := min(got.at, cmp.Or(m.handledAt, got.at))
+	permitted, _ := r.holds(m.act, until, publishes(m.subject, into))
+	return permitted
+}
+
+// explains reports whether the subject of a refusal was forbidden to the user.
+func (r *record) explains(f refusal) bool {
+	if strings.Contains(f.text, deletion) || strings.Contains(f.text, lockedKey) {
+		return true
+	}
+	names := func(action string, subject int) bool {
+		return strings.Contains(f.text, fmt.Sprintf("%s to %q", action, subjectName(subject)))
+	}
+	forbidden, _ := r.holds(f.act, f.until, func(g grant) bool {
+		for subject := range subjects {
+			if g.denyPublish[subject] && names("Publish", subject) || g.denySubscribe[subject] && names("Subscription", subject) {
+				return true
+			}
+		}
+		return false
+	})
+	return forbidden
+}
 
 type reporter func(at int64, class, format string, args ...any)
 
@@ -78,14 +127,28 @@ func (r *record) judge(wrong reporter) {
 		r.judgeDue(sub, wrong)
 	}
 
+	for a := range accounts {
+		for _, got := range r.stored[a] {
+			if m := got.message; !r.mayHaveEntered(got, a) {
+				wrong(got.at, "reload-permits", "node %d let %s store %s in the account %v", m.server, userName(m.user), subjectName(m.subject), a)
+			}
+		}
+	}
+	for _, f := range r.refusals {
+		if !r.explains(f) {
+			wrong(f.until, "reload-denies", "node %d refused %s something that is allowed: %s", f.server, userName(f.user), f.text)
+		}
+	}
+
 	for _, p := range r.pings {
 		if known, _ := r.holds(p.act, p.until, present); p.answered && !known {
 			wrong(p.until, "reload-keeps-user", "node %d answers %s, who was removed", p.server, userName(p.user))
 		}
 
-		// The news of a removal may still have been under way when the PING was sent.
-		_, neverRemoved := r.holds(act{user: p.user, server: p.server}, p.until, present)
-		if !p.answered && neverRemoved && !p.disturbed {
+		// The news of a removal or a move may still have been under way when the PING was sent.
+		firstAccount := r.loads[p.server][0].grants[p.user].account
+		_, stayed := r.holds(act{user: p.user, server: p.server}, p.until, memberOf(firstAccount))
+		if !p.answered && stayed && !p.disturbed {
 			wrong(p.until, "reload-disconnects", "node %d has closed the connection of %s", p.server, userName(p.user))
 		}
 	}
@@ -94,11 +157,21 @@ func (r *record) judge(wrong reporter) {
 func (r *record) judgeReceived(sub *subscription, wrong reporter) {
 	for _, got := range sub.received {
 		m := got.message
-		if permitted, _ := r.holds(m.act, got.at, m.publishable); !permitted {
-			wrong(got.at, "reload-permits", "node %d let %s publish to %s", m.server, userName(m.user), subjectName(m.subject))
+		// A consumer also delivers messages that are older than the subscription.
+		listening := act{user: sub.user, server: sub.server, at: max(m.at, sub.at)}
+		published, permitted := false, false
+		for a := range accounts {
+			entered := r.mayHaveEntered(got, a)
+			visible, _ := r.holds(listening, got.at, sub.receives(m.subject, a))
+			published, permitted = published || entered, permitted || entered && visible
 		}
-		if permitted, _ := r.holds(act{sub.user, sub.server, m.at}, got.at, m.visible); !permitted {
-			wrong(got.at, "reload-permits", "node %d let %s see %s", sub.server, userName(sub.user), subjectName(m.subject))
+
+		switch {
+		case !published:
+			wrong(got.at, "reload-permits", "node %d let %s publish to %s", m.server, userName(m.user), subjectName(m.subject))
+		case !permitted:
+			wrong(got.at, "reload-permits", "node %d let %s see a message of %s on %s",
+				sub.server, userName(sub.user), userName(m.user), subjectName(m.subject))
 		}
 	}
 }
@@ -112,11 +185,14 @@ func (r *record) judgeDue(sub *subscription, wrong reporter) {
 		if sub.subject == wildcard {
 			listening.at = m.at
 		}
-		_, visible := r.holds(listening, due.at, m.visible)
-		_, publishable := r.holds(m.act, due.at, m.publishable)
+		permitted := false
+		for a := range accounts {
+			_, visible := r.holds(listening, due.at, sees(m.subject, a))
+			_, published := r.holds(m.act, due.at, publishes(m.subject, a))
+			permitted = permitted || visible && published
+		}
 
-		received := slices.ContainsFunc(sub.received, func(got arrival) bool { return got.message == m })
-		if visible && publishable && !received {
+		if permitted && !sub.got(m) {
 			wrong(due.at, "reload-denies", "node %d kept a message on %s from %s, who subscribes to %s",
 				sub.server, subjectName(m.subject), userName(sub.user), subjectName(sub.subject))
 		}

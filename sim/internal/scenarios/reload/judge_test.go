@@ -6,11 +6,13 @@ import "testing"
 func TestJudge(t *testing.T) {
 	denied := [subjects]bool{true}
 	mute, blind, removed := [users]grant{{denyPublish: denied}}, [users]grant{1: {denySubscribe: denied}}, [users]grant{{removed: true}}
+	moved := [users]grant{{account: partner}}
 	for _, c := range []struct {
-		name, want      string
-		loads           []load
-		subject         int
-		arrives, closed bool
+		name, want              string
+		loads                   []load
+		subject, sent           int
+		refusal                 string
+		arrives, closed, stored bool
 	}{
 		{name: "permitted and received", arrives: true},
 		{name: "permitted and missing", want: "reload-denies"},
@@ -23,13 +25,28 @@ func TestJudge(t *testing.T) {
 		{name: "removed and served", want: "reload-keeps-user", loads: []load{{20, removed}}},
 		{name: "removed and closed", loads: []load{{20, removed}}, closed: true},
 		{name: "closed for no reason", want: "reload-disconnects", arrives: true, closed: true},
+		{name: "moved and closed", loads: []load{{20, moved}}, closed: true},
+		{name: "received from another account", want: "reload-permits", loads: []load{{20, moved}}, arrives: true},
+		{name: "imported and received", loads: []load{{20, moved}}, subject: wildcard, sent: imported, arrives: true},
+		{name: "imported and missing", want: "reload-denies", loads: []load{{20, moved}}, subject: wildcard, sent: imported},
+		{name: "stored in its own account", arrives: true, stored: true},
+		{name: "stored in another account", want: "reload-permits", loads: []load{{20, moved}}, stored: true},
+		{name: "denied and refused", loads: []load{{20, mute}}, refusal: `Publish to "reload.0"`},
+		{name: "refused for another subject", want: "reload-denies", loads: []load{{20, mute}}, refusal: `Publish to "reload.1"`},
+		{name: "refused for another action", want: "reload-denies", loads: []load{{20, mute}}, refusal: `Subscription to "reload.0"`},
 	} {
-		m := &message{act: act{at: 30}}
+		m := &message{act: act{at: 30}, subject: c.sent}
 		sub := &subscription{act: act{user: 1, at: 10}, subject: c.subject, due: []arrival{{m, 40}}}
 		if c.arrives {
 			sub.received = sub.due
 		}
 		r := record{loads: [][]load{append([]load{{}}, c.loads...)}, subscriptions: []*subscription{sub}, pings: []ping{{m.act, 40, !c.closed, false}}}
+		if c.stored {
+			r.stored[shop] = sub.due
+		}
+		if c.refusal != "" {
+			r.refusals = []refusal{{act: m.act, until: 40, text: c.refusal}}
+		}
 
 		got := ""
 		r.judge(func(_ int64, class, _ string, _ ...any) { got += class })

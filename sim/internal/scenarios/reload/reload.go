@@ -3,16 +3,20 @@
 //
 //   - No message arrives that its sender may not publish, or its receiver may not see, also through a subscription from before the reload.
 //   - What is permitted arrives at the subscribers on the same server, whatever else a reload changes.
-//   - A user who was removed loses its connection. Without faults, nobody else does.
+//   - A user who was removed, or moved to another account, loses its connection. Without faults, nobody else does.
+//   - A server reports a violation of permissions only for what is forbidden.
+//
+// Most runs have two accounts. The same rules then hold for what streams store and consumers deliver (streams.go), and no user can borrow
+// the rights of another by naming a subject (vault.go and linked.go).
 package reload
 
 import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"weir/node"
-	"weir/node/auth"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
 	"weir/spec/assert"
@@ -22,7 +26,7 @@ import (
 var Row = scenario.Row{
 	Name: "reload", PerMille: 150,
 	Excludes: []scenario.Condition{scenario.Blackout}, // its verdict is only about stored messages
-	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(20, 60)) },
+	Draw:     draw,
 	Prepare:  prepare,
 	Start:    start,
 }
@@ -44,11 +48,17 @@ func subjectName(subject int) string {
 	return fmt.Sprint("reload.", subject)
 }
 
-// grant is what the configuration says of one user. The zero value permits everything.
-type grant struct {
-	removed                    bool
-	denyPublish, denySubscribe [subjects]bool
+func draw(d *scenario.Draw) {
+	d.Script = d.Spread(d.Rand.Between(20, 60))
+	// Some single servers have only the global account, as small installations do. A cluster that grows could not replicate the streams.
+	small := scenario.SingleServer(d.Plan) && d.Rand.Chance(500)
+	if !small && !scenario.Growth(d.Plan) {
+		d.Values["partner"] = 1
+	}
 }
+
+// hasPartner reports whether the run has two accounts, with streams.
+func hasPartner(e *scenario.Env) bool { return e.Values["partner"] != 0 }
 
 // run is the operator and the users.
 type run struct {
@@ -57,68 +67,75 @@ type run struct {
 	// file is the configuration that all servers share. Each reads it when it starts or is reloaded.
 	file    [users]grant
 	clients [users]scenario.Client
-	done    bool
+	// flushedAt is when each user has sent the last PING that was answered.
+	flushedAt [users]int64
+
+	// owners and workers are unrestricted. The workers share a server, so that it handles the acks of both accounts.
+	owners, workers [accounts]scenario.Client
+	attempts        int
+}
+
+func firstFile(e *scenario.Env) (file [users]grant) {
+	if hasPartner(e) {
+		file[users-1].account = partner
+	}
+	return file
 }
 
 // prepare has the servers begin with all users. A reload at the start of the scenario would miss one that is paused.
 func prepare(e *scenario.Env) {
-	e.World.Configure(func(_ int, c *node.Config) { c.Engine.Auth = e.World.Authenticator(usersOf([users]grant{})...) })
+	e.World.Configure(func(_ int, c *node.Config) {
+		c.Engine.Auth = e.World.Authenticator(usersOf(firstFile(e), hasPartner(e))...)
+		if hasPartner(e) {
+			addAccount(&c.Engine, shop.String())
+			addAccount(&c.Engine, partner.String())
+			c.Engine.Shared = append(c.Engine.Shared, sharing(shop.String())...)
+		}
+	})
 }
 
 func start(e *scenario.Env) scenario.Running {
-	s := &run{Env: e, record: record{loads: make([][]load, e.World.Machines())}}
+	s := &run{Env: e, file: firstFile(e), record: record{loads: make([][]load, e.World.Machines())}}
 	for server := range s.loads {
-		s.loads[server] = []load{{}} // that of prepare
+		s.loads[server] = []load{{grants: s.file}} // that of prepare
 	}
 	e.World.Configure(s.configure)
 	for user := range users {
 		s.clients[user] = e.Connect(userName(user))
+		s.clients[user].OnError(func(text string) { s.noteError(user, text) })
 	}
 
-	e.EachStep(s.step, func() {
-		// Users who stayed removed would dial for the rest of the run.
-		s.file = [users]grant{}
-		s.reloadAll()
-		s.done = true
-	})
-	return scenario.Running{
-		Done:  func() bool { return s.done },
-		Judge: func() { s.judge(e.WrongAt) },
+	running := e.Run(s.story)
+	running.Judge = func() { s.judge(e.WrongAt) }
+	if hasPartner(e) {
+		running.ReadBack = func() { checkLinked(e) }
+	}
+	return running
+}
+
+func (s *run) story() {
+	if hasPartner(s.Env) {
+		s.World.ExpectViolations(deletion, openKey)
+		s.createStreams()
+	}
+	for r := range s.PacedSteps() {
+		s.step(r)
+	}
+
+	// Users who stayed removed would dial for the rest of the run.
+	for user := range users {
+		s.file[user].removed = false
+	}
+	s.reloadAll()
+	if hasPartner(s.Env) {
+		s.checkStreams()
 	}
 }
 
 // configure gives a server the users of the file.
 func (s *run) configure(server int, c *node.Config) {
-	c.Engine.Auth = s.World.Authenticator(usersOf(s.file)...)
+	c.Engine.Auth = s.World.Authenticator(usersOf(s.file, hasPartner(s.Env))...)
 	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file})
-}
-
-func usersOf(file [users]grant) (all []auth.User) {
-	for user, g := range file {
-		if !g.removed {
-			all = append(all, auth.User{Name: userName(user), Password: userName(user), Permissions: g.permissions()})
-		}
-	}
-	return all
-}
-
-func (g grant) permissions() *auth.Permissions {
-	if g == (grant{}) {
-		return nil
-	}
-
-	var c auth.PermissionsConfig
-	for subject := range subjects {
-		if g.denyPublish[subject] {
-			c.Publish.Deny = append(c.Publish.Deny, subjectName(subject))
-		}
-		if g.denySubscribe[subject] {
-			c.Subscribe.Deny = append(c.Subscribe.Deny, subjectName(subject))
-		}
-	}
-	p, err := auth.NewPermissions(c)
-	assert.True(err == nil, "the permissions are valid")
-	return p
 }
 
 func (s *run) reloadAll() {
@@ -131,6 +148,12 @@ func (s *run) step(r *keyed.Rand) {
 	if r.Chance(400) {
 		s.edit(r)
 	}
+	if hasPartner(s.Env) {
+		s.serve()
+		if r.Chance(200) {
+			s.ackAcrossAccounts()
+		}
+	}
 
 	for user, c := range s.clients {
 		if c.Connection() == 0 {
@@ -142,6 +165,9 @@ func (s *run) step(r *keyed.Rand) {
 		if r.Chance(400) {
 			s.publish(user, r.Below(subjects))
 		}
+		if hasPartner(s.Env) {
+			s.useStreams(user, r)
+		}
 	}
 }
 
@@ -150,6 +176,9 @@ func (s *run) edit(r *keyed.Rand) {
 	g := grant{removed: r.Chance(100)}
 	for subject := range subjects {
 		g.denyPublish[subject], g.denySubscribe[subject] = r.Chance(200), r.Chance(200)
+	}
+	if hasPartner(s.Env) && r.Chance(400) {
+		g.account = partner
 	}
 	s.file[r.Below(users)] = g
 
@@ -168,9 +197,25 @@ func (s *run) flush(user int, answered func()) {
 		p.disturbed = c.Disturbed()
 		s.pings = append(s.pings, p)
 		if p.answered {
+			s.flushedAt[user] = max(s.flushedAt[user], p.at)
 			answered()
 		}
 	})
+}
+
+// noteError records an -ERR that is about permissions. The server has sent it after its last PONG.
+func (s *run) noteError(user int, text string) {
+	if strings.Contains(text, violation) {
+		since := act{user: user, server: s.clients[user].Server(), at: s.flushedAt[user]}
+		s.refusals = append(s.refusals, refusal{act: since, until: s.World.Now(), text: text})
+	}
+}
+
+// arrivalOf returns the arrival, at this moment, of the message with a payload.
+func (s *run) arrivalOf(payload []byte) arrival {
+	number, err := strconv.Atoi(string(payload))
+	assert.True(err == nil, "only numbers are published")
+	return arrival{s.messages[number], s.World.Now()}
 }
 
 func (s *run) act(user int) act {
@@ -188,9 +233,7 @@ func (s *run) subscribe(user, subject int, inQueue bool) {
 		queue = "queue" + sid
 	}
 	c.QueueSubscribe(sid, subjectName(subject), queue, func(a *scenario.Answer) {
-		number, err := strconv.Atoi(string(a.Payload))
-		assert.True(err == nil, "only numbers are published")
-		sub.received = append(sub.received, arrival{s.messages[number], s.World.Now()})
+		sub.received = append(sub.received, s.arrivalOf(a.Payload))
 	})
 	s.flush(user, func() { sub.confirmed = true })
 }
@@ -206,6 +249,7 @@ func (s *run) publish(user, subject int) {
 		return !matches || !sub.confirmed || sub.server != m.server
 	})
 	s.flush(user, func() {
+		m.handledAt = s.World.Now()
 		for _, sub := range listeners {
 			if s.clients[sub.user].Connection() == sub.connection {
 				s.flush(sub.user, func() { sub.due = append(sub.due, arrival{m, s.World.Now()}) })
