@@ -34,5 +34,5 @@ func seedNames(key keyed.Key) (restore func()) {
 		*names.generator, seeded = seeded, *names.generator
 	}
 	swap()
-	return swap
+	return sync.OnceFunc(swap)
 }

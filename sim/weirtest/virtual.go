@@ -1,9 +1,10 @@
 package weirtest
 
 import (
-	"runtime"
 	"sync/atomic"
 	"testing/synctest"
+
+	"weir/sim/weirtest/internal/bubble"
 )
 
 // inBubble reports whether the caller runs in a bubble of testing/synctest, where time is virtual.
@@ -13,15 +14,26 @@ func inBubble() (in bool) {
 	return
 }
 
+// joinWatch connects the cluster with the watch of its bubble, if Simulate or faultgen.Check has started the bubble.
+func (c *Cluster) joinWatch() {
+	c.bubble = bubble.Current()
+	if c.bubble == nil {
+		return
+	}
+	inSeries(&c.options)
+	c.bubble.OnAbandon(c.restoreNames)
+	if c.options.standstillLimit > 0 {
+		c.bubble.SetLimit(c.options.standstillLimit)
+	}
+}
+
 // virtualBefore says that there has been a cluster in a bubble.
 var virtualBefore atomic.Bool
 
-// dropTimers empties nats.go's timer pool, because using a bubble's timer outside the bubble is fatal. Two garbage collections empty every
-// sync.Pool.
+// dropTimers empties nats.go's timer pool if it may hold the timer of a bubble.
 func dropTimers() {
 	if virtualBefore.Load() {
-		runtime.GC()
-		runtime.GC()
+		bubble.DropTimers()
 	}
 }
 
