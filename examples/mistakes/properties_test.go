@@ -51,6 +51,25 @@ func TestAck(t *testing.T) {
 	})
 }
 
+func TestOutbox(t *testing.T) {
+	compare(t, MarkThenPublish, PublishThenMark, func(r run, relay func(context.Context, jetstream.JetStream, *Outbox, string) error) error {
+		events := r.createStream("EVENTS")
+		var outbox Outbox
+		r.cluster.Supervise("relay", func(ctx context.Context, nc *nats.Conn) {
+			js := must(jetstream.New(nc))
+			for ctx.Err() == nil {
+				time.Sleep(pace / 3)
+				if event, ok := outbox.Next(); ok {
+					_ = relay(ctx, js, &outbox, event) // only a crash makes it fail
+				}
+			}
+		})
+		r.underFaults("event", outbox.Add)
+		time.Sleep(2 * window)
+		return equal("stored events", r.stored(events), r.requests)
+	})
+}
+
 func TestReconnect(t *testing.T) {
 	compare(t, ReconnectBriefly(), ReconnectForever(), func(r run, options []nats.Option) error {
 		r.createStream("READINGS")
