@@ -47,10 +47,10 @@ func NewStableReader(fsys vfs.FS, dir string) *StableReader {
 
 var errErased = errors.New("the message was erased while it was read")
 
-// ReadEach is Files.ReadEach for stable places in one block.
-func (r *StableReader) ReadEach(locs []Loc, visit func(Msg, error)) {
+// ReadEachWith is Files.ReadEachWith for stable places in one block.
+func (r *StableReader) ReadEachWith(scratch *Scratch, locs []Loc, visit func(Msg, error)) {
 	r.turnTo(&locs[0])
-	r.files.ReadEach(locs, func(m Msg, err error) {
+	r.files.ReadEachWith(scratch, locs, func(m Msg, err error) {
 		if err == nil && m.erased() {
 			m, err = Msg{}, errErased
 		}

@@ -65,13 +65,13 @@ func fetchRun(ops []event.Op) int {
 }
 
 // fetchAll carries out a run of Fetch operations with one read.
-func (s *shard) fetchAll(ops []event.Op, done []event.Completion) []event.Completion {
+func (s *shard) fetchAll(scratch *msgstore.Scratch, ops []event.Op, done []event.Completion) []event.Completion {
 	s.locs = s.locs[:0]
 	for i := range ops {
 		s.locs = append(s.locs, ops[i].Loc)
 	}
 	blocks := s.files(ops[0].Group).blocks
-	blocks.ReadEach(s.locs, func(m msgstore.Msg, err error) {
+	blocks.ReadEachWith(scratch, s.locs, func(m msgstore.Msg, err error) {
 		if err != nil {
 			blocks.Distrust(ops[0].Loc.Block)
 		}
@@ -90,7 +90,7 @@ func stableRun(ops []event.Op) (n int) {
 }
 
 // fetchStable carries out such a run. It changes nothing in s, and leaves no file open that would keep the space of a removed block.
-func (s *Storage) fetchStable(ops []event.Op, done []event.Completion) []event.Completion {
+func (s *Storage) fetchStable(scratch *msgstore.Scratch, ops []event.Op, done []event.Completion) []event.Completion {
 	group := ops[0].Group
 	reader := msgstore.NewStableReader(s.encrypting(s.plainFS, record.Seed{}), path.Join(s.dir, GroupDir(group), blocksDir))
 	defer reader.Close()
@@ -111,7 +111,7 @@ func (s *Storage) fetchStable(ops []event.Op, done []event.Completion) []event.C
 		for i := range fetchRun(ops) {
 			locs = append(locs, ops[i].Loc)
 		}
-		reader.ReadEach(locs, complete)
+		reader.ReadEachWith(scratch, locs, complete)
 	}
 	return done
 }

@@ -1,0 +1,47 @@
+package msgstore
+
+import (
+	"errors"
+	"testing"
+
+	"weir/disk/memfs"
+)
+
+func TestOnlySmallGapsAreRead(t *testing.T) {
+	first := Loc{Offset: 100, Size: 50, Seq: 1}
+	for _, gap := range []int{-1, 0, gapBytesMax, gapBytesMax + 1} {
+		next := Loc{Offset: uint32(150 + gap), Seq: 9}
+		got, follows := next.GapAfter(&first)
+		if want := gap == 0 || gap == gapBytesMax; follows != want || follows && got != gap {
+			t.Errorf("a gap of %d bytes: got %d, %t", gap, got, follows)
+		}
+	}
+}
+
+func TestCorruptGapCostsNoMessageBesideIt(t *testing.T) {
+	for _, rot := range []memfs.Rot{memfs.RotBit, memfs.RotZeros, memfs.RotUnreadable} {
+		s := newStore(IndexOptions{BlockBytes: 32 << 10})
+		for range 50 {
+			s.add(make([]byte, 1000))
+		}
+		inGap, _ := s.index.Lookup(10)
+		must(t, errors.Join(s.settle(), s.reopen()))
+		must(t, s.fs.Damage("g/msgs/"+FileName(inGap.Block), rot, int64(inGap.Offset)))
+		if _, err := s.read(10); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("%v: the message in the gap is read with error %v", rot, err)
+		}
+
+		before, _ := s.index.Lookup(2)
+		after, _ := s.index.Lookup(18)
+		var scratch Scratch
+		var got []Msg
+		s.files.ReadEachWith(&scratch, []Loc{before, after}, func(m Msg, err error) {
+			must(t, err)
+			got = append(got, m)
+		})
+		clear(scratch.bytes)
+		if len(scratch.bytes) == 0 || len(got) != 2 || !same(got[0], s.twin[2]) || !same(got[1], s.twin[18]) {
+			t.Errorf("%v: wrong messages from a read of %d bytes", rot, len(scratch.bytes))
+		}
+	}
+}
