@@ -8,12 +8,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"weir/disk/msgstore"
 	"weir/node/event"
 	"weir/node/internal/budget"
 	"weir/node/monitor"
 )
 
-// poolReaders is how many reads of event.ReadQueue run at a time.
+// poolReaders is how many reads of event.ReadQueue run at a time for gets, and how many for everything else. With readers of its own, a get
+// waits only for the reads that the device already has.
 const poolReaders = 8
 
 // A read that takes less than cachedReadTime was probably served by the page cache, and costs less than waking another reader. A reader
@@ -26,7 +28,7 @@ const (
 // pool executes the operations on the files of groups. It has a worker for each shard, and readers that serve all of them.
 type pool struct {
 	host    *Host
-	workers [event.StoreShards + poolReaders]worker // the shards come first
+	workers [event.StoreShards + 2*poolReaders]worker // the shards, the readers for gets, and the other readers
 	// moving keeps the readers out of a shard during an operation that moves files.
 	moving [event.StoreShards]sync.RWMutex
 	// cached is set if the latest reads took less than cachedReadTime each.
@@ -110,14 +112,18 @@ func (p *pool) wakeSubmitted() {
 // readerFor chooses the first reader with room, or else the one with the least work. Adjacent messages stay together, since one call reads
 // them all.
 func (p *pool) readerFor(op *event.Op) *worker {
-	adjacent := p.lastRead != nil && op.Loc.Follows(&p.lastRead.Loc)
+	adjacent := p.lastRead != nil && op.ForGet == p.lastRead.ForGet && op.Loc.Follows(&p.lastRead.Loc)
 	p.lastRead = op
 	if adjacent {
 		return p.lastReader
 	}
 
+	first := event.StoreShards
+	if !op.ForGet {
+		first += poolReaders
+	}
 	least, cached := math.MaxInt, p.cached.Load()
-	for i := event.StoreShards; i < len(p.workers); i++ {
+	for i := first; i < first+poolReaders; i++ {
 		w := &p.workers[i]
 		ops, running := w.backlog()
 
@@ -141,7 +147,16 @@ func (p *pool) doInShard(ops []event.Op, done []event.Completion) []event.Comple
 		moving.Lock()
 		defer moving.Unlock()
 	}
-	return p.host.node.Storage().Do(ops, done)
+	return p.do(ops, done)
+}
+
+// scratches is a sync.Pool, so that workers that no longer read hold no memory.
+var scratches = sync.Pool{New: func() any { return new(msgstore.Scratch) }}
+
+func (p *pool) do(ops []event.Op, done []event.Completion) []event.Completion {
+	scratch := scratches.Get().(*msgstore.Scratch)
+	defer scratches.Put(scratch)
+	return p.host.node.Storage().DoWith(scratch, ops, done)
 }
 
 var errFilesMove = errors.New("the files of the shard are being moved")
@@ -163,7 +178,7 @@ func (p *pool) doReads(ops []event.Op, done []event.Completion) []event.Completi
 			for n < len(ops) && ops[n].Group == group {
 				n++
 			}
-			done = p.host.node.Storage().Do(ops[:n], done)
+			done = p.do(ops[:n], done)
 			moving.RUnlock()
 		} else {
 			done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Unordered: true, Group: group, Err: errFilesMove})

@@ -135,3 +135,18 @@ func TestReadsDoNotQueueBehindASlowOneAfterFastOnes(t *testing.T) {
 		t.Error("a read queues behind one that has taken a second, while other readers are idle")
 	}
 }
+
+func TestGetFindsAnIdleReaderBesideReplays(t *testing.T) {
+	var p pool
+	p.init(&Host{})
+	for range 10 * poolReaders {
+		replay := event.Op{Kind: event.Fetch}
+		p.readerFor(&replay).submit(replay)
+	}
+
+	get := event.Op{Kind: event.Fetch, ForGet: true}
+	get.Loc.Seq = 1 // it follows the last read of the replays
+	if ops, _ := p.readerFor(&get).backlog(); ops > 0 {
+		t.Errorf("a get queues behind %d reads", ops)
+	}
+}
