@@ -47,8 +47,10 @@ type server struct {
 	ops     []event.Op
 	// stalled holds back its disk operations.
 	stalled bool
-	inputs  []event.Input
-	peers   map[ident.Conn]endpoint
+	// onDisk, if set, sees each batch of completions before the node does.
+	onDisk func(done []event.Completion)
+	inputs []event.Input
+	peers  map[ident.Conn]endpoint
 	// longestStep is in real time, for benchmarks.
 	longestStep time.Duration
 }
@@ -212,7 +214,11 @@ func (s *server) step() bool {
 	}
 	if ops := s.ops; len(ops) > 0 && !s.stalled {
 		s.ops = nil
-		for _, done := range s.node.Storage().Do(ops, nil) {
+		completions := s.node.Storage().Do(ops, nil)
+		if s.onDisk != nil {
+			s.onDisk(completions)
+		}
+		for _, done := range completions {
 			s.inputs = append(s.inputs, event.Input{Kind: event.Done, Done: done})
 		}
 	}
