@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"weir/model/consumer"
@@ -40,6 +41,25 @@ func sparedBounds(p *plan.Plan) bool {
 var countBounds = []int{
 	jetstream.DeliveryFetchesMax, jetstream.DeliveryOutgoingMax, jetstream.DeliverBatchMax, wire.BatchMax, jetstream.MirrorReadsMax, jetstream.MirrorCountMax,
 	consumer.DeliverMax, consumer.TickMax, consumer.ScanMax, stream.ExpireMax, stream.SweepMax,
+}
+
+// readableCounts returns the countBounds that a consumer can read from the plan's disk in time. The steps of a run have about three minutes
+// together.
+func readableCounts(p *plan.Plan) []int {
+	const (
+		stepMicros = 30_000_000
+		// A message is acknowledged at its second delivery. On a slow disk, the third is under way by then.
+		deliveries = 3
+		// With a smaller cache, next to nothing is read ahead.
+		readAheadCacheBytes = 1 << 20
+	)
+	if p.Node.CacheBytes >= readAheadCacheBytes && !p.Node.Reconfigured {
+		return countBounds
+	}
+	return slices.DeleteFunc(slices.Clone(countBounds), func(count int) bool {
+		waits := int64(deliveries * count / jetstream.DeliveryFetchesMax)
+		return waits*p.Disk.WorkMeanMicros > stepMicros
+	})
 }
 
 // byteBounds are the corresponding sizes of messages. The sizes that the plan configures are added to them.
@@ -118,7 +138,7 @@ func (l *boundLoad) steps(r *keyed.Rand) []func(func()) {
 		limit := keyed.Pick(r, requestLimits...)
 		return []func(func()){create, l.probe(limit, limit.max+1), l.probe(limit, limit.max)}
 	case 1:
-		l.count, l.size = keyed.Pick(r, countBounds...)+r.Between(-1, 1), 8
+		l.count, l.size = keyed.Pick(r, readableCounts(l.plan)...)+r.Between(-1, 1), 8
 	default:
 		bound := keyed.Pick(r, append([]int{n.BlockBytes, n.SegmentBytes, n.CheckpointBytes, l.plan.Disk.SectorBytes}, byteBounds...)...)
 		l.count, l.size = r.Between(1, 3), max(bound+r.Between(-framingMax, 1), 0)
