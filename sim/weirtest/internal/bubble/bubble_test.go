@@ -2,6 +2,7 @@ package bubble
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -114,6 +115,32 @@ func TestOnlyLooksCountTowardsTheLimit(t *testing.T) {
 		if lasted != c.want || standstill.Unavoidable() != c.unavoidable {
 			t.Errorf("%s: after %v, want %v: %v", c.name, lasted, c.want, standstill)
 		}
+	}
+}
+
+// warning is a writer that keeps its last text.
+type warning struct{ text atomic.Value }
+
+func (w *warning) Write(text []byte) (int, error) {
+	w.text.Store(string(text))
+	return len(text), nil
+}
+
+func TestLongRunIsNamedAndGoesOn(t *testing.T) {
+	defer func(d time.Duration, w io.Writer) { longRun, warnings = d, w }(longRun, warnings)
+	var got warning
+	longRun, warnings = lookInterval, &got
+
+	standstill, _ := run(t, func() {
+		w := Current()
+		for got.text.Load() == nil {
+			time.Sleep(time.Microsecond)
+			w.Progress()
+		}
+	})
+	text := fmt.Sprint(got.text.Load())
+	if standstill != nil || !strings.Contains(text, "one run of "+t.Name()) || !strings.Contains(text, "bubble_test.go:") {
+		t.Errorf("the warning is %q; the standstill is %v", text, standstill)
 	}
 }
 
