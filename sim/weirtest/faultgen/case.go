@@ -2,6 +2,7 @@ package faultgen
 
 import (
 	"reflect"
+	"runtime/debug"
 
 	"pgregory.net/rapid"
 
@@ -46,14 +47,22 @@ func disposableCopy(t *rapid.T) *rapid.T {
 }
 
 func runInBubble(t *rapid.T, w *bubble.Watch, run func(*rapid.T)) outcome {
+	isSkip := func(value any) bool { return reflect.TypeOf(value) == reflect.TypeOf(panicOf(t.SkipNow)) }
 	var original any
+	var panicStack []byte
 	failure := panicOf(func() {
 		rapid.SyncTest(t, func(t *rapid.T) {
 			w.Enter(t)
 			defer func() {
-				if original = recover(); original != nil {
-					panic(original)
+				if original = recover(); original == nil {
+					return
 				}
+				if !t.Failed() && !isSkip(original) {
+					// rapid learns of a panic only after the cleanups, which may come to a standstill.
+					t.Errorf("panic: %v", original)
+					panicStack = debug.Stack()
+				}
+				panic(original)
 			}()
 			run(t)
 		})
@@ -62,13 +71,15 @@ func runInBubble(t *rapid.T, w *bubble.Watch, run func(*rapid.T)) outcome {
 	if w.LeftBehind() {
 		// rapid has replaced the result by the panic of synctest about those goroutines.
 		failure = original
+		if panicStack != nil {
+			t.Logf("%s", panicStack)
+		}
 	}
-	if failure == nil && t.Failed() {
-		// SyncTest looks for errors before it runs the cleanups. A second call finds the error of a cleanup.
+	if t.Failed() && (failure == nil || isSkip(original)) {
+		// SyncTest looks for errors before it runs the cleanups, and not at all after Skip. A second call finds those errors.
 		failure = panicOf(func() { rapid.SyncTest(t, func(*rapid.T) {}) })
 	}
-	skipped := reflect.TypeOf(original) == reflect.TypeOf(panicOf(t.SkipNow))
-	return outcome{failure: failure, skipped: skipped}
+	return outcome{failure: failure, skipped: isSkip(original) && !t.Failed()}
 }
 
 // panicOf calls f, and returns the value of its panic, or nil.

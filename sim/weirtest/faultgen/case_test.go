@@ -26,12 +26,13 @@ func must[V any](v V, err error) V {
 }
 
 // stopInNATS makes a goroutine wait for the mutex that an ordered consumer holds during a request.
-func stopInNATS(t faultgen.T, c *weirtest.Cluster) {
+func stopInNATS(_ faultgen.T, c *weirtest.Cluster) {
+	ctx := context.Background() // the context of a test ends before its cleanups
 	js := must(jetstream.New(c.Connect()))
-	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
-	consumer := must(js.OrderedConsumer(t.Context(), "S", jetstream.OrderedConsumerConfig{}))
-	go func() { must(consumer.Info(t.Context())) }()
-	must(consumer.Info(t.Context()))
+	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
+	consumer := must(js.OrderedConsumer(ctx, "S", jetstream.OrderedConsumerConfig{}))
+	go func() { must(consumer.Info(ctx)) }()
+	must(consumer.Info(ctx))
 }
 
 // abandonDownload leaves a goroutine of nats.go blocked for ever.
@@ -71,7 +72,16 @@ var endings = []ending{
 		t.Error("wrong total")
 		stopInNATS(t, c)
 	}},
-	{name: "panic after a download", says: `panic[^\n]*wrong total`, run: func(t faultgen.T, c *weirtest.Cluster) {
+	{name: "error before a skip", onlyOnce: true, says: `--- FAIL`, run: func(t faultgen.T, _ *weirtest.Cluster) {
+		t.Error("wrong total")
+		t.SkipNow()
+	}},
+	{name: "skip", onlyOnce: true, passes: true, run: func(t faultgen.T, _ *weirtest.Cluster) { t.SkipNow() }},
+	{name: "panic before a standstill", says: `panic: wrong total`, run: func(t faultgen.T, c *weirtest.Cluster) {
+		t.Cleanup(func() { stopInNATS(t, c) })
+		panic("wrong total")
+	}},
+	{name: "panic after a download", says: `panic[^\n]*wrong total.*faultgen_test.init.func`, run: func(t faultgen.T, c *weirtest.Cluster) {
 		abandonDownload(t, c)
 		panic("wrong total")
 	}},
