@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"time"
 
 	"weir/node/event"
@@ -29,7 +30,7 @@ func (b *Broker) part(conn ident.Conn) {
 	b.mail.expire(b.step.Mono - int64(moveTimeout))
 	ids := []ident.Conn{conn}
 	if conn == 0 {
-		ids = b.ids()
+		ids = slices.DeleteFunc(b.ids(), func(id ident.Conn) bool { return b.clients[id].session.IsLink() })
 	}
 	for _, id := range ids {
 		c := b.clients[id]
@@ -46,10 +47,56 @@ func (b *Broker) part(conn ident.Conn) {
 	b.mail.interestChanged()
 }
 
+// partLinks is part for the leaf connections.
+func (b *Broker) partLinks() {
+	b.mail.stopAwaiting() // the clients have had their time
+	for _, id := range b.ids() {
+		c := b.clients[id]
+		if !c.session.IsLink() || c.parted {
+			continue
+		}
+		c.parted = true
+		// Without other servers nothing takes over, and a hub would only tell each of its leaf nodes that all the others have unsubscribed.
+		if !b.Alone() {
+			b.keepInboxes(c)
+		}
+	}
+	b.mail.interestChanged()
+}
+
+// SentAway reports whether a connection was parted. Its owner must half-close it, and read on until the other side closes it too.
+func (b *Broker) SentAway(conn ident.Conn) bool {
+	c := b.clients[conn]
+	return c != nil && c.parted
+}
+
+// Alone reports whether the server has no route, so that its clients have no other server to move to.
+func (b *Broker) Alone() bool { return len(b.peers.All()) == 0 }
+
+// ClientsNeed reports whether conn is a leaf connection without which this server's clients would be cut off from its far end. A leaf node
+// that has dialed a cluster moves to another server, where they still reach it.
+func (b *Broker) ClientsNeed(conn ident.Conn) bool {
+	s := b.Session(conn)
+	return s != nil && s.IsLink() && (s.Dialed() || b.Alone())
+}
+
+// Connections counts the clients and the leaf connections. One that has closed counts until its backlog is processed.
+func (b *Broker) Connections() (clients, links int) {
+	for _, c := range b.clients { // order-free: a count
+		if c.session.IsLink() {
+			links++
+		}
+	}
+	return len(b.clients) - links, links
+}
+
 // keepInboxes ends the subscriptions of a client that is sent to another server. The mailbox takes over those that are inboxes.
 func (b *Broker) keepInboxes(c *client) {
-	for _, sub := range c.session.Subs() {
-		b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
+	// A hub does not move. Replies reach it over the links of the other servers.
+	if !c.session.Dialed() {
+		for _, sub := range c.session.Subs() {
+			b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
+		}
 	}
 	c.session.Part()
 }
@@ -61,3 +108,6 @@ func (b *Broker) Parted(now event.Time) bool {
 
 // Busy reports whether any client has a backlog.
 func (b *Broker) Busy() bool { return len(b.behind) > 0 }
+
+// Backlogged reports whether any account has messages that have yet to reach all of their subscriptions.
+func (b *Broker) Backlogged() bool { return len(b.backlogged) > 0 }

@@ -49,7 +49,7 @@ type inbox struct {
 	mailbox *mailbox
 	table   *subs.Table
 	sub     *subs.Sub
-	// arrived says that another server has a subscription to the same pattern.
+	// arrived says that another server has a subscription to the same pattern, or that it is no longer awaited.
 	arrived bool
 	since   int64 // monotonic time at which its client left
 }
@@ -181,6 +181,13 @@ func (m *mailbox) forward() bool {
 		i.arrived = i.arrived || i.elsewhere([]byte(example(i.sub.Pattern)))
 	}
 	return true
+}
+
+// stopAwaiting makes allArrived disregard the present inboxes. Their messages are still forwarded.
+func (m *mailbox) stopAwaiting() {
+	for _, i := range m.inboxes {
+		i.arrived = true
+	}
 }
 
 // allArrived reports whether all clients have arrived at other servers.

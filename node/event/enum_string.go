@@ -53,14 +53,16 @@ func _() {
 	_ = x[TwinMet-22]
 	_ = x[AwaitsMemory-23]
 	_ = x[HeapMeasured-24]
+	_ = x[PartMQTT-25]
+	_ = x[PartLinks-26]
 }
 
-const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeerPacketsMalformedReceivingTwinMetAwaitsMemoryHeapMeasured"
+const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeerPacketsMalformedReceivingTwinMetAwaitsMemoryHeapMeasuredPartMQTTPartLinks"
 
-var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129, 138, 145, 157, 169}
+var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129, 138, 145, 157, 169, 177, 186}
 
 func (i InputKind) String() string {
-	if i < 0 || i > 24 {
+	if i < 0 || i > 26 {
 		return "InputKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

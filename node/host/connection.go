@@ -28,7 +28,7 @@ type connection struct {
 	tls *tls.ConnectionState
 	// mqttVersion is the mqttwire.Version of an MQTT client, for the protocol trace.
 	mqttVersion atomic.Uint32
-	// parted is set once Host.Part has sent the client away. Host.mu guards it.
+	// parted is set once the client has been sent away. Host.mu guards it.
 	parted bool
 
 	// mu guards the client's session while several readers route messages to it, see route.

@@ -55,9 +55,8 @@ func (h *Host) LeafAddr() net.Addr {
 	return h.leafNodes.Addr()
 }
 
-// closeListeners stops accepting clients and leaf nodes, and dialing remotes.
+// closeListeners stops accepting clients and leaf nodes.
 func (h *Host) closeListeners() error {
-	h.remotes.StopDialing()
 	errs := []error{h.closeClients(), h.closeWeb()}
 	for _, listener := range []net.Listener{h.leafNodes, h.mqtt} {
 		if listener != nil {

@@ -1,0 +1,53 @@
+//go:build unix
+
+package embedded
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+
+	"weir/node/auth"
+	"weir/spec/soak"
+)
+
+func TestLameDuckKeepsAndRedialsTheLinkToTheHub(t *testing.T) {
+	hub, edge := newTestServer(t, true), newTestServer(t, true)
+	startSites(hub, edge, "")
+	dashboard := hub.subscriber("dashboard", "state")
+	edge.device(edge.deviceOptions("device").SetWill("state", "offline", 1, false))
+	awaitInterest(edge, hub)
+
+	edge.weir.host.LameDuck()
+	edge.weir.host.Part(math.MaxInt)
+	dashboard.expect("state=offline 1")
+
+	hub.weir.host.Disconnect(math.MaxInt)
+	edge.await("Leafnode connection created", 2)
+}
+
+func TestShutdownSendsWillsAcrossALink(t *testing.T) {
+	soak.Only(t, soak.Timing) // the stages of a shutdown have time limits
+
+	for _, name := range []string{"edge nats", "edge ws", "hub nats", "hub ws"} {
+		t.Run(name, func(t *testing.T) {
+			side, scheme, _ := strings.Cut(name, " ")
+			hub := newTestServer(t, true).start(withMQTT("") + `leafnodes { listen: "127.0.0.1:-1" }`)
+			address := map[string]string{"nats": hub.addresses[auth.LeafNode], "ws": hub.addresses[auth.WebSocket]}[scheme]
+			edge := newTestServer(t, true).start(fmt.Sprintf(`server_name: edge, jetstream { store_dir: "@DIR@", domain: edge }
+				mqtt { listen: "127.0.0.1:-1" }, leafnodes { remotes: [{ url: "%s://%s" }] }`, scheme, address))
+			stopping, other := edge, hub
+			if side == "hub" {
+				stopping, other = hub, edge
+			}
+			dashboard := other.subscriber("dashboard", "state")
+			stopping.device(stopping.deviceOptions("device").SetWill("state", "offline", 1, false))
+			awaitInterest(stopping, other)
+
+			stopping.stop()
+			dashboard.expect("state=offline 1")
+			stopping.expectLines("may miss the last messages", 0)
+		})
+	}
+}
