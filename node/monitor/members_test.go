@@ -18,7 +18,7 @@ const (
 	noRoutePool = "servers are connected by one connection, which carries all accounts and has no permissions"
 	noOption    = "the option is refused"
 	noResponses = "open responses are not listed: their subjects are secrets"
-	byKind      = "all that is counted are clients: there are no other kinds of connections to tell apart"
+	byKind      = "accstatz divides the traffic by the kind of connection"
 	inVarz      = "it is in varz"
 )
 
@@ -72,7 +72,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"gateways": noGateways, "gomemlimit": "the operator set it in the environment, and sees it there",
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
 			"jetstream.meta.rescue":        "a rescue ends with its request",
-			"slow_consumer_stats":          byKind, "stale_connection_stats": byKind, "stale_connections": inVarz, "stalled_clients": inVarz,
+			"slow_consumer_stats":          inVarz, "stale_connection_stats": inVarz, "stale_connections": inVarz, "stalled_clients": inVarz,
 			"sent.gateways": byKind, "sent.routes": byKind, "sent.leafs": byKind, "received.gateways": byKind, "received.routes": byKind,
 			"received.leafs": byKind, "sent_to_clients.gateways": byKind, "sent_to_clients.routes": byKind, "sent_to_clients.leafs": byKind,
 			"received_from_clients.gateways": byKind, "received_from_clients.routes": byKind, "received_from_clients.leafs": byKind,

@@ -30,7 +30,7 @@ func (r *request) statsz() *statsz {
 		Start: jsapi.Time(s.StartNanos), Mem: s.MemoryBytes, Cores: s.Cores, CPU: s.CPU,
 		Connections: n.Traffic.OpenConnections - n.leafs(), TotalConnections: n.Traffic.TotalConnections, Subscriptions: n.Subscriptions.Count,
 		Sent: all.sent(), SentToClients: clients.sent(), Received: all.received(), FromClients: clients.received(),
-		SlowConsumers: n.Traffic.SlowConsumers, Routes: s.routeStats(),
+		SlowConsumers: n.Traffic.SlowConsumers + s.DroppedRoutes.Slow, Routes: s.routeStats(),
 		ActiveServers: n.activeServers(), MaxProcs: s.MaxProcs,
 	}
 	for i := range n.Tenants {

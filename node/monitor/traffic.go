@@ -28,3 +28,8 @@ func exchanged(server *Server, snapshot *Snapshot) (clients, all Exchanged) {
 	}
 	return clients, all
 }
+
+// Dropped counts the connections of one kind that this server has closed because the other side read too slowly, or had fallen silent.
+type Dropped struct {
+	Slow, Stale uint64
+}

@@ -17,6 +17,7 @@ import (
 	"weir/node/monitor"
 	"weir/node/replica/raftwire"
 	"weir/transport/peerwire"
+	"weir/transport/tcp"
 )
 
 var errReplaced = errors.New("replaced by a newer connection")
@@ -179,7 +180,9 @@ func (m *Mesh) Send(out []event.PeerOut) {
 			if i == 0 || out[i-1].To != out[i].To {
 				m.touched = append(m.touched, s.conn)
 			}
-			if out[i].Close {
+			if out[i].Slow {
+				go s.conn.Close(tcp.ErrPeerSlow)
+			} else if out[i].Close {
 				go s.conn.Close(errDismissed)
 			}
 		}

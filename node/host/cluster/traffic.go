@@ -1,17 +1,22 @@
 package cluster
 
 import (
+	"errors"
+	"os"
 	"slices"
 	"sync"
+	"syscall"
 
 	"weir/node/monitor"
+	"weir/transport/tcp"
 )
 
 // traffic sums what has crossed all routes, closed ones included, so that the sum never falls.
 type traffic struct {
-	mu     sync.Mutex
-	open   []*session
-	closed monitor.Exchanged
+	mu      sync.Mutex
+	open    []*session
+	closed  monitor.Exchanged
+	dropped monitor.Dropped
 }
 
 // track counts a session. Call the result when its connection has ended.
@@ -25,7 +30,28 @@ func (t *traffic) track(s *session) (ended func()) {
 		defer t.mu.Unlock()
 		t.open = slices.DeleteFunc(t.open, func(other *session) bool { return other == s })
 		t.closed.Add(s.exchanged())
+		t.countEnd(s.conn.Err())
 	}
+}
+
+// countEnd counts a route by the error that has ended it. t.mu is held.
+func (t *traffic) countEnd(err error) {
+	switch {
+	case errors.Is(err, tcp.ErrPeerSilent), errors.Is(err, syscall.ETIMEDOUT): // the kernel's keep-alive may notice first
+		t.dropped.Stale++
+	case errors.Is(err, tcp.ErrPeerSlow), errors.Is(err, os.ErrDeadlineExceeded): // only a write ends with the bare deadline
+		t.dropped.Slow++
+	}
+}
+
+// Dropped counts the routes that were closed as slow or stale since the start. It does not take the engine lock.
+func (m *Mesh) Dropped() monitor.Dropped {
+	if m == nil {
+		return monitor.Dropped{}
+	}
+	m.traffic.mu.Lock()
+	defer m.traffic.mu.Unlock()
+	return m.traffic.dropped
 }
 
 func (s *session) exchanged() monitor.Exchanged {
