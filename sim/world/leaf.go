@@ -51,7 +51,7 @@ func (u *Uplink) redialAfter(d time.Duration) { u.edge.w.lines.After(d, u.redial
 
 // redial tries the next server of the hub if there is no connection.
 func (u *Uplink) redial() {
-	if u.Connected() || !admits(u.edge) || u.edge.Paused {
+	if u.Connected() || !admits(u.edge) || u.edge.Paused || u.edge.stopping.shutsDown() {
 		u.redialAfter(leafReconnect)
 		return
 	}
@@ -61,7 +61,7 @@ func (u *Uplink) redial() {
 		u.redialAfter(leafDialTimeout)
 		return
 	}
-	if hub := u.hub.machines[u.Hub]; admits(hub) && !hub.Paused {
+	if hub := u.hub.machines[u.Hub]; admits(hub) && !hub.Paused && hub.stopping == nil {
 		u.connect(hub)
 	}
 	u.redialAfter(leafReconnect)
@@ -95,7 +95,12 @@ func joinLinks(from, to *Link, line *network.Line) {
 	pipe := line.Pipe(network.Ends{
 		Receive: func(data []byte) { to.tellServer(sched.Event{Kind: evToNode, Bytes: data}) },
 		Written: func(n int) { from.tellServer(sched.Event{Kind: evFlushed, N: uint64(n)}) },
-		Closed:  func() { to.tellServer(sched.Event{Kind: evHangup, N: uint64(wire.ClientClosed)}) },
+		Closed: func() {
+			to.tellServer(sched.Event{Kind: evHangup, N: uint64(wire.ClientClosed)})
+			if from.parted {
+				to.down.Close() // the server that stops waits for this
+			}
+		},
 	})
 	from.down, to.up = pipe, pipe
 }

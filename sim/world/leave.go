@@ -42,8 +42,13 @@ func (m *machine) pollShutdown(e *sched.Event) {
 
 // stop disconnects the clients, completes all disk work, closes the files and ends the process.
 func (m *machine) stop() {
-	w := m.w
 	m.step(event.Input{Kind: event.Shutdown})
+	m.exit()
+}
+
+// exit is the part of stop that follows event.Shutdown.
+func (m *machine) exit() {
+	w := m.w
 	for id := ident.Conn(1); id <= w.nextID; id++ {
 		if l := w.links[id]; l != nil && l.machine == m && l.nodeOpen && l.parser != nil {
 			m.step(event.Input{Kind: event.Closed, Conn: id, Reason: wire.ServerShutdown})

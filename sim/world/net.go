@@ -31,6 +31,7 @@ type Link struct {
 	packets    *mqttwire.Parser
 	leaf       bool // the other end is a server; see Uplink
 	refused    bool
+	parted     bool // the node has half-closed it; see Stopping
 	cut        bool // by a fault
 	orphaned   bool // its machine has lost power, and no reset is on its way yet
 	sends      uint64
@@ -78,7 +79,7 @@ func (w *World) Dial(client, node int) *Link {
 		w.resetWhenBack(l)
 		return l
 	}
-	if !admits(m) {
+	if !admits(m) || m.stopping != nil {
 		l.toClient = at
 		w.queue.Push(sched.Event{At: at, Kind: evLost, Conn: uint64(l.ID)})
 		return l
@@ -217,7 +218,7 @@ func (m *machine) open(e *sched.Event) {
 func (m *machine) feed(e *sched.Event) {
 	w := m.w
 	l := w.links[ident.Conn(e.Conn)]
-	if l == nil || !l.nodeOpen || l.refused || l.parser == nil && l.packets == nil {
+	if l == nil || !l.nodeOpen || l.refused || m.stopping.ignoresInput() || l.parser == nil && l.packets == nil {
 		return
 	}
 	w.trace.Add(trace.ToNode, e.Conn, uint64(len(e.Bytes)), e.Bytes)
@@ -332,6 +333,9 @@ func (n *nic) Send(out []event.ConnOut) {
 			continue
 		}
 		l.control(o)
+		if l.parted {
+			o.Bytes = o.Bytes[:0]
+		}
 		l.natsTap.Leaving(o.Bytes)
 		l.mqttTap.Leaving(o.Bytes)
 		if l.up != nil {
