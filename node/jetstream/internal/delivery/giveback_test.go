@@ -72,3 +72,21 @@ func TestReleaseFromBeforeAResetUndoesNoLaterDelivery(t *testing.T) {
 		}
 	}
 }
+
+func TestDeliveryFromBeforeAResetGoesToNoOtherRequest(t *testing.T) {
+	w := oneAttempt(1, nil)
+	w.cold = true
+	w.proposeFor("leaving", "1")
+	w.commit()
+	w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: 1})
+	w.commit()
+	w.pullNow("10")
+
+	w.listen("leaving", 0)
+	w.cold = false
+	w.finishReads(func(int) int { return 0 })
+	w.commit()
+	if len(w.sent) != 1 {
+		t.Errorf("the message is sent %d times, want once", len(w.sent))
+	}
+}
