@@ -129,6 +129,23 @@ func TestDelayOfAnAckIsBoundedAfterAStall(t *testing.T) {
 	})
 }
 
+// The end of the sync starts the delay over while its first timer is still set.
+func TestDelayOfAnAckEndsAfterItHasStartedOver(t *testing.T) {
+	const restOfSync = lazyAckDelay / 2
+	j := holdJob(newLockstep(t, 1, "").caller(0), "")
+	j.publishNext()
+	j.disks.advance(heldJobSync - restOfSync)
+	j.ack()
+	j.disks.advance(restOfSync)
+
+	// Any step would propose the ack once its delay is over, but an idle server takes only the steps that it has asked for.
+	j.disks.advance(lazyAckDelay - restOfSync)
+	if sleeps := time.Duration(j.rig.wakeAt - j.rig.now.Mono); sleeps != restOfSync {
+		t.Errorf("the server sleeps for %v, and the delay ends in %v", sleeps, restOfSync)
+	}
+	j.disks.expectWithin(2, j.isAcked)
+}
+
 func TestLaterAcksDoNotProlongTheDelayOfAnAck(t *testing.T) {
 	j := holdJob(newLockstep(t, 1, "").caller(0), "")
 	took := j.disks.until(func() bool {
