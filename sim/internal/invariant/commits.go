@@ -31,6 +31,8 @@ type Commits struct {
 	copied   map[string]map[copyName]uint64
 	// passedBelow has, for deleted feeds, the sequence below which they owed nothing.
 	passedBelow map[feedName]uint64
+	// formerFilters has the filters that feeds had before an update or a deletion, by origin and consumer.
+	formerFilters map[[2]string][][]string
 
 	violation *Violation
 }
@@ -52,7 +54,7 @@ const unlogged command.Kind = 0
 func NewCommits(now func() int64) *Commits {
 	return &Commits{
 		now: now, latest: map[change]uint64{}, lastSeqs: map[string]uint64{}, copied: map[string]map[copyName]uint64{},
-		passedBelow: map[feedName]uint64{},
+		passedBelow: map[feedName]uint64{}, formerFilters: map[[2]string][][]string{},
 	}
 }
 

@@ -47,9 +47,24 @@ func (c *Commits) noteDeletedFeed(origin *stream.Machine, feed *consumer.State) 
 	}
 }
 
-// wasPassed reports whether a predecessor of a feed has passed a message. That is no reason to remove a job from a work queue.
-func (c *Commits) wasPassed(origin *stream.Machine, feed *consumer.State, seq uint64) bool {
-	return origin.Config().Retention != jsapi.WorkQueueRetention && seq < c.passedBelow[feedNameOf(origin, feed)]
+// noteFilters records the filters of a feed that is about to be updated or deleted. feed may be nil.
+func (c *Commits) noteFilters(origin *stream.Machine, feed *consumer.State) {
+	if feed != nil && feed.Config().Sourcing {
+		name := [2]string{origin.Name(), feed.Name()}
+		c.formerFilters[name] = append(c.formerFilters[name], slices.Clone(feed.Filters()))
+	}
+}
+
+// wasFilteredOut reports whether a predecessor of a feed has passed a message that an earlier filter did not select. That is no reason to
+// remove a job from a work queue.
+func (c *Commits) wasFilteredOut(origin *stream.Machine, feed *consumer.State, seq uint64, on string) bool {
+	passed := origin.Config().Retention != jsapi.WorkQueueRetention && seq < c.passedBelow[feedNameOf(origin, feed)]
+	leavesOut := func(filters []string) bool { return !selects(filters, on) }
+	return passed && slices.ContainsFunc(c.formerFilters[[2]string{origin.Name(), feed.Name()}], leavesOut)
+}
+
+func selects(filters []string, on string) bool {
+	return len(filters) == 0 || slices.ContainsFunc(filters, func(filter string) bool { return subject.Matches(on, filter) })
 }
 
 // checkCopyAcks checks an entry that is being appended, if this server has proposed it.
@@ -69,8 +84,12 @@ func (m *Monitor) checkCopyAcks(group ident.Group, e *wal.Entry) {
 
 	batch, err := command.Read(e.Data)
 	for cmd := new(command.Command); err == nil && batch.Next(cmd); {
-		if deletion, deletes := cmd.Args.(command.DeleteConsumerArgs); deletes {
-			c.noteDeletedFeed(origin, origin.ConsumerByName(deletion.Name))
+		switch args := cmd.Args.(type) {
+		case command.PutConsumerArgs:
+			c.noteFilters(origin, origin.ConsumerByName(args.Name))
+		case command.DeleteConsumerArgs:
+			c.noteFilters(origin, origin.ConsumerByName(args.Name))
+			c.noteDeletedFeed(origin, origin.ConsumerByName(args.Name))
 		}
 		// A copy in another account or domain acknowledges as a client does.
 		if cmd.Kind != command.AckCopied && cmd.Kind != command.Ack {
@@ -99,11 +118,10 @@ func (m *Monitor) checkCopyAck(origin *stream.Machine, feed *consumer.State, ack
 	const searchedMax = 1024
 	for seq := acked; seq > through && acked-seq < searchedMax; seq-- {
 		stored, held := origin.Get(seq)
-		if !held || !feed.Owes(seq) || m.checker.Commits.wasPassed(origin, feed, seq) {
+		if !held || !feed.Owes(seq) || m.checker.Commits.wasFilteredOut(origin, feed, seq, stored.Subject) {
 			continue
 		}
-		selects := func(filter string) bool { return subject.Matches(stored.Subject, filter) }
-		if len(feed.Filters()) == 0 || slices.ContainsFunc(feed.Filters(), selects) {
+		if selects(feed.Filters(), stored.Subject) {
 			m.checker.objectTo("copy-acked-before-commit", "node %d acknowledges message %d of %s for %s, whose copy has committed only up to %d",
 				m.Index, seq, origin.Name(), feed.Name(), through)
 			return
