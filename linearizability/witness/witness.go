@@ -24,6 +24,12 @@ type Op struct {
 	Consumer string
 	// Attempt is the delivery count of a Deliver, from 1.
 	Attempt uint64
+	// ConsumerSeq is the consumer sequence of a Deliver, or 0 if it was not recorded.
+	ConsumerSeq uint64 `json:",omitempty"`
+	// AfterFailure says that the stream's leader may have failed between a Deliver and the publish of its message.
+	AfterFailure bool `json:",omitempty"`
+	// Reported is the rest of the answer to a ConsumerInfo, or nil.
+	Reported *history.ConsumerState `json:",omitempty"`
 }
 
 //go:generate go tool stringer -type=Retention -output=enum_string.go

@@ -1,10 +1,11 @@
 // Package verdict judges what the clients of a simulation saw.
 //
-// Streams are checked by linearizability/check; consumers and watches against the guarantees documented at each check here. Every rule is
-// sound: it reports only behaviour that no correct server could show. Equal observations give equal verdicts, in a fixed order.
+// The packages below linearizability check streams, consumers and watches. This package adds the rules that need more than a history. Every
+// rule is sound: it reports only behaviour that no correct server could show. Equal observations give equal verdicts, in a fixed order.
 package verdict
 
 import (
+	"fmt"
 	"slices"
 
 	"weir/linearizability/check"
@@ -13,6 +14,8 @@ import (
 	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
+
+var sprintf = fmt.Sprintf
 
 // Finding is an observed violation.
 type Finding struct {
@@ -37,19 +40,24 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	if _, _, any := p.Forgiven(); any {
 		return blackout(p, o)
 	}
-	var found []Finding
+	var found, ofWatches []Finding
 	for i := range p.Streams {
-		final := o.Finals[i]
+		h, final := plannedHistory(p, o, i), o.Finals[i]
+		ofWatches = append(ofWatches, h.checkWatches(o, i)...)
 		if !served(final) {
+			broken, _ := h.CheckConsumers()
+			found = append(found, findingsOf(broken)...)
 			continue // The server says that it does not serve the stream; the caller decides whether it may.
 		}
-		found = append(found, plannedHistory(p, o, i).decide(o)...)
+		found = append(found, h.decide(o)...)
 		if f := counted(p, i, final); f != nil {
 			found = append(found, *f)
 		}
 		found = append(found, limits(p, o, i)...)
 	}
-	found = append(found, Consumers(p, o)...)
+	for i := range p.Consumers {
+		found = append(found, postponed(p, o, i)...)
+	}
 	found = append(found, descriptions(p, o)...)
 	for i := range p.Mirrors {
 		found = append(found, mirror(p, o, i)...)
@@ -61,10 +69,7 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 		found = append(found, Finding{Class: w.Class, At: w.At, Detail: w.Detail})
 	}
 	found = append(found, views(p, o)...)
-	for _, w := range o.Watches {
-		found = append(found, watch(p, o, w)...)
-	}
-	return searchesLast(found)
+	return searchesLast(append(found, ofWatches...))
 }
 
 // searchesLast moves Porcupine's findings to the end. The first finding names the failure, and any other says more about the cause.
@@ -77,14 +82,8 @@ func searchesLast(found []Finding) []Finding {
 // served reports whether a stream could be read back.
 func served(final *workload.Final) bool { return final != nil && final.Down == "" }
 
-// Consumers returns only the violations of the plan's consumers.
-func Consumers(p *plan.Plan, o *workload.Observations) []Finding {
-	var found []Finding
-	for i := range p.Consumers {
-		found = append(found, consumer(p, o, i)...)
-	}
-	return found
-}
+// readable reports whether every message of a stream could be read back.
+func readable(final *workload.Final) bool { return served(final) && len(final.Unread) == 0 }
 
 // lossesFirst moves the lost messages to the front. A loss also makes the history not linearizable, but says more about what has happened.
 func lossesFirst(violations []check.Violation) []check.Violation {

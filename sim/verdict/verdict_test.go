@@ -60,6 +60,7 @@ func TestEachGuaranteeIsEnforced(t *testing.T) {
 		{"keys of two moments", "torn-view", func(p *plan.Plan, o *workload.Observations) {
 			p.Streams[0].Keys = 2
 			o.History.Records[2].Subject, o.Finals[0].Messages[2].Subject = "s.k1", "s.k1"
+			o.Deliveries[2].Subject, o.Watches[0].Seen[2].Subject = "s.k1", "s.k1"
 			o.Views = append(o.Views, workload.View{Call: 4000, Return: 4001, Seqs: []uint64{1, 3}})
 		}},
 		{"stored after its refusal, and seen by nobody", "invented", func(_ *plan.Plan, o *workload.Observations) {
@@ -115,7 +116,8 @@ func TestEachGuaranteeIsEnforced(t *testing.T) {
 			p.Consumers[0].MaxDeliver, o.Acks = 2, o.Acks[:2]
 		}},
 		{"given up after a delivery that nobody saw", "", func(p *plan.Plan, o *workload.Observations) {
-			p.Consumers[0].MaxDeliver, o.Acks, o.Consumers[0].Delivered.Consumer = 2, o.Acks[:2], 4
+			p.Consumers[0].MaxDeliver, o.Acks = 2, o.Acks[:2]
+			o.States = append(o.States, workload.ConsumerState{Call: 9_000, Return: 9_001, Delivered: response.SeqPair{Consumer: 4, Stream: 3}})
 		}},
 		{"too many outstanding below a limit", "consumer-max-ack-pending", func(p *plan.Plan, o *workload.Observations) {
 			p.Streams[0].MaxMsgs, o.Acks = 10, nil

@@ -1,32 +1,45 @@
 package verdict
 
 import (
+	"cmp"
+	"slices"
+
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 
-// waits returns the sum of the ack waits of the first n deliveries of an unanswered message.
-func (o *observed) waits(n uint64) (nanos int64) {
-	backoff := o.spec.BackoffMillis
-	if len(backoff) == 0 {
-		return int64(n) * o.spec.AckWaitMillis * 1_000_000
+// delivery is a delivery with its answer, if the client gave one.
+type delivery struct {
+	*workload.Delivery
+	ack *workload.Ack
+}
+
+// deliveriesOf returns the deliveries of a consumer by their consumer sequence.
+func deliveriesOf(o *workload.Observations, consumer int) (deliveries []delivery) {
+	acks := map[int]*workload.Ack{}
+	for i := range o.Acks {
+		acks[o.Acks[i].Delivery] = &o.Acks[i]
 	}
-	for i := range int64(n) {
-		nanos += backoff[min(i, int64(len(backoff)-1))] * 1_000_000
+	for i := range o.Deliveries {
+		if d := &o.Deliveries[i]; d.Consumer == consumer {
+			deliveries = append(deliveries, delivery{d, acks[i]})
+		}
 	}
-	return nanos
+	slices.SortStableFunc(deliveries, func(a, b delivery) int { return cmp.Compare(a.ConsumerSeq, b.ConsumerSeq) })
+	return deliveries
 }
 
 // postponed checks that after a confirmed delayed nak or in-progress ack, no later request gets the message before the delay has passed.
 // Only deliveries with a known successor count: one that reached no client is released, which makes its message due at once.
-func (o *observed) postponed() {
-	clock := plan.ClocksOf(o.plan)
-	if len(o.spec.BackoffMillis) > 0 {
-		return
+func postponed(p *plan.Plan, o *workload.Observations, consumer int) (found []Finding) {
+	spec := &p.Consumers[consumer]
+	if len(spec.BackoffMillis) > 0 {
+		return nil
 	}
+	clock, deliveries := plan.ClocksOf(p), deliveriesOf(o, consumer)
 	latest := map[uint64]int64{} // when the last answer to a message was confirmed, Never for one without
-	for i, d := range o.deliveries {
+	for i, d := range deliveries {
 		if d.ack == nil {
 			continue
 		}
@@ -39,17 +52,19 @@ func (o *observed) postponed() {
 			continue // it may have been due already
 		}
 		next := i + 1
-		for next < len(o.deliveries) && o.deliveries[next].StreamSeq != d.StreamSeq {
+		for next < len(deliveries) && deliveries[next].StreamSeq != d.StreamSeq {
 			next++
 		}
-		if next == len(o.deliveries) {
+		if next == len(deliveries) {
 			continue
 		}
-		n := &o.deliveries[next]
+		n := &deliveries[next]
 		known := n.ConsumerSeq-d.ConsumerSeq == uint64(next-i)
 		if known && n.Asked > d.ack.Return && clock.TooEarly(d.ack.Call+d.ack.WaitNanos, n.At) {
-			o.fail("consumer-early", n.At, "sequence %d was to wait for %d ms from %d on, which was confirmed", d.StreamSeq,
-				d.ack.WaitNanos/1_000_000, d.ack.Call)
+			detail := sprintf("%s: sequence %d was to wait for %d ms from %d on, which was confirmed",
+				spec.Name, d.StreamSeq, d.ack.WaitNanos/1_000_000, d.ack.Call)
+			found = append(found, Finding{Class: "consumer-early", At: n.At, Detail: detail})
 		}
 	}
+	return found
 }

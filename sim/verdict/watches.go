@@ -1,55 +1,70 @@
 package verdict
 
 import (
+	"cmp"
+	"slices"
+
+	"weir/linearizability/consumers"
 	"weir/linearizability/history"
 	"weir/linearizability/models"
-	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 
-// watch judges one ordered push consumer: its deliveries are numbered without gaps, ascend in the stream, hold what was
-// written, and skip nothing that was there to be delivered. A message that is removed between the recording of its
-// delivery and the reading of its bytes leaves a gap in the numbers; clients then start over.
-func watch(p *plan.Plan, o *workload.Observations, w *workload.Watch) []Finding {
-	var found []Finding
-	name := p.Streams[w.Stream].Name
-	fail := func(at int64, format string, args ...any) {
-		found = append(found, Finding{Class: "watch", At: at, Detail: name + " " + w.Filter + ": " + sprintf(format, args...)})
+// addWatch adds an ordered push consumer to the history of its stream.
+func (h *streamHistory) addWatch(name string, w *workload.Watch, final *workload.Final) {
+	via := &history.Consumer{Name: name, CreatedAfter: w.Call, CreatedBy: w.Created, Filter: w.Filter, LastPerSubject: !w.All}
+	var previous workload.Delivery
+	for _, d := range w.Seen {
+		op := h.addDelivery(&d, via)
+		if readable(final) && d.ConsumerSeq == previous.ConsumerSeq+1 {
+			op.Kind, op.At, op.Messages = history.Watch, previous.StreamSeq, d.Pending
+		}
+		previous = d
 	}
-	known := writers(p, o, w.Stream)
-	final := o.Finals[w.Stream]
-	last, number := uint64(0), uint64(0)
-	seen := make(map[uint64]bool, len(w.Seen))
-	for i := range w.Seen {
-		d := &w.Seen[i]
+}
+
+func (h *streamHistory) checkWatches(o *workload.Observations, stream int) (found []Finding) {
+	stored := h.Stored()
+	for _, w := range o.Watches {
+		if w.Stream == stream {
+			seen := &consumers.History{Name: h.Rules.Name + " " + w.Filter, Config: consumers.Config{Filter: w.Filter}, Stream: stored}
+			found = append(found, watch(seen, w, o.Finals[stream])...)
+		}
+	}
+	return found
+}
+
+// watch adds the deliveries of a watch to seen, and applies the rules of watches. The simulator also knows that no fault has touched the
+// watch. So its numbers have a gap only where a message was removed while it was read, and it has caught up by the end of the run.
+func watch(seen *consumers.History, w *workload.Watch, final *workload.Final) (found []Finding) {
+	fail := func(at int64, format string, args ...any) {
+		found = append(found, Finding{Class: "watch", At: at, Detail: seen.Name + ": " + sprintf(format, args...)})
+	}
+	if !readable(final) {
+		seen.OwedFrom = history.Never // A watch stops at a message that cannot be read.
+	} else if !w.All {
+		seen.OwedFrom = w.Created + 1
+	}
+
+	var last, number uint64
+	for _, d := range w.Seen {
 		if skipped := d.ConsumerSeq - number - 1; d.ConsumerSeq <= number || skipped > 0 && skipped > removedBetween(final, last, d.StreamSeq) {
 			fail(d.At, "the delivery with the number %d came after that with %d", d.ConsumerSeq, number)
 		}
-		number = d.ConsumerSeq
-		if d.StreamSeq <= last {
-			fail(d.At, "sequence %d came after %d", d.StreamSeq, last)
-		}
-		if id, ok := known[d.StreamSeq]; d.Value == 0 || ok && id != d.Value {
-			fail(d.At, "sequence %d was delivered with value #%d, it holds #%d", d.StreamSeq, d.Value, id)
-		}
-		if !models.Covers(w.Filter, d.Subject) {
-			fail(d.At, "sequence %d is on %s", d.StreamSeq, d.Subject)
-		}
-		last = d.StreamSeq
-		seen[d.StreamSeq] = true
+		seen.Deliveries = append(seen.Deliveries, consumers.Delivery{
+			Return: d.At, Previous: last, Seq: d.StreamSeq, Subject: d.Subject, Value: cmp.Or(d.Value, history.Corrupt),
+		})
+		last, number = d.StreamSeq, d.ConsumerSeq
 	}
-	if final == nil || final.Down != "" || len(final.Unread) > 0 {
-		return found // A watch stops at a message that cannot be read.
-	}
-	for i := range final.Messages {
-		m := &final.Messages[i]
-		if seen[m.Seq] || !models.Covers(w.Filter, m.Subject) || !owed(o, w, m, last) {
-			continue
+
+	for _, m := range seen.Stream.Messages {
+		owed := w.Ended == 0 && m.Seq > last && m.Sent >= seen.OwedFrom && models.Covers(w.Filter, m.Subject)
+		if owed && slices.ContainsFunc(final.Messages, func(kept history.Message) bool { return kept.Seq == m.Seq }) {
+			fail(0, "sequence %d on %s is stored and never came; the last one seen is %d", m.Seq, m.Subject, last)
+			break
 		}
-		fail(w.Ended, "sequence %d on %s is stored and was skipped; the last one seen is %d", m.Seq, m.Subject, last)
-		break
 	}
-	return found
+	return append(found, findingsOf(seen.CheckWatch())...)
 }
 
 // removedBetween returns how many of the sequences between two others the read-back of a stream has not found. final may be nil.
@@ -64,23 +79,4 @@ func removedBetween(final *workload.Final, after, before uint64) uint64 {
 		}
 	}
 	return removed
-}
-
-// owed reports whether a watch must have seen a message that is still stored in the end: one with a higher sequence was
-// seen, or the watch was there until the end. A watch that began with the last message of each subject owes what was
-// published after it was created.
-func owed(o *workload.Observations, w *workload.Watch, m *history.Message, last uint64) bool {
-	if m.Seq > last && w.Ended != 0 {
-		return false
-	}
-	if w.All {
-		return true
-	}
-	for i := range o.History.Records {
-		r := &o.History.Records[i]
-		if r.Kind == history.Publish && r.ID == m.Value {
-			return r.Call > w.Created
-		}
-	}
-	return false
 }

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -84,7 +85,7 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 	l.Deliveries = append(l.Deliveries, Delivery{
 		At: l.world.Now(), Asked: asked, Consumer: consumer, Client: c.index, StreamSeq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq,
 		Count: meta.Count, Pending: meta.Pending, Time: meta.Time, Value: valueOf(m.payload), Subject: string(m.subject),
-		Boot: l.world.Boots(),
+		Boot: l.world.Boots(), AfterFailure: meta.Count > 1 && l.leaderMayHaveFailed(l.plan.Consumers[consumer].Stream, valueOf(m.payload)),
 	})
 	l.trace.Add(trace.Deliver, uint64(c.index), meta.StreamSeq, nil)
 	index := len(l.Deliveries) - 1
@@ -117,6 +118,17 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 	default:
 		c.answer(reaction{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: roll%2 == 0})
 	}
+}
+
+// leaderMayHaveFailed reports whether a fault has touched the servers, or a stream has got another leader, since the call of a publish.
+func (l *Workload) leaderMayHaveFailed(stream int, publish uint64) bool {
+	at, found := slices.BinarySearchFunc(l.History.Records, publish, func(r history.Record, id uint64) int { return cmp.Compare(r.ID, id) })
+	if !found {
+		return false
+	}
+	since := l.History.Records[at].Call
+	replaced := l.world.Machines() > 1 && !l.hasKeptLeader(stream, since)
+	return replaced || l.world.Disturbance(l.world.ServersSince(since), since) != ""
 }
 
 // reaction is how a client answers a delivery.

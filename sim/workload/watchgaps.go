@@ -20,23 +20,23 @@ func (c *client) restartsWatch(w *Watch) bool {
 	// The loss has happened after the last message that arrived in order, but its cause may have ended somewhat earlier.
 	since := w.intactAt - max(recoveryMin, electionsToRecover*l.plan.ElectionMillis()*1_000_000)
 	fault := cmp.Or(c.link.Disturbance(since), l.world.Disturbance(l.world.ServersSince(since), since))
-	if fault == "" && l.hasKeptLeader(w, since) {
+	if fault == "" && l.hasKeptLeader(w.Stream, max(since, w.Call)) {
 		return false
 	}
 	l.trace.CountExcuse(excuse.WatchRestarts)
 	return true
 }
 
-// hasKeptLeader reports whether the stream of a watch has had the same leader since a time.
-func (l *Workload) hasKeptLeader(w *Watch, since int64) bool {
+// hasKeptLeader reports whether a stream of the plan has had the same leader since a time.
+func (l *Workload) hasKeptLeader(stream int, since int64) bool {
 	catalog := l.world.Invariants.NewestCatalog()
 	if catalog == nil {
 		return false
 	}
-	s := catalog.Stream("$G", l.plan.Streams[w.Stream].Name)
+	s := catalog.Stream("$G", l.plan.Streams[stream].Name)
 	if s == nil {
 		return false
 	}
 	service := l.world.Invariants.ServiceOf(s.Group)
-	return service.Leader >= 0 && service.ElectedAt < max(since, w.Call)
+	return service.Leader >= 0 && service.ElectedAt < since
 }

@@ -78,6 +78,11 @@ func saveHistories(name string, result *sim.Result, stdout io.Writer) error {
 	}
 
 	histories := verdict.Files(result.Plan, result.Seen)
+	if class := result.Class(); class != "" {
+		for _, h := range histories {
+			h.NotChecked = append(h.NotChecked, fmt.Sprintf("the rules that need more than this history; the simulated run has failed with %q", class))
+		}
+	}
 	if len(histories) == 0 {
 		fmt.Fprintf(stdout, "weir sim: %s is empty, because --save writes only the histories that Porcupine searches\n", name)
 	}

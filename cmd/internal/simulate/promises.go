@@ -22,7 +22,7 @@ var promises = []struct {
 	{"linearizability", []string{"expectation-broken", "not-linearizable", "porcupine-illegal", "purged-seen", "read-unconfirmed", "stale-read"}},
 	{"order, and no duplicates", []string{"batch-twice", "pipeline-duplicate", "pipeline-order", "publish-overtaken", "stored-twice"}},
 	{"deliveries and acks", []string{
-		"consumer-count", "consumer-max-ack-pending", "consumer-max-deliver", "consumer-order", "consumer-redelivered", "delivery-uncounted",
+		"consumer-count", "consumer-max-ack-pending", "consumer-max-deliver", "consumer-order", "consumer-redelivered",
 		"leader-without-majority", "max-deliver", "queue-max-deliver", "queue-redelivered", "replaced-leader-delivers",
 	}},
 	{"mirrors and sources", []string{

@@ -76,6 +76,8 @@ type Stream struct {
 	// StoredAt has the sequences of the unanswered publishes in Records, by their IDs. It has a refused publish if no other one
 	// explains a stored message.
 	StoredAt map[uint64]uint64
+	// Numbers has the deliveries to which the rules of consumers apply, by their IDs.
+	Numbers map[uint64]Numbers
 	// Recorded counts the publishes and reads that the history stands for, and LeftOut the others by their reason.
 	Recorded int
 	LeftOut  map[string]int
@@ -144,7 +146,7 @@ func (s *Site) streamNamed(account, name string) *Stream {
 	st := s.byName[[2]string{account, name}]
 	if st == nil {
 		st = &Stream{
-			LeftOut: map[string]int{}, site: s, account: account, name: name,
+			LeftOut: map[string]int{}, Numbers: map[uint64]Numbers{}, site: s, account: account, name: name,
 			batchIDs: map[string]uint64{}, members: map[history.Member][]int{}, consumerNamed: map[string]*consumer{}, acks: map[uint64][]*ack{},
 		}
 		s.streams, s.byName[[2]string{account, name}] = append(s.streams, st), st

@@ -56,14 +56,12 @@ func TestBrokenWorkQueuesAreFound(t *testing.T) {
 
 	for _, test := range []struct {
 		pattern, replacement, want string
-		// liveOnly says that a file lacks the numbers that show the violation.
-		liveOnly bool
 	}{
 		{pattern: `"ack_wait":2000000000`, replacement: `"ack_wait":1000000000`, want: "early redelivery"},
 		{pattern: `"workqueue"`, replacement: `"limits"   `, want: "finished job kept"},
 		{pattern: `\.workers\.2\.`, replacement: `.workers.1.`, want: "delivery not counted"},
 		{pattern: `("ack_floor":{"consumer_seq":\d+,"stream_seq":)\d{3}`, replacement: `$1  0`, want: "ack floor went back"},
-		{pattern: `("num_ack_pending":)\d,"num_redelivered"`, replacement: `${1}9999,"other_number"`, want: "consumer-max-ack-pending", liveOnly: true},
+		{pattern: `("num_ack_pending":)\d,"num_redelivered"`, replacement: `${1}9999,"other_number"`, want: "consumer-max-ack-pending"},
 	} {
 		t.Run(test.want, func(t *testing.T) {
 			f := forger{pattern: regexp.MustCompile(test.pattern), replacement: test.replacement}
@@ -75,9 +73,7 @@ func TestBrokenWorkQueuesAreFound(t *testing.T) {
 				if !strings.Contains(report.summary(), test.want+" (") {
 					t.Error(report)
 				}
-				if !test.liveOnly {
-					checkSavedCopy(t, report)
-				}
+				checkSavedCopy(t, report)
 			})
 		})
 	}

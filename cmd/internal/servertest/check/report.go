@@ -93,6 +93,9 @@ func (r *Report) decide(evidence judge.Evidence) {
 	for _, op := range evidence.Log.Ops() {
 		r.count(op.Outcome)
 	}
+	for _, w := range evidence.Log.Watches() {
+		r.OK += len(w.Updates())
+	}
 	evidence.Pictures = true
 	r.conclude(judge.Decide(evidence))
 }

@@ -18,7 +18,7 @@ import (
 	"weir/sim/plan"
 )
 
-// consumers are the run's durable pull consumers, in the form that the simulator's checker takes. Their stream is the first one of a plan.
+// consumers are the run's durable pull consumers, and how their workers answer.
 var consumers = []plan.Consumer{
 	{Name: "ALL", Key: -1, AckWaitMillis: 4000, MaxDeliver: -1, MaxAckPending: 400, VanishPerMille: 20, NakPerMille: 30, TermPerMille: 10},
 	{Name: "ONE", Key: 3, AckWaitMillis: 2000, MaxDeliver: -1, MaxAckPending: 20, VanishPerMille: 100, NakPerMille: 100, TermPerMille: 20},

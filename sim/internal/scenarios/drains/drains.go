@@ -1,8 +1,8 @@
 // Package drains is the scenario of an endless deployment: workers on followers keep unsubscribing while deliveries are on their way to
 // them, and others take their places. In each round the leader fails first, and then the cluster is left alone.
 //
-// Under any fault, no job reaches workers twice with the same delivery count, and no consumer sequence is used twice. A job that is
-// published under a stable leader reaches a worker with its first delivery. Without max_deliver, every other job arrives in the end.
+// Under any fault, the consumer keeps the rules of linearizability/consumers. A job that is published under a stable leader reaches a worker
+// with its first delivery. Without max_deliver, every other job arrives in the end. late.go has the deliveries that are released too late.
 package drains
 
 import (
@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"weir/disk/memfs"
-	"weir/model/jsapi"
+	"weir/linearizability/consumers"
+	"weir/node/engine"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/sites"
 	"weir/sim/world"
@@ -23,11 +25,8 @@ import (
 // Row is the scenario. Each step of its script is one round.
 var Row = scenario.Row{Name: "drains", PerMille: 20, Epilogue: true, OwnServers: true, Draw: draw, Start: start}
 
-// The classes of findings.
-const (
-	stranded = "drain-job-stranded"
-	repeated = "drain-delivery-repeated"
-)
+// stranded is the class of the scenario's own findings.
+const stranded = "drain-job-stranded"
 
 const (
 	rounds = 2
@@ -55,11 +54,36 @@ func start(e *scenario.Env) scenario.Running {
 
 	for number, step := range e.Steps {
 		if !pair.Failed() {
-			r := &round{Pair: pair, rand: keyed.Key(step).Rand(e.Name), stream: fmt.Sprint("S", number), consumerSeqs: map[uint64]bool{}}
+			r := &round{Pair: pair, rand: keyed.Key(step).Rand(e.Name), stream: fmt.Sprint("S", number)}
 			r.run()
 		}
 	}
-	return pair.Report()
+	if pair.Failed() {
+		return pair.Report()
+	}
+
+	overdue := newLateJob(pair, "OVERDUE", delay/2)
+	overdue.delayOnRoute()
+	overdue.checkSecondWorker()
+
+	rewound := newLateJob(pair, "REWOUND", time.Hour)
+	rewound.delayOnRoute()
+	rewound.reset()
+	rewound.checkSecondWorker()
+	if pair.Failed() {
+		return pair.Report()
+	}
+
+	smallCache := func(_ int, c *engine.Config) {
+		c.JetStream.CacheBytes, c.JetStream.CheckpointBytes, c.JetStream.BlockBytes = 1, 1<<10, 4<<10
+	}
+	single := sites.StartLone(e.World, world.SiteConfig{Name: "single", Servers: 1, Configure: smallCache}).For(e)
+	single.Sleep(10 * tick) // A single server takes clients only once it has recovered.
+	unread := newLateJob(single, "UNREAD", time.Hour)
+	unread.delayOnDisk()
+	unread.reset()
+	unread.checkSecondWorker()
+	return single.Report()
 }
 
 // round is one stream with its consumer W.
@@ -76,9 +100,9 @@ type round struct {
 	stable bool
 
 	// jobs are indexed by their payload.
-	jobs         []*job
-	held         []heldJob
-	consumerSeqs map[uint64]bool
+	jobs       []*job
+	held       []heldJob
+	deliveries []consumers.Delivery
 }
 
 type job struct {
@@ -112,6 +136,7 @@ func (r *round) run() {
 	for end := r.Now() + patience; r.Now() < end && !r.Failed() && r.firstStranded() >= 0; {
 		r.step()
 	}
+	r.CheckConsumer(&consumers.History{Name: r.stream, Config: consumers.Config{MaxDeliver: r.maxDeliver}, Deliveries: r.deliveries})
 	if number := r.firstStranded(); number >= 0 {
 		r.Fail(stranded, "the first delivery of job %d of %s has reached no worker, and %d others have", number, r.stream, len(r.jobs[number].counts))
 	}
@@ -182,20 +207,11 @@ func (r *round) strikeLeader() {
 	}
 }
 
-// checkDelivery records a delivery that a worker has got.
-func (r *round) checkDelivery(payload []byte, d jsapi.AckReply) {
+// noteDelivery records a delivery that a worker has got.
+func (r *round) noteDelivery(payload []byte, d response.Delivery) {
 	number, _ := strconv.Atoi(string(payload))
-	j := r.jobs[number]
-	switch {
-	case j.counts[d.Delivered]:
-		r.Fail(repeated, "job %d of %s has come twice with the delivery count %d", number, r.stream, d.Delivered)
-	case r.maxDeliver > 0 && len(j.counts) >= r.maxDeliver:
-		r.Fail(repeated, "job %d of %s has come more often than max_deliver allows", number, r.stream)
-	case r.consumerSeqs[d.ConsumerSeq]:
-		r.Fail(repeated, "the consumer of %s has used the sequence %d twice", r.stream, d.ConsumerSeq)
-	}
-	j.counts[d.Delivered] = true
-	r.consumerSeqs[d.ConsumerSeq] = true
+	r.jobs[number].counts[d.Count] = true
+	r.deliveries = append(r.deliveries, d.Seen(0, int64(r.Now())))
 }
 
 // firstStranded returns the number of the first job that is still owed a delivery, or -1.

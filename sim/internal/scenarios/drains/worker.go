@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"weir/model/jsapi"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
 	"weir/sim/internal/sites"
 )
 
@@ -60,11 +60,11 @@ func (r *round) startWorker() worker {
 
 	received := 0
 	unsubscribe := client.Subscribe(inbox, "", func(m *sites.Message) {
-		delivery, isJob := jsapi.ParseAckReply(m.Reply)
+		delivery, isJob := response.ParseDelivery([]byte(m.Reply))
 		if !isJob {
 			return
 		}
-		r.checkDelivery(m.Payload, delivery)
+		r.noteDelivery(m.Payload, delivery)
 		r.held = append(r.held, heldJob{client: client, ackSubject: m.Reply, doneAt: r.Now() + r.millis(0, 150)})
 		received++
 		if received%batch == 0 {

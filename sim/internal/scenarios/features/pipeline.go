@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"weir/linearizability/consumers"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
@@ -72,13 +73,14 @@ type Pipeline struct {
 	connection uint64
 	// sent holds the published messages. The payload of each is its index.
 	sent []pipelined
-	// delivered holds the messages that each consumer has delivered, numbers the consumer sequences that it has used, and confirmed the
-	// connection on which the ack of a message was confirmed.
-	delivered, numbers map[consumed]bool
-	confirmed          map[consumed]uint64
-	inboxes            int
-	poison             Poison // of the push consumer
-	began              int64  // when the stream and the consumers were there
+	// deliveries holds those of each consumer, delivered their messages, and confirmed the connection on which the ack of a message was
+	// confirmed.
+	deliveries map[string][]consumers.Delivery
+	delivered  map[consumed]bool
+	confirmed  map[consumed]uint64
+	inboxes    int
+	poison     Poison // of the push consumer
+	began      int64  // when the stream and the consumers were there
 	// moved is set once the client has asked for another leader. Deliveries of two leaders may be lost or overtake each other.
 	moved bool
 	done  bool
@@ -91,7 +93,7 @@ type pipelined struct {
 	refused    bool
 }
 
-// consumed is a stream sequence or a consumer sequence of one consumer.
+// consumed is a stream sequence of one consumer.
 type consumed struct {
 	consumer string
 	seq      uint64
@@ -99,7 +101,8 @@ type consumed struct {
 
 // StartPipeline runs p.Pipeline on a client that nothing else uses.
 func StartPipeline(client scenario.Client, p *plan.Plan) *Pipeline {
-	l := &Pipeline{client: client, plan: p, delivered: map[consumed]bool{}, numbers: map[consumed]bool{}, confirmed: map[consumed]uint64{}}
+	l := &Pipeline{client: client, plan: p, delivered: map[consumed]bool{}, confirmed: map[consumed]uint64{}}
+	l.deliveries = map[string][]consumers.Delivery{}
 	l.poison = NewPoison(p, pushed)
 	client.At(p.Pipeline.AtMillis*1_000_000, func() {
 		scenario.InTurn([]func(func()){
@@ -219,18 +222,18 @@ func (l *Pipeline) receive(consumer string, a *scenario.Answer) {
 	}
 	d, ok := response.ParseDelivery(a.Reply)
 	i, err := strconv.Atoi(string(bytes.TrimSpace(a.Payload)))
-	message, number, reply := consumed{consumer, d.StreamSeq}, consumed{consumer, d.ConsumerSeq}, string(a.Reply)
+	message, reply := consumed{consumer, d.StreamSeq}, string(a.Reply)
 	switch {
 	case !ok || err != nil || i < 0 || i >= len(l.sent):
 		l.client.Wrong("consumer-invented", "%s delivered %q", reply, a.Payload)
 		return
-	case l.numbers[number]:
-		l.client.Wrong("consumer-order", "the consumer sequence of %s arrived twice", reply)
 	case l.confirmed[message] == l.client.Connection() && l.oneLeader():
+		// The general rules allow this for a request that was sent before the confirmation.
 		l.client.Wrong("consumer-redelivered", "%s arrived after the confirmation of its ack", reply)
 	}
 	l.stored(i, d.StreamSeq)
-	l.delivered[message], l.numbers[number] = true, true
+	l.delivered[message] = true
+	l.deliveries[consumer] = append(l.deliveries[consumer], d.Seen(0, l.client.Now()))
 	if consumer == pushed && l.poison.Refuses(d.StreamSeq) {
 		return
 	}
@@ -259,6 +262,7 @@ func (l *Pipeline) drain(since int64) {
 			l.client.Wrong("consumer-lost", "%s: never delivered: %+v", pipelineStream, missing)
 		}
 		l.checkOrder()
+		l.checkConsumers()
 		l.poison.End()
 		l.done = true
 		return
@@ -274,17 +278,26 @@ func (l *Pipeline) drain(since int64) {
 
 // missing returns, for each consumer, the first message that it still owes.
 func (l *Pipeline) missing() (owed []consumed) {
-	consumers := []string{hasty, pushed}
+	owing := []string{hasty, pushed}
 	diskFails := slices.ContainsFunc(l.plan.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultError || f.Kind == plan.FaultNoSpace })
 	if l.oneLeader() && l.client.Connection() == l.connection && !diskFails {
-		consumers = append(consumers, patient) // nothing can have lost a delivery
+		owing = append(owing, patient) // nothing can have lost a delivery
 	}
-	for _, c := range consumers {
+	for _, c := range owing {
 		if i := slices.IndexFunc(l.sent, func(m pipelined) bool { return m.seq != 0 && !l.delivered[consumed{c, m.seq}] }); i >= 0 {
 			owed = append(owed, consumed{c, l.sent[i].seq})
 		}
 	}
 	return owed
+}
+
+func (l *Pipeline) checkConsumers() {
+	for _, name := range []string{hasty, patient, pushed} {
+		seen := consumers.History{Name: name, Deliveries: l.deliveries[name]}
+		for _, v := range seen.Check() {
+			l.client.Wrong(string(v.Class), "%s", v.Detail)
+		}
+	}
 }
 
 // checkOrder checks that the messages of each connection are stored in the order of their publishes, and refused ones not at all.

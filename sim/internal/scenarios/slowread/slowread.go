@@ -9,9 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"weir/model/jsapi"
+	"weir/linearizability/consumers"
 	"weir/node/engine"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/sites"
 	"weir/sim/world"
@@ -60,11 +61,8 @@ type worker struct {
 	pulls bool
 	// received is the highest sequence so far.
 	received uint64
-	seen     map[delivery]bool
+	seen     consumers.History
 }
-
-// delivery is one attempt to deliver a message.
-type delivery struct{ seq, attempt uint64 }
 
 type job struct {
 	ack  string
@@ -101,6 +99,9 @@ func start(e *scenario.Env) scenario.Running {
 		r.client.API("$JS.API.STREAM.LEADER.STEPDOWN.JOBS", "", nil)
 	}
 	r.UnderFaults(r.finish)
+	for _, w := range r.workers {
+		r.CheckConsumer(&w.seen)
+	}
 	return r.Report()
 }
 
@@ -136,14 +137,15 @@ func (r *run) addWorker(name, fields string) *worker {
 	const request = `{"stream_name":"JOBS","config":{"durable_name":%q,"filter_subject":"job","ack_wait":1000000000,"max_deliver":%d,%s}}`
 	r.client.API("$JS.API.CONSUMER.CREATE.JOBS."+name, fmt.Sprintf(request, name, r.values["max_deliver"], fields), nil)
 
-	w := &worker{name: name, pulls: true, seen: map[delivery]bool{}}
+	w := &worker{name: name, pulls: true, seen: consumers.History{Name: name}}
+	w.seen.MaxDeliver = int(r.values["max_deliver"])
 	r.workers = append(r.workers, w)
 	r.client.Subscribe("inbox."+name, "", func(m *sites.Message) { r.receive(w, m) })
 	return w
 }
 
 func (r *run) receive(w *worker, m *sites.Message) {
-	at, isMessage := jsapi.ParseAckReply(m.Reply)
+	at, isMessage := response.ParseDelivery([]byte(m.Reply))
 	if !isMessage {
 		return
 	}
@@ -152,13 +154,8 @@ func (r *run) receive(w *worker, m *sites.Message) {
 		r.Fail("scenario-idle", "message %d has come from memory, so the run shows nothing", at.StreamSeq)
 	}
 
-	d := delivery{at.StreamSeq, at.Delivered}
-	if w.seen[d] || d.attempt > uint64(r.values["max_deliver"]) {
-		r.Fail("delivery-uncounted", "worker %q gets %s twice, or beyond max_deliver", w.name, m.Reply)
-	}
-	w.seen[d] = true
-
-	if at.StreamSeq != w.received+1 || at.Delivered != 1 {
+	w.seen.Deliveries = append(w.seen.Deliveries, at.Seen(0, int64(r.Now())))
+	if at.StreamSeq != w.received+1 || at.Count != 1 {
 		r.Fail("delivery-used-up", "worker %q expects the first delivery of message %d, and gets %s", w.name, w.received+1, m.Reply)
 	}
 	w.received = max(w.received, at.StreamSeq)

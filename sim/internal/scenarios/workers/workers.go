@@ -1,10 +1,10 @@
 // Package workers is the scenario in which workers fetch stored jobs faster than the disks sync, so that leaders deliver on credit.
 // Meanwhile the leader steps down, stops, loses its power or is cut off, or the consumers are paused and updated.
 //
-// No consumer sequence and no first delivery comes twice, no job follows its confirmed ack, max_ack_pending holds, and a leader without a
-// majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. Such
-// a job comes before it expires. A step-down skips no consumer sequence. In the end, a worker has to keep up with a short stream (feed.go),
-// and to lose nothing when the leader of a short stream crashes (reserved.go).
+// The consumers keep the rules of linearizability/consumers, and a leader without a majority serves no request. Only a crash may delay jobs
+// that nobody had asked for, and only those of a consumer that allows credit. Such a job comes before it expires. A step-down skips no
+// consumer sequence. In the end, a worker has to keep up with a short stream (feed.go), and to lose nothing when the leader of a short
+// stream crashes (reserved.go).
 //
 // Under random faults, the scenario does not cut the leader off itself, so it cannot tell when the leader lacks a majority. Package
 // invariant still checks that a replaced leader serves no new request.
@@ -113,7 +113,7 @@ func start(e *scenario.Env) scenario.Running {
 	config := fmt.Sprintf(format, stream, retention, r.Plan.SafeReplicas(), maxAge, r.expiry() == byTTL)
 	steps := []func(func()){r.requestStep("STREAM.CREATE."+stream, config)}
 	for _, c := range r.consumers {
-		c.run, c.counts, c.numbers, c.answered, c.confirmedAt = r, map[uint64]uint64{}, map[uint64]bool{}, map[uint64]bool{}, map[uint64]int64{}
+		c.run, c.received = r, map[uint64]bool{}
 		steps = append(steps, r.requestStep(c.creation("")), c.fill)
 	}
 	scenario.InTurn(append(steps, r.findLeader(stream)), func() {

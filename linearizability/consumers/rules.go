@@ -1,0 +1,238 @@
+// Package consumers says what a JetStream consumer does, and checks what its clients have seen against that. The simulator, "weir check",
+// "weir torture" and saved histories all use the rules in this file. history.go has the types of their input.
+//
+// A consumer delivers the messages of a stream to workers, and repeats each message until a worker acknowledges it. Every delivery has
+// three numbers: the sequence of its message in the stream, the attempt (or delivery count) of that message, and the consumer sequence,
+// which numbers all deliveries of the consumer from 1. The consumer sequence gives the order of the deliveries, whenever they arrive.
+// In this history, the stream holds the messages 1, 2 and 3:
+//
+//	consumer sequence  message  attempt
+//	1                  1        1
+//	3                  3        1
+//	4                  2        1
+//
+// No client has got the consumer sequence 2, so that delivery is unseen. An unseen delivery may have had any message. It was lost on its
+// way and counts as an attempt, or the server took it back and does not count it. Here it can have had message 2, so the history is right.
+// With the consumer sequences 1, 2 and 3, the history would be wrong, because message 3 would have overtaken message 2.
+//
+// A request takes effect at some instant from its call to its return. An ack without a confirmation takes effect at any time after its
+// call, or never. A history is wrong only if it breaks a rule however these doubts are resolved.
+//
+// # What is left out
+//
+//   - Progress. No rule says how soon a message must come.
+//   - Consumers that are changed or reset, that keep order only per subject, or whose acks cover several messages.
+//   - The delay that a nak or an in-progress ack asks for, and the limits of a single pull request.
+//   - Whether a delivered message was still in the stream. Package specification describes streams.
+package consumers
+
+import (
+	"maps"
+
+	"weir/linearizability/check"
+	"weir/linearizability/history"
+)
+
+// Check returns the violations of rules 1 to 8, which hold for a consumer with acks.
+func (h *History) Check() []check.Violation {
+	c := newChecker(h)
+	c.checkContents("consumer-invented")
+	c.checkConsumerSeqs()
+	c.checkAttempts()
+	c.checkOrder()
+	c.checkRedeliveries()
+	c.checkMaxAckPending()
+	c.checkInfos()
+	c.checkDrained()
+	return c.found
+}
+
+// owes reports whether the consumer must deliver a message that it reaches at a time. It may pass over a message that its filter or its
+// deliver policy leaves out, or that a purge, a delete or a limit can have removed by then.
+func (c *checker) owes(m *message, at int64) bool {
+	wanted := len(m.deliveries) > 0 || c.selects(m.Subject) && m.Sent >= c.OwedFrom
+	return wanted && !c.mayBeRemoved(m, at)
+}
+
+// isOpen reports whether a message surely still needs an ack at a time, when the consumer has reached a consumer sequence. That ends as
+// soon as a worker has sent an ack, or the last attempt that max_deliver allows may have been made, perhaps in unseen deliveries.
+func (c *checker) isOpen(m *message, at int64, consumerSeq uint64) bool {
+	mayBeUsedUp := c.MaxDeliver > 0 && m.attemptUpTo(consumerSeq)+c.unseenUpTo(consumerSeq) >= uint64(c.MaxDeliver)
+	return at < m.ackSent && !mayBeUsedUp && c.owes(m, at)
+}
+
+// Rule 1: A delivery has the subject and the payload that were published under its sequence, and the subject matches the filter.
+func (c *checker) checkContents(class check.Class) {
+	for _, d := range c.deliveries {
+		switch m := c.bySeq[d.Seq]; {
+		case d.Value == history.Corrupt || differ(d.Value, m.Value) || differ(d.Subject, m.Subject):
+			c.fail(class, d.Return, "message %d came with another subject or payload than it was published with", d.Seq)
+		case m.Subject != "" && !c.selects(m.Subject):
+			c.fail(class, d.Return, "message %d on %s does not match the filter %s", d.Seq, m.Subject, c.Filter)
+		}
+	}
+}
+
+// Rule 2: No consumer sequence is used twice.
+func (c *checker) checkConsumerSeqs() {
+	for i := 1; i < len(c.deliveries); i++ {
+		before, d := c.deliveries[i-1], c.deliveries[i]
+		if d.ConsumerSeq == before.ConsumerSeq {
+			c.fail("consumer-order", d.Return, "consumer sequence %d was used twice, for messages %d and %d", d.ConsumerSeq, before.Seq, d.Seq)
+		}
+	}
+}
+
+// Rule 3: The attempts of a message rise, and never exceed max_deliver.
+func (c *checker) checkAttempts() {
+	for _, m := range c.messages {
+		previous := uint64(0)
+		for _, d := range m.deliveries {
+			if d.Attempt <= previous {
+				c.fail("consumer-count", d.Return, "delivery %d of message %d came after delivery %d", d.Attempt, d.Seq, previous)
+			}
+			if c.MaxDeliver > 0 && d.Attempt > uint64(c.MaxDeliver) {
+				c.fail("consumer-max-deliver", d.Return, "message %d was delivered %d times, and max_deliver is %d", d.Seq, d.Attempt, c.MaxDeliver)
+			}
+			previous = d.Attempt
+		}
+	}
+}
+
+// Rule 4: The consumer moves through the stream in order. If a delivery passes over messages that the consumer owes, or that it delivers
+// later, then each of those messages needs an unseen delivery of its own, with a lower consumer sequence.
+func (c *checker) checkOrder() {
+	var reached, passedOver uint64
+	for _, d := range c.deliveries {
+		for _, m := range c.between(reached, d.Seq) {
+			comesLater := len(m.deliveries) > 0
+			if comesLater || c.owes(m, d.madeBy) {
+				passedOver++
+			}
+
+			switch {
+			case passedOver <= c.unseenUpTo(d.ConsumerSeq):
+			case comesLater:
+				c.fail("consumer-order", d.Return, "message %d has overtaken the first delivery of message %d", d.Seq, m.Seq)
+				return
+			default:
+				c.fail("consumer-lost", d.Return, "message %d is stored, and was skipped on the way to message %d", m.Seq, d.Seq)
+				return
+			}
+		}
+		reached = max(reached, d.Seq)
+	}
+}
+
+// Rule 5: A request that is sent after the confirmation of an ack does not get that message. And each attempt is followed by its ack wait
+// before the message comes again, unless a worker has sent a nak for the message by then. Clients cannot see when a wait begins. So they know
+// only that attempt n must not arrive until n-1 ack waits after the call of the publish.
+func (c *checker) checkRedeliveries() {
+	for _, d := range c.deliveries {
+		m := c.bySeq[d.Seq]
+		if d.Call > m.ackConfirmed {
+			c.fail("consumer-redelivered", d.Return, "message %d was delivered after its ack had been confirmed", d.Seq)
+		}
+
+		waits := c.ackWaits(1, d.Attempt)
+		if c.mayHaveBeenReserved(d) {
+			waits = c.ackWaits(2, d.Attempt)
+		}
+		mustWait := waits > 0 && d.Return < m.nakSent
+		if early := m.Sent + waits - d.Return; mustWait && early > d.ClockError {
+			c.fail("consumer-early", d.Return, "delivery %d of message %d came %d ns before the end of its ack wait", d.Attempt, d.Seq, early)
+		}
+	}
+}
+
+// mayHaveBeenReserved is the one exception to the ack wait. Without max_deliver, a leader may reserve first attempts in advance. If that
+// leader fails, and a limit of the stream could remove a reserved message, the second attempt comes at once ("Busy workers" in
+// docs/consumers.md). Later attempts wait as usual.
+func (c *checker) mayHaveBeenReserved(d *delivery) bool {
+	return d.AfterFailure && c.MaxDeliver <= 0 && c.bySeq[d.Seq].Limited
+}
+
+// Rule 6: After each delivery, at most max_ack_pending of the messages that clients have got so far are open.
+func (c *checker) checkMaxAckPending() {
+	if c.MaxAckPending <= 0 {
+		return
+	}
+	pending := map[uint64]*message{}
+	for _, d := range c.deliveries {
+		pending[d.Seq] = c.bySeq[d.Seq]
+		if len(pending) > c.MaxAckPending {
+			maps.DeleteFunc(pending, func(_ uint64, m *message) bool { return !c.isOpen(m, d.madeBy, d.ConsumerSeq) })
+		}
+		if len(pending) > c.MaxAckPending {
+			c.fail("consumer-max-ack-pending", d.Return, "with message %d, %d messages wait for an ack, and max_ack_pending is %d",
+				d.Seq, len(pending), c.MaxAckPending)
+			return
+		}
+	}
+}
+
+// Rule 7: In a consumer info, no message at or below the ack floor is open, the floor is not beyond the last delivery, and the count of
+// pending acks keeps to max_ack_pending. Neither the floor nor the highest delivered message falls from one info to a later one.
+func (c *checker) checkInfos() {
+	var reached uint64
+	for _, info := range c.infos {
+		for _, m := range c.between(reached, info.Floor+1) {
+			if c.isOpen(m, info.Return, info.ConsumerSeq) {
+				c.fail("consumer-floor", info.Return, "the ack floor %d covers message %d, which nobody had acknowledged", info.Floor, m.Seq)
+				break
+			}
+		}
+		reached = max(reached, info.Floor)
+
+		if info.Floor > info.DeliveredSeq || info.FloorConsumerSeq > info.ConsumerSeq {
+			c.fail("consumer-floor", info.Return, "the ack floor %d is beyond the last delivery", info.Floor)
+		}
+		if c.MaxAckPending > 0 && info.AckPending > uint64(c.MaxAckPending) {
+			c.fail("consumer-max-ack-pending", info.Return, "num_ack_pending is %d, and max_ack_pending is %d", info.AckPending, c.MaxAckPending)
+		}
+		if info.Floor < info.earlierFloor || info.DeliveredSeq < info.earlierDeliveredSeq {
+			c.fail("consumer-floor", info.Return, "the consumer has fallen back behind the ack floor %d or the delivered message %d",
+				info.earlierFloor, info.earlierDeliveredSeq)
+		}
+	}
+}
+
+// Rule 8: When a consumer is drained, each message that it owes has been acknowledged, or has had all attempts that max_deliver allows.
+// Each such attempt that no client has got needs an unseen delivery of its own.
+func (c *checker) checkDrained() {
+	if !c.Drained {
+		return
+	}
+	unseen := c.unseenUpTo(c.lastConsumerSeq)
+	for _, m := range c.messages {
+		if m.ackSent != history.Never || m.MayBeLate || !c.owes(m, c.end) {
+			continue
+		}
+		lacking := uint64(max(c.MaxDeliver-len(m.deliveries), 0))
+		if c.MaxDeliver <= 0 || lacking > unseen {
+			c.fail("consumer-lost", c.end, "nothing is left to do, but message %d has had %d deliveries and no ack", m.Seq, len(m.deliveries))
+			return
+		}
+		unseen -= lacking
+	}
+}
+
+// CheckWatch returns the violations of a watch, which is a consumer with one client and without acks. Rules 1 and 9 hold for a watch.
+//
+// Rule 9: Each message of a watch has a higher sequence than the previous one. When it arrives, the watch owes no message between the two.
+func (h *History) CheckWatch() []check.Violation {
+	c := newChecker(h)
+	c.checkContents("watch")
+	for _, d := range c.deliveries {
+		if d.Seq <= d.Previous {
+			c.fail("watch", d.Return, "message %d came after message %d", d.Seq, d.Previous)
+		}
+		for _, m := range c.between(d.Previous, d.Seq) {
+			if c.owes(m, d.Return) {
+				c.fail("watch", d.Return, "message %d on %s is stored, and was skipped on the way to message %d", m.Seq, m.Subject, d.Seq)
+				return c.found
+			}
+		}
+	}
+	return c.found
+}

@@ -1,0 +1,176 @@
+package historyfile
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"weir/linearizability/consumers"
+	"weir/linearizability/history"
+	"weir/linearizability/models"
+	"weir/linearizability/witness"
+)
+
+// stored tells without a search which messages a stream has stored, and for how long each is sure to have stayed.
+type stored struct {
+	*Stream
+	// writers has the publish of each sequence for which that is known. seqs has these sequences in order, and bySubject by their subject.
+	writers   map[uint64]*witness.Op
+	seqs      []uint64
+	bySubject map[string][]uint64
+	// sentBy has, for each element of seqs, the latest call of the publishes up to it.
+	sentBy []int64
+	// unplaced counts, by subject, the unanswered publishes that may have taken any other sequence.
+	unplaced map[string]int
+	// removals are the purges, deletes, rollups and updates.
+	removals []*witness.Op
+	// largest bounds the bytes of a message.
+	largest  int64
+	readBack map[uint64]bool
+	// removesUnseen says that the history does not show every cause for which a message may leave.
+	removesUnseen bool
+}
+
+// Stored returns what the rules of consumers need to know about the stream.
+func (s *Stream) Stored() consumers.Stream {
+	x := &stored{Stream: s, bySubject: map[string][]uint64{}, unplaced: map[string]int{}, readBack: map[uint64]bool{}, largest: 1}
+	x.findWriters()
+
+	r := &s.Rules
+	// Only in a work queue does a message have a single consumer.
+	othersAck := r.AcksRemove && s.Retention != WorkQueue
+	x.removesUnseen = s.Uncovered() != "" || othersAck || r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0
+
+	evicts := (r.MaxMsgs > 0 || r.MaxBytes > 0) && r.Discard != models.DiscardNew
+	updated := slices.ContainsFunc(x.removals, func(op *witness.Op) bool { return op.Kind == history.Update })
+	limited := evicts || updated || r.MaxAge > 0 || r.MaxMsgsPerSubject > 0 || x.removesUnseen
+
+	var messages []consumers.Message
+	var latest int64
+	for _, seq := range x.seqs {
+		w := x.writers[seq]
+		latest = max(latest, w.Call)
+		x.sentBy, x.bySubject[w.Subject] = append(x.sentBy, latest), append(x.bySubject[w.Subject], seq)
+		expires := w.TTL != 0 && w.TTL != history.Never
+		messages = append(messages, consumers.Message{
+			Seq: seq, Subject: w.Subject, Value: w.ID, Sent: w.Call, Limited: limited || expires,
+			MayBeLate: w.Outcome == history.Unknown && !x.readBack[seq],
+		})
+	}
+
+	known := map[uint64]int64{}
+	return consumers.Stream{Messages: messages, RemovableFrom: func(seq uint64) int64 {
+		if _, found := known[seq]; !found {
+			known[seq] = x.removableFrom(seq)
+		}
+		return known[seq]
+	}}
+}
+
+func (x *stored) findWriters() {
+	if x.Partial {
+		return // Its values do not name publishes.
+	}
+	seenAt := map[uint64]uint64{} // by value
+	for _, op := range x.Ops {
+		if showsMessage(op.Kind) && op.Outcome == history.OK {
+			seenAt[op.Value] = op.Seq
+		}
+	}
+	if x.Final != nil {
+		for _, m := range x.Final.Messages {
+			seenAt[m.Value], x.readBack[m.Seq] = m.Seq, true
+		}
+	}
+
+	x.writers = map[uint64]*witness.Op{}
+	for _, op := range x.Ops {
+		if op.Outcome == history.Rejected || op.Duplicate {
+			continue
+		}
+		if op.Kind == history.Purge || op.Kind == history.DeleteMsg || op.Kind == history.Update || op.Rollup || op.RollupAll {
+			x.removals = append(x.removals, op)
+		}
+		if op.Kind != history.Publish {
+			continue
+		}
+		x.largest = max(x.largest, cmp.Or(op.Bytes, history.Never))
+		if seq := cmp.Or(op.Seq, x.Rules.StoredAt[op.ID], seenAt[op.ID]); seq == 0 {
+			x.unplaced[op.Subject]++
+		} else if op.Stored() || x.writers[seq] == nil {
+			x.writers[seq] = op
+		}
+	}
+	x.seqs = slices.Sorted(maps.Keys(x.writers))
+}
+
+func (x *stored) removableFrom(seq uint64) (from int64) {
+	if x.readBack[seq] {
+		from = cmp.Or(x.Rules.ReadBackAt, history.Never)
+	}
+	w := x.writers[seq]
+	if from == history.Never || w == nil || x.removesUnseen || x.Rules.Unread[seq] {
+		return from
+	}
+	return max(from, min(x.limitReached(seq, w), x.removalRequested(seq, w)))
+}
+
+// limitReached returns the earliest time at which a limit can remove the message that w has stored at seq.
+func (x *stored) limitReached(seq uint64, w *witness.Op) int64 {
+	r, from := &x.Rules, history.Never
+	for _, life := range []int64{r.MaxAge, w.TTL} {
+		if life > 0 && life < history.Never-w.Call {
+			from = min(from, w.Call+life-w.ClockError)
+		}
+	}
+	if r.MaxMsgs > 0 {
+		from = min(from, x.assignedFrom(seq+uint64(r.MaxMsgs)))
+	}
+	if r.MaxBytes > 0 {
+		from = min(from, x.assignedFrom(seq+uint64(r.MaxBytes/x.largest)))
+	}
+	if r.MaxMsgsPerSubject > 0 {
+		onSubject := x.bySubject[w.Subject]
+		position, _ := slices.BinarySearch(onSubject, seq)
+		if needed := max(r.MaxMsgsPerSubject-x.unplaced[w.Subject], 0); needed < len(onSubject)-position {
+			from = min(from, x.assignedFrom(onSubject[position+needed]))
+		}
+	}
+	return from
+}
+
+// assignedFrom returns the earliest time at which the stream can have reached a sequence. That must not be below the first of x.seqs.
+func (x *stored) assignedFrom(seq uint64) int64 {
+	position, found := slices.BinarySearch(x.seqs, seq)
+	switch {
+	case found:
+		return x.sentBy[position]
+	case position == 0 || position == len(x.seqs) && len(x.unplaced) == 0:
+		return history.Never // The sum that gave seq has overflowed, or no publish is left to reach it.
+	default:
+		return x.sentBy[position-1]
+	}
+}
+
+// removalRequested returns the earliest call of a request that can remove the message that w has stored at seq.
+func (x *stored) removalRequested(seq uint64, w *witness.Op) int64 {
+	from := history.Never
+	for _, op := range x.removals {
+		var removes bool
+		switch {
+		case op.Kind == history.Update:
+			removes = true // Its limits also hold for later messages.
+		case op.Return < w.Call:
+		case op.Kind == history.DeleteMsg:
+			removes = op.At == seq || op.At == 0
+		case op.Kind == history.Purge:
+			removes = (op.At == 0 || seq < op.At) && (op.Subject == "" || models.Covers(op.Subject, w.Subject))
+		default:
+			removes = (op.RollupAll || op.Subject == w.Subject) && (!op.Stored() || op.Seq > seq)
+		}
+		if removes {
+			from = min(from, op.Call)
+		}
+	}
+	return from
+}
