@@ -4,7 +4,7 @@
 #     helm install weir nats/nats -f deploy/helm-values.yaml --set container.image.repository=REGISTRY/weir
 #
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
-# Leave config.gateway disabled. docs/kubernetes.md has the steps, and docs/settings.md explains these values.
+# Leave config.gateway disabled. docs/kubernetes.md has the steps, and docs/settings.md explains the probes.
 #
 # The chart expands the text under the key $tplYaml as a Helm template.
 
@@ -23,6 +23,7 @@ container:
   merge:
     # The chart adds the port and scheme of config.monitor, which must stay enabled.
     # A rollout waits until the replicas of a pod have caught up. A full volume or a damaged stream keeps no client away.
+    # With the chart's own probe, a pod with a full volume would never become ready, and clients could not connect to purge its streams.
     startupProbe:
       httpGet: { path: "/healthz?startup=true" }
     readinessProbe:

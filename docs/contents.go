@@ -25,7 +25,7 @@ const (
 // Contents returns the table of contents. Every page stands in it once.
 func Contents() []Section {
 	return []Section{
-		{Guide, "Start", []string{"tutorial", "replication", "guarantees"}},
+		{Guide, "Start", []string{"tutorial", "replication", "guarantees", "index"}},
 		{Guide, "Write an application", []string{"streams", "consumers", "failover", "mqtt", "embedding"}},
 		{Guide, "Verify", []string{"simulation", "testing-applications", "linearizability"}},
 		{Guide, "Deploy", []string{"install", "production", "clusters", "kubernetes", "security", "leafnodes", "sizing", "migrating"}},

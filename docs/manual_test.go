@@ -41,18 +41,22 @@ func TestPagesHaveTitlesAndReferToPagesThatExist(t *testing.T) {
 	}
 }
 
-func TestReadmeListsEachPageUnderItsPart(t *testing.T) {
-	readme := readFile(t, "../README.md")
+func TestIndexListsEachPageUnderItsPart(t *testing.T) {
+	if !strings.Contains(readFile(t, "../README.md"), "(docs/index.md)") {
+		t.Error("README.md does not link to the index")
+	}
+
+	index := readFile(t, "index.md")
 	for _, section := range Contents() {
 		if section.Part == Maintainers {
 			continue
 		}
 
-		_, table, _ := strings.Cut(readme, "\n## "+string(section.Part)+"\n")
+		_, table, _ := strings.Cut(index, "\n## "+string(section.Part)+"\n")
 		table, _, _ = strings.Cut(table, "\n## ")
 		for _, topic := range section.Topics {
-			if !strings.Contains(table, "(docs/"+topic+".md)") {
-				t.Errorf("the section %q of README.md lacks %s", section.Part, topic)
+			if topic != "index" && !strings.Contains(table, "("+topic+".md)") {
+				t.Errorf("the section %q of index.md lacks %s", section.Part, topic)
 			}
 		}
 	}

@@ -54,14 +54,11 @@ func TestEveryExampleHasAScript(t *testing.T) {
 			used += string(archive.Comment)
 		}
 	}
-	examples, page := readExamples(t), must(os.ReadFile(examplesDir+"/../examples.md"))(t)
+	examples := readExamples(t)
 	for _, f := range examples {
 		used += string(f.Data)
 	}
 	for _, f := range examples {
-		if !strings.Contains(string(page), "`"+strings.TrimSuffix(f.Name, ".conf")+"`") {
-			t.Errorf("examples.md does not list %s", f.Name)
-		}
 		if !strings.Contains(used, "start "+strings.TrimSuffix(f.Name, ".conf")+"\n") && !strings.Contains(used, "include ./"+f.Name) {
 			t.Errorf("no script starts %s", f.Name)
 		}

@@ -148,7 +148,7 @@ func FuzzNext(f *testing.F) {
 	})
 }
 
-// A crash can cut a frame within its padding (seed 1454 of the simulator): what is left is the torn end of the log.
+// A crash can cut a frame within its padding. What is left is the torn end of the log.
 func TestFrameCutInItsPaddingIsTorn(t *testing.T) {
 	frame := key.Append(nil, 1, []byte("payload"), 0)
 	whole := HeaderBytes + len("payload")

@@ -1,7 +1,7 @@
 package monitor
 
 // Remedy says what to do about a problem of the kind. It returns "" if the remedy depends on the cause, and is therefore written where the
-// problem is found. A test writes these texts into docs/problems.md.
+// problem is found.
 func (k ProblemKind) Remedy() string {
 	switch k {
 	case ProblemRemoved:

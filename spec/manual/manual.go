@@ -1,4 +1,4 @@
-// Package manual keeps the tables of the manual equal to the texts that the code already has, such as the help of a metric. The test of
+// Package manual keeps the tables of the manual equal to the texts that the code already has, such as the labels of a metric. The test of
 // the package that owns the texts calls Column. With the flag -rewrite-manual, that test writes them into the page.
 package manual
 

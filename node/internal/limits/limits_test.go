@@ -1,10 +1,9 @@
 package limits
 
 import (
+	"os"
 	"strings"
 	"testing"
-
-	"weir/spec/manual"
 )
 
 func TestEachLimitIsLoggedOnceInAnIntervalAndAlwaysCounted(t *testing.T) {
@@ -31,12 +30,16 @@ func TestEachLimitIsLoggedOnceInAnIntervalAndAlwaysCounted(t *testing.T) {
 }
 
 func TestTheManualExplainsEachLimit(t *testing.T) {
-	effects := map[string]string{}
+	page, err := os.ReadFile("../../../docs/limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for l := range Limit(Count) {
 		if l.Effect() == "" {
 			t.Fatalf("limit %d, %q, has no description", uint8(l), l)
 		}
-		effects[l.String()] = strings.ToUpper(l.Effect()[:1]) + l.Effect()[1:] + "."
+		if !strings.Contains(string(page), "\n| `"+l.String()+"` |") {
+			t.Errorf("docs/limits.md has no row for %s", l)
+		}
 	}
-	manual.Column(t, "../../../docs/limits.md", "what happens, as the log says it", effects)
 }

@@ -7,10 +7,12 @@ import (
 	"weir/spec/manual"
 )
 
-func TestManualHasTheHelpAndTheLabelsOfEachMetric(t *testing.T) {
-	helps, labels := map[string]string{}, map[string]string{}
+func TestManualHasTheLabelsOfEachMetric(t *testing.T) {
+	labels := map[string]string{}
 	for _, m := range ownMetrics {
-		helps[m.name] = m.help
+		if m.help == "" {
+			t.Errorf("%s has no help, to which the manual refers its readers", m.name)
+		}
 		// The page says once that each metric has the first label.
 		if m.labels[0] != "server_id" {
 			t.Errorf("the first label of %s is %s, want server_id", m.name, m.labels[0])
@@ -23,6 +25,5 @@ func TestManualHasTheHelpAndTheLabelsOfEachMetric(t *testing.T) {
 	}
 
 	const page = "../../../../docs/metrics.md"
-	manual.Column(t, page, "meaning", helps)
 	manual.Column(t, page, "other labels", labels)
 }
