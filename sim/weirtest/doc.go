@@ -18,5 +18,5 @@
 //
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //
-// Package faultgen generates faults for property tests, and cmd/internal/servertest/check is a test of a larger program to learn from.
+// Package faultgen generates faults for property tests, and examples/mistakes has tests of applications to learn from.
 package weirtest
