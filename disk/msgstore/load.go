@@ -41,7 +41,8 @@ func (f *Files) loadEach(states []BlockState, load func(*BlockState) (BlockInfo,
 		infos = append(infos, info)
 	}
 	if len(states) > 0 {
-		f.exists, f.newDir, f.newDirs = true, true, true // a killed process may have left entries that are not durable
+		f.dirState = dirUnsynced
+		f.namesUnsynced = true // a killed process may have left entries that are not durable
 	}
 	return infos, f.Close()
 }

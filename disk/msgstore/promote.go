@@ -10,6 +10,10 @@ import (
 	"weir/disk/vfs"
 )
 
+// Large payloads are written once, to a draft, and the log only refers to them there. If the draft turns out to hold exactly the messages of
+// a block, it is promoted: renamed to become that block. A block that has to change while the log still needs the draft is demoted, which
+// undoes the rename, and is written anew.
+
 // draftFile is the file of a Draft that the log may still refer to. Until a checkpoint covers LastEntry it holds the only durable
 // copy of acknowledged payloads, so it is neither modified nor removed. It only moves between its own path and that of its block,
 // and recovery looks in both places.
@@ -17,7 +21,9 @@ type draftFile struct {
 	DraftID
 	path     string
 	promoted bool // it is at the path of its block
-	doubtful bool // a checkpoint that failed, and may be durable all the same, covers it
+	// doubtful is set if a checkpoint that covers the draft has failed. A restart may find that checkpoint, which needs the block, or the
+	// one before, which needs the draft.
+	doubtful bool
 }
 
 // takeDraft takes ownership of the file of an ended draft, and promotes it to a block if the draft is confirmed.
@@ -36,19 +42,22 @@ func (f *Files) takeDraft(d *Draft) {
 	f.drafts = append(f.drafts, file)
 }
 
+// promote renames a draft to its block. The next Sync makes that durable.
 func (f *Files) promote(d *Draft) error {
-	if !f.exists || f.newDirs {
+	if f.dirState != dirDurable {
 		// A crash could otherwise lose the directory, and the file with it.
 		if err := vfs.MakeDir(f.fs, f.dir); err != nil {
 			return err
 		}
-		f.exists, f.newDirs, f.newDir = true, false, true
+		f.dirState = dirDurable
+		f.namesUnsynced = true
 	}
 	f.forget(d.Block) // an earlier process may have left a file with this id
 	if err := f.fs.Rename(d.Path, f.path(d.Block)); err != nil {
 		return err
 	}
-	f.newDir, f.renamedFrom = true, path.Dir(d.Path)
+	f.namesUnsynced = true
+	f.renamedFrom = path.Dir(d.Path)
 	f.durable[d.Block] = true
 	return nil
 }
@@ -78,7 +87,8 @@ func (f *Files) unshare(id BlockID) error {
 	}
 	if err != nil {
 		f.failed = fmt.Errorf("copy the draft of block %d: %w", id, err)
-		f.newDir, f.renamedFrom = true, path.Dir(d.path) // for Resume
+		f.namesUnsynced = true
+		f.renamedFrom = path.Dir(d.path) // for Resume
 	}
 	if d.promoted {
 		return f.failed

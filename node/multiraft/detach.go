@@ -9,9 +9,15 @@ import (
 	"weir/node/replica"
 )
 
-// Normally the streams follow each entry of the catalog. In two cases the entries on the way would end replicas that the newest catalog
-// still has here: while a replaced server catches up with its own return, and while a server fetches a catalog that has gone on from old
-// volumes without it. The streams are then detached: they keep the catalog that they have, serve nothing, and switch in one step.
+// A server normally starts and removes its replicas of streams as it applies each entry of the catalog. In two cases, an old entry would
+// remove a replica that the newest state of the catalog still places on this server:
+//
+//   - The cluster has replaced this server while it was down, and has admitted it again since. The log has the removal before the return.
+//   - The other servers were restored from older volumes, and have continued the catalog without this server. Its own catalog then has
+//     another history ("is forked"), so it fetches theirs from the start.
+//
+// While the server catches up, its streams are therefore detached from the catalog's replica: they keep a frozen copy of the catalog, and
+// serve no client. followCatalog attaches them again, and they switch to the newest state in one step.
 
 // detach leaves the streams with the given catalog, which no replica applies entries to.
 func (gs *Groups) detach(frozen *meta.Machine) {
@@ -30,7 +36,7 @@ func (gs *Groups) appliedCatalog() *meta.Machine {
 	return gs.catalogGroup.Replica.Machine().(*meta.Machine)
 }
 
-// awaitsReturn reports whether this server is replaced, as far as the catalog's replica has got.
+// awaitsReturn reports whether the applied entries of the catalog have replaced this server, and have not admitted it again yet.
 func (gs *Groups) awaitsReturn() bool {
 	own := gs.appliedCatalog().Server(gs.config.Server)
 	return own != nil && own.MayReturn()
@@ -38,8 +44,9 @@ func (gs *Groups) awaitsReturn() bool {
 
 // followCatalog detaches or attaches the streams after the catalog's replica has advanced.
 func (gs *Groups) followCatalog() {
-	switch away := gs.awaitsReturn() || gs.volumes.Forked(); {
-	case !away || gs.catalogGroup.Replica.Serving():
+	entriesMislead := gs.awaitsReturn() || gs.volumes.Forked()
+	switch {
+	case !entriesMislead || gs.catalogGroup.Replica.Serving():
 		gs.attach()
 	case !gs.recovery.detached && !gs.status.catalogCurrent:
 		gs.detach(gs.catalog.Clone())
@@ -59,7 +66,9 @@ func (gs *Groups) attach() {
 
 	for _, g := range slices.Clone(gs.running) {
 		ledAlone := g.Entry != nil && g.Replica.SoleVoter() && g.Replica.IsLeader()
-		if ledAlone && gs.volumes.Forked() && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged() {
+		// Under the forked catalog this was the only replica, so it may have entries that the replicas in the majority's catalog lack.
+		hasPeers := g.Entry != nil && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged()
+		if ledAlone && hasPeers && gs.volumes.Forked() {
 			gs.repairs.Fence(g.ID, fmt.Errorf("%w: this one has gone on alone", replica.ErrLogDiverged))
 		}
 	}

@@ -9,6 +9,19 @@ import (
 	"weir/spec/ident"
 )
 
+// A replica ends for one of two reasons: its stream has moved to other servers (dropReplica), or was deleted (deleteStream). Both take
+// some of these steps:
+//
+//	step             the replica in memory     its entries in the shared log   its files
+//	resign           stops serving clients     stay                            stay
+//	retireReplica    is stopped and released   stay                            stay
+//	dropLog          -                         are dropped                     move to the quarantine
+//	setAside         -                         are dropped                     are kept, so that a single server can start on them
+//	deleteData       -                         are dropped                     are deleted at once (event.Op.Reap)
+//
+// The methods named Forget and removeStream only delete the group from a table in memory. Condemn stops a faulty replica later in the
+// step, and keeps its log and its files for the repair.
+
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
 	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
@@ -27,8 +40,10 @@ func (gs *Groups) dropReplica(g *Group) {
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
 	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
-	// A catalog that has gone on from old volumes gives out the ids of the streams that it has forgotten.
-	if idLivesOn := gs.catalog.ByGroup(g.ID) != nil || !gs.catalog.Deleted(g.ID, gs.config.Server); idLivesOn {
+	// After a restore from older volumes, the catalog lacks the newer streams, and can give their ids to other streams. The leader that
+	// was announced for this id may belong to one of those.
+	idMayBeReused := gs.catalog.ByGroup(g.ID) != nil || !gs.catalog.Deleted(g.ID, gs.config.Server)
+	if idMayBeReused {
 		gs.leaders.keepAnnounced(g.ID)
 	} else {
 		gs.leaders.forget(g.ID)
@@ -69,7 +84,8 @@ func (gs *Groups) retireReplica(g *Group) []*replica.Batch {
 	return waiting
 }
 
-// deleteData is dropLog for a replica that a committed catalog entry has ended. Its disk space is freed at once, unless keep is set.
+// deleteData drops a group from the log and deletes its files. The caller must have a committed catalog entry that ends the replica. keep
+// says that no other server may have the data, which is then set aside instead.
 func (gs *Groups) deleteData(g *Group, keep bool) {
 	if keep {
 		gs.setAside(g.Entry)

@@ -9,8 +9,8 @@ import (
 	"weir/linearizability/models"
 )
 
-// A write without an answer may take effect at any later time, or never. Each doubles the orders to try, and a wrong guess may show only
-// much later. So the search looks ahead, and does not make the guesses that some answer in the history rules out.
+// A write without an answer is optional: it may take effect at any later time, or never. Each doubles the orders to try, and a wrong guess
+// may show only much later. So the search looks ahead, and does not make the guesses that some answer in the history rules out.
 
 // clues is what the answers of a history say about its optional operations.
 type clues struct {
@@ -44,9 +44,14 @@ func (s *Search) worthTrying(f *frontier, i int) bool {
 	return !hasTwin || !unused || s.tooLate(f, twin)
 }
 
-// tooLate reports whether the order has gone beyond the horizon of an optional operation.
-func (s *Search) tooLate(f *frontier, i int) bool { return f.next-len(f.open)-i > s.horizon }
+// tooLate reports whether more later operations have overtaken the optional operation i than this attempt allows.
+func (s *Search) tooLate(f *frontier, i int) bool {
+	passed := f.next - len(f.open) // operations that are placed, or optional
+	overtakers := passed - i
+	return overtakers > s.horizon
+}
 
+// mayHaveWritten reports whether the answers allow that a publish has stored the message at a sequence.
 func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 	c := s.clues
 	if _, taken := s.writers[seq]; taken || seq > s.LastSeq {
@@ -64,22 +69,28 @@ func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 		return true
 	}
 	ranges := c.quiet[r.Subject]
-	n := sort.Search(len(ranges), func(i int) bool { return ranges[i].after >= seq })
-	return n == 0 || ranges[n-1].through < seq
+	begunBefore := sort.Search(len(ranges), func(i int) bool { return ranges[i].after >= seq })
+	ruledOut := begunBefore > 0 && seq <= ranges[begunBefore-1].through
+	return !ruledOut
 }
 
 // worthKeeping reports whether the search has to go on from the state after an optional operation.
 func (s *Search) worthKeeping(f *frontier, state *models.State) bool {
 	needed := func(seq uint64) bool {
-		if last, gone := s.RemovedAfter[seq]; s.guided && (!gone || last > state.Last()) {
+		removedAfter, everRemoved := s.RemovedAfter[seq]
+		staysLonger := !everRemoved || removedAfter > state.Last()
+		if s.guided && staysLonger {
 			return true
 		}
 		i, found := s.clues.lastNeed[seq]
 		return found && f.awaits(i)
 	}
-	return state != f.state && !slices.ContainsFunc(state.Removed(), needed)
+	hadEffect := state != f.state
+	removedNeeded := hadEffect && slices.ContainsFunc(state.Removed(), needed)
+	return hadEffect && !removedNeeded
 }
 
+// gatherClues reads the whole history once. It returns nil if no operation is optional.
 func (s *Search) gatherClues() *clues {
 	if len(s.byReturn) == len(s.Records) {
 		return nil
@@ -141,6 +152,7 @@ func (c *clues) note(i int, r *history.Record, reached uint64) {
 	}
 }
 
+// findTwins returns clues.twins. Two operations are twins if they differ only in fields that no answer or limit can reveal.
 func (s *Search) findTwins() map[int]int {
 	uses := map[string]int{}
 	for _, r := range s.Records {

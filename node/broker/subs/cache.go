@@ -21,9 +21,16 @@ const (
 	cachedResultMax       = 1024
 )
 
-// cache holds match results for subjects and for families. A family is the set of subjects that differ only in a last token that no pattern
-// names, such as the inboxes of one client; a reply to a new inbox therefore needs no sublist walk. A family has one possible slot, and a
-// subject has two. The cache reuses the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
+// cache remembers which subscriptions match a subject, so that most messages need no walk of the sublist. A result can be kept for three
+// kinds of key:
+//
+//   - One subject, such as "orders.new". It has two possible slots.
+//   - A family: the subjects that differ only in a last token which no pattern names, such as the inboxes below "_INBOX.client.". It has one
+//     possible slot.
+//   - A stem: all subjects below a prefix, such as the acks below "$JS.ACK.". Only the latest stem is kept.
+//
+// The index calls find, findFamily or holdsStem for each message. After a miss, it claims the slot and fills in the result. It calls
+// invalidate whenever a subscription comes or goes. A slot reuses the memory of the result that it evicts, so a warm cache does not allocate.
 type cache struct {
 	slots []*slot // allocated on first use
 	// seen holds for each slot the hash of a recent subject. A subject gets the slot when it comes again while its hash is
@@ -48,12 +55,12 @@ type slot struct {
 
 // find returns the slot of the subject and whether it holds its result. The slot is nil when the subject is too long, or is
 // not known to occur more than once.
-func (c *cache) find(to []byte) (*slot, bool) {
-	if len(to) > cachedSubjectBytesMax {
+func (c *cache) find(literal []byte) (*slot, bool) {
+	if len(literal) > cachedSubjectBytesMax {
 		return nil, false
 	}
 	c.open()
-	h := hash(to)
+	h := hash(literal)
 	pair := slotsOf(h)
 	for _, i := range pair {
 		if c.seen[i] != h {
@@ -62,12 +69,13 @@ func (c *cache) find(to []byte) (*slot, bool) {
 		if c.slots[i] == nil {
 			c.slots[i] = new(slot)
 		}
-		return c.slots[i], c.slots[i].holds(c.version, to)
+		return c.slots[i], c.slots[i].holds(c.version, literal)
 	}
 
 	// With a fixed choice, two subjects that take turns could evict each other forever.
 	c.missed = (c.missed + h) * hashMultiplier
-	c.seen[pair[c.missed>>63]] = h
+	evicted := pair[c.missed>>63]
+	c.seen[evicted] = h
 	return nil, false
 }
 
@@ -87,38 +95,41 @@ func (c *cache) open() {
 
 // findFamily returns the slot of the subject's family and whether it holds its result. The slot is nil when the subject has
 // none, or a long one.
-func (c *cache) findFamily(to []byte) (*slot, bool) {
-	n := bytes.LastIndexByte(to, '.') + 1
-	if n == 0 || n == len(to) || n > cachedSubjectBytesMax {
+func (c *cache) findFamily(literal []byte) (*slot, bool) {
+	prefixBytes := bytes.LastIndexByte(literal, '.') + 1
+	if prefixBytes == 0 || prefixBytes == len(literal) || prefixBytes > cachedSubjectBytesMax {
 		return nil, false
 	}
 	c.open()
-	at := &c.families[hash(to[:n])%familySlots]
-	return at, at.holds(c.version, to[:n])
+	entry := &c.families[hash(literal[:prefixBytes])%familySlots]
+	return entry, entry.holds(c.version, literal[:prefixBytes])
 }
 
 // holdsStem reports whether c.stem has the result of the subject.
-func (c *cache) holdsStem(to []byte) bool {
-	return c.stem.version != 0 && c.stem.version == c.version && subject.Extends(to, c.stem.subject)
+func (c *cache) holdsStem(literal []byte) bool {
+	return c.stem.version != 0 && c.stem.version == c.version && subject.Extends(literal, c.stem.subject)
 }
 
-// isUsefulStem reports whether a stem of n bytes can be cached and covers more than the subject's family.
-func isUsefulStem(to []byte, n int) bool {
-	return n > 0 && len(to) <= cachedSubjectBytesMax && bytes.IndexByte(to[n:], '.') >= 0
+// isUsefulStem reports whether a stem of that length can be cached and covers more than the subject's family.
+func isUsefulStem(literal []byte, prefixBytes int) bool {
+	return prefixBytes > 0 && len(literal) <= cachedSubjectBytesMax && bytes.IndexByte(literal[prefixBytes:], '.') >= 0
 }
 
 // claimFamily makes the slot that of the subject's family. The caller sets the result.
-func (c *cache) claimFamily(at *slot, to []byte) { c.claim(at, to[:bytes.LastIndexByte(to, '.')+1]) }
+func (c *cache) claimFamily(entry *slot, literal []byte) {
+	prefixBytes := bytes.LastIndexByte(literal, '.') + 1
+	c.claim(entry, literal[:prefixBytes])
+}
 
 // holds reports whether the slot has the result of the subject.
-func (s *slot) holds(version uint64, to []byte) bool {
-	return s.version == version && bytes.Equal(s.subject, to)
+func (s *slot) holds(version uint64, literal []byte) bool {
+	return s.version == version && bytes.Equal(s.subject, literal)
 }
 
 // claim makes the slot the subject's. The caller sets the result.
-func (c *cache) claim(at *slot, to []byte) {
-	at.subject = append(at.subject[:0], to...)
-	at.version = c.version
+func (c *cache) claim(entry *slot, literal []byte) {
+	entry.subject = append(entry.subject[:0], literal...)
+	entry.version = c.version
 }
 
 // expire drops all results.
@@ -133,22 +144,23 @@ func (c *cache) invalidate(pattern string) {
 		c.version++
 		return
 	}
-	if n := len(c.stem.subject); n < len(pattern) && pattern[:n] == string(c.stem.subject) {
+	if prefixBytes := len(c.stem.subject); prefixBytes < len(pattern) && pattern[:prefixBytes] == string(c.stem.subject) {
 		c.stem.version = 0
 	}
 	// A long literal has no slot, but its family's prefix may be short enough for one.
 	var buf [cachedSubjectBytesMax + 1]byte
-	if n := strings.LastIndexByte(pattern, '.') + 1; n < len(buf) {
+	if prefixBytes := strings.LastIndexByte(pattern, '.') + 1; prefixBytes < len(buf) {
 		// One byte of the last token stands for it: findFamily only wants to see that there is one.
-		if at, hit := c.findFamily(buf[:copy(buf[:], pattern[:n+1])]); hit {
-			at.version = 0
+		member := buf[:copy(buf[:], pattern[:prefixBytes+1])]
+		if entry, hit := c.findFamily(member); hit {
+			entry.version = 0
 		}
 	}
 	if len(pattern) <= cachedSubjectBytesMax {
-		to := buf[:copy(buf[:], pattern)]
-		for _, i := range slotsOf(hash(to)) {
-			if at := c.slots[i]; at != nil && at.holds(c.version, to) {
-				at.version = 0
+		literal := buf[:copy(buf[:], pattern)]
+		for _, i := range slotsOf(hash(literal)) {
+			if entry := c.slots[i]; entry != nil && entry.holds(c.version, literal) {
+				entry.version = 0
 			}
 		}
 	}
