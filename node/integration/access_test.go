@@ -103,13 +103,7 @@ func (c *tenants) ask(from ident.Conn, to, body string) string {
 	c.t.Helper()
 	c.first.read(from)
 	c.first.pub(from, to, fmt.Sprintf("_INBOX.%d", from), body)
-	c.settle()
-	for ticks := 0; !strings.Contains(c.first.out[from].String(), " inbox "); ticks++ {
-		if ticks == 100 {
-			c.t.Fatalf("%s: no response in %q", to, c.first.read(from))
-		}
-		c.run(1)
-	}
+	c.runUntil(to+" is answered", func() bool { return strings.Contains(c.first.out[from].String(), " inbox ") })
 	return c.first.read(from)
 }
 

@@ -147,11 +147,11 @@ func TestFollowerIndexesAFilterInSlices(t *testing.T) {
 		for j := range 400 {
 			batch.WriteString("PUB s." + itoa(i) + "-" + itoa(j) + ".x 0\r\n\r\n")
 		}
-		leader.send(900, batch.String())
+		leader.send(requestConn, batch.String())
 		c.run(1)
 	}
 	follower.open(1, `"user":"b"`)
-	leader.pub(900, "$JS.API.CONSUMER.CREATE.S.c", "", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.*.x"}}`)
+	leader.pub(requestConn, "$JS.API.CONSUMER.CREATE.S.c", "", `{"stream_name":"S","config":{"durable_name":"c","filter_subject":"s.*.x"}}`)
 	waited := 0
 	for range 200 {
 		for _, r := range c.rigs {

@@ -59,14 +59,6 @@ func (r *rig) expectUploaded(chunks int) {
 	}
 }
 
-// idle lets seconds pass in which neither frames nor completions arrive.
-func (r *rig) idle(seconds int) {
-	for range seconds {
-		r.now.Mono += 1e9
-		r.node.Step(event.Input{Kind: event.Woke})
-	}
-}
-
 // newUploadCluster returns three servers with the stream S, and the uploader at a follower.
 func newUploadCluster(t *testing.T, replicas int) (c *cluster, leader int, follower *rig) {
 	c = newCluster(t, 3)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -18,114 +17,12 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
-	"weir/spec/ident"
 )
 
 // delivered is a message that a client was sent.
 type delivered struct {
 	subject, reply, header string
 	payload                []byte
-}
-
-// messages reads what a client was sent.
-func (r *rig) messages(id ident.Conn) (all []delivered) {
-	r.t.Helper()
-	text := r.read(id)
-	for text != "" {
-		line, rest, _ := strings.Cut(text, "\r\n")
-		args := strings.Fields(line)
-		if len(args) < 4 || args[0] != "MSG" && args[0] != "HMSG" {
-			r.t.Fatalf("the client was sent %q", line)
-		}
-		size, _ := strconv.Atoi(args[len(args)-1])
-		head, fixed := 0, 4
-		if args[0] == "HMSG" {
-			head, _ = strconv.Atoi(args[len(args)-2])
-			fixed = 5
-		}
-		m := delivered{subject: args[1], header: rest[:head], payload: []byte(rest[head:size])}
-		if len(args) > fixed {
-			m.reply = args[3]
-		}
-		all = append(all, m)
-		text = rest[size+2:]
-	}
-	return all
-}
-
-// api makes a request and returns the answer.
-func (r *rig) api(subject, body string) map[string]any {
-	r.t.Helper()
-	r.pub(1, "$JS.API."+subject, "answer", body)
-	var answer map[string]any
-	for _, m := range r.messages(1) {
-		if m.subject == "answer" {
-			if err := json.Unmarshal(m.payload, &answer); err != nil {
-				r.t.Fatal(err)
-			}
-		}
-	}
-	return answer
-}
-
-// backup takes an archive of a stream in chunks of 1 KiB. meanwhile is called after the first chunk.
-func (r *rig) backup(stream string, meanwhile func()) ([]byte, string) {
-	r.t.Helper()
-	r.pub(1, "$JS.API.STREAM.SNAPSHOT."+stream, "answer", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`)
-	var data []byte
-	for range 10_000 {
-		for _, m := range r.messages(1) {
-			switch {
-			case m.subject != "chunks":
-				if bytes.Contains(m.payload, []byte(`"error"`)) {
-					r.t.Fatalf("%s: %s", m.subject, m.payload)
-				}
-			case len(m.payload) == 0:
-				return data, strings.TrimSpace(m.header)
-			default:
-				data = append(data, m.payload...)
-				if meanwhile != nil {
-					meanwhile()
-					meanwhile = nil
-				}
-				if m.reply != "" {
-					r.pub(1, m.reply, "", "")
-				}
-			}
-		}
-	}
-	r.t.Fatal("the archive does not end")
-	return nil, ""
-}
-
-// restore sends an archive and returns the answer to the last chunk.
-func (r *rig) restore(config string, data []byte) map[string]any {
-	r.t.Helper()
-	var request struct{ Name string }
-	if err := json.Unmarshal([]byte(config), &request); err != nil {
-		r.t.Fatal(err)
-	}
-	begun := r.api("STREAM.RESTORE."+request.Name, `{"config":`+config+`,"state":{}}`)
-	to, _ := begun["deliver_subject"].(string)
-	if to == "" {
-		return begun
-	}
-	for {
-		n := min(len(data), 1000)
-		r.pub(1, to, "answer", string(data[:n]))
-		answers := r.messages(1)
-		if len(answers) != 1 {
-			r.t.Fatalf("a chunk of %d bytes has %d answers", n, len(answers))
-		}
-		if len(answers[0].payload) > 0 {
-			var answer map[string]any
-			if err := json.Unmarshal(answers[0].payload, &answer); err != nil {
-				r.t.Fatal(err)
-			}
-			return answer
-		}
-		data = data[n:]
-	}
 }
 
 // subjects lists the messages of an archive.

@@ -45,17 +45,17 @@ func unconfirmedClock(t *testing.T, alone, restart, one bool) {
 	c.kill(second)
 	c.rigs[holder].now.Wall += 3600e9
 	if restart {
-		delete(c.rigs[holder].out, 900)
+		c.rigs[holder].forgetRequestConn()
 		c.restart(holder)
 	}
 	c.run(150)
 	if alone {
-		delete(c.rigs[first].out, 900)
+		c.rigs[first].forgetRequestConn()
 		c.restart(first)
 		c.run(150)
 	}
 	if !one {
-		delete(c.rigs[second].out, 900)
+		c.rigs[second].forgetRequestConn()
 		c.restart(second)
 		c.run(150)
 	}

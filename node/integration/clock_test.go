@@ -39,7 +39,7 @@ func wrongClock(t *testing.T, ahead int64, restart bool) {
 	}
 	r.now.Wall += ahead
 	if restart {
-		delete(r.out, 900)
+		r.forgetRequestConn()
 		c.restart(wrong)
 	}
 	c.run(40)

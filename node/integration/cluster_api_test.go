@@ -16,43 +16,6 @@ import (
 	"weir/spec/ident"
 )
 
-// ask sends a request through a server and decodes the response, which must not be an error.
-func (c *cluster) ask(i int, subject, body string, into any) {
-	c.t.Helper()
-	answer := c.request(i, subject, body)
-	at := strings.Index(answer, "{")
-	if at < 0 || strings.Contains(answer, `"error"`) {
-		c.t.Fatalf("%s %s through %d: %s", subject, body, i, answer)
-	}
-	if err := json.Unmarshal([]byte(answer[at:]), into); err != nil {
-		c.t.Fatalf("%s %s through %d: %s: %v", subject, body, i, answer, err)
-	}
-}
-
-// leaderOf returns the name of the stream's leader, on which all running servers must agree.
-func (c *cluster) leaderOf(stream string) string {
-	c.t.Helper()
-	leader := ""
-	for i := range c.rigs {
-		if c.down[i] {
-			continue
-		}
-		var info jsapi.StreamInfoResponse
-		c.ask(i, "$JS.API.STREAM.INFO."+stream, "", &info)
-		if info.Cluster == nil || info.Cluster.Leader == "" || leader != "" && leader != info.Cluster.Leader {
-			c.t.Fatalf("n%d says that %+v leads, another said %q", i+1, info.Cluster, leader)
-		}
-		leader = info.Cluster.Leader
-	}
-	return leader
-}
-
-func (c *cluster) create(stream string, replicas int) {
-	c.t.Helper()
-	var created jsapi.StreamCreateResponse
-	c.ask(0, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"num_replicas":%d}`, stream, replicas), &created)
-}
-
 func TestLeadershipGoesWhereARequestThroughAnyServerSendsIt(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
@@ -183,31 +146,6 @@ func systemUsers(t *testing.T) func(*engine.Config) {
 			t.Fatal(err)
 		}
 	}
-}
-
-// as sends a request to a server as the given user and returns all responses.
-func (c *cluster) as(user string, i int, subject, body string) string {
-	c.t.Helper()
-	r := c.rigs[i]
-	id := ident.Conn(901)
-	if user == "sys" {
-		id = 902
-	}
-	if r.out[id] == nil {
-		r.open(id, fmt.Sprintf(`"headers":true,"no_responders":true,"user":%q,"pass":"p"`, user))
-		r.send(id, "SUB _INBOX.q.* 1\r\n")
-		c.settle()
-	}
-	r.out[id].Reset()
-	r.pub(id, subject, "_INBOX.q.1", body)
-	c.settle()
-	for range 60 {
-		if r.out[id].Len() > 0 {
-			break
-		}
-		c.run(1)
-	}
-	return r.read(id)
 }
 
 func TestEveryServerAnswersForItself(t *testing.T) {

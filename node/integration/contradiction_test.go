@@ -48,7 +48,9 @@ func contradict(t *testing.T, victim int, how string) {
 	for i := range 5 {
 		create(fmt.Sprint("S", i))
 	}
-	c.run(300)
+	const settlingTicks, repairTicks = 300, 2000
+	c.run(settlingTicks)
+
 	r := c.rigs[victim]
 	before, state := catalogOf(r)
 	var lines []string
@@ -64,12 +66,17 @@ func contradict(t *testing.T, victim int, how string) {
 			create(fmt.Sprint("T", i))
 		}
 	}
-	c.run(2000)
+
+	// The wait goes on after the repair, because no stream may be stopped or replaced afterwards either.
+	c.run(repairTicks)
 	text := strings.Join(lines, "\n")
-	if !strings.Contains(text, "Stream catalog differs from the majority") || !strings.Contains(text, "Data of the catalog has been repaired") ||
-		strings.Contains(text, "is stopped") || strings.Contains(text, "will be replaced") {
+	noticed := strings.Contains(text, "Stream catalog differs from the majority")
+	repaired := strings.Contains(text, "Data of the catalog has been repaired")
+	gaveUp := strings.Contains(text, "is stopped") || strings.Contains(text, "will be replaced")
+	if !noticed || !repaired || gaveUp {
 		t.Fatalf("the log says %q", text)
 	}
+
 	create("AFTER")
 	c.run(40)
 	own, state := catalogOf(r)
@@ -77,12 +84,14 @@ func contradict(t *testing.T, victim int, how string) {
 		t.Errorf("replica %d has taken the place of %d: %v", own.ID(), before.ID(), own.Broken())
 	}
 	for i, other := range c.rigs {
-		_, its := catalogOf(other)
-		if its.Applied() != state.Applied() || its.Digest() != state.Digest() {
-			t.Errorf("server %d has digest %x at %d, the one that was wrong %x at %d", i, its.Digest(), its.Applied(), state.Digest(), state.Applied())
+		_, otherState := catalogOf(other)
+		if otherState.Applied() != state.Applied() || otherState.Digest() != state.Digest() {
+			t.Errorf("server %d has digest %x at %d, the one that was wrong %x at %d", i, otherState.Digest(), otherState.Applied(), state.Digest(), state.Applied())
 		}
 	}
-	delete(r.out, 900)
+
+	// The repair must have reached the disk.
+	r.forgetRequestConn()
 	c.restart(victim)
 	c.run(100)
 	for i := range 5 {

@@ -35,14 +35,14 @@ func TestServerWithoutJetStreamKeepsTheOrderOfPublishes(t *testing.T) {
 			}
 		}
 	}
-	r.pub(900, "S", "_INBOX.q.2", "second")
+	r.pub(requestConn, "S", "_INBOX.q.2", "second")
 	c.request(old, "$JS.API.STREAM.LEADER.STEPDOWN.S", "")
-	r.pub(900, "S", "_INBOX.q.3", "third")
+	r.pub(requestConn, "S", "_INBOX.q.3", "third")
 	c.settle()
 	r.peers = send
 	send(delayed)
 	c.run(2)
-	got := r.read(900)
+	got := r.read(requestConn)
 	for _, n := range []string{"2", "3"} {
 		if !strings.Contains(got, "_INBOX.q."+n+" 1 22\r\n"+`{"stream":"S","seq":`+n+"}") {
 			t.Errorf("publish %s: %q", n, got)

@@ -28,13 +28,6 @@ func entryKinds(ops []event.Op) (entries [][]command.Kind) {
 	return entries
 }
 
-// wait lets time pass, and runs the timers that are due.
-func (r *rig) wait(nanos int64) {
-	r.now.Mono, r.now.Wall = r.now.Mono+nanos, r.now.Wall+nanos
-	r.node.Step(event.Input{Kind: event.Woke})
-	r.settle()
-}
-
 func TestDeadLetterIsInTheEntryOfTheLastFailure(t *testing.T) {
 	for _, test := range []struct {
 		ack  string // "" lets the delivery time out

@@ -8,13 +8,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/node/engine"
-	"weir/node/monitor"
 )
-
-// health returns the response to /healthz.
-func (r *rig) health() string {
-	return strings.ReplaceAll(string(monitor.Handle("/healthz", nil, source{r}).Body), `\u003e`, ">")
-}
 
 const healthy = `{"status":"ok"}`
 

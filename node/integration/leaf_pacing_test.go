@@ -20,25 +20,27 @@ func TestUploadOverALeafConnectionIsPausedBesideListeners(t *testing.T) {
 	const spokeStream = "LS+ S " + subs.SpokeGroupPrefix + "x 1"
 	cases := []struct {
 		name string
-		// Server 0 stands for that of the uploader.
-		linkAt, listenerAt int
-		toHub, hubStream   bool
-		interest, listens  string
-		otherInterest      string
-		paused             bool
+		// These are the servers that have the leaf connection and the listening client. The uploader is on server 0.
+		linkServer, listenerServer int
+		// toHub makes the other end of the connection a hub. hubStream adds a stream on this side, which answers the uploader.
+		toHub, hubStream bool
+		// These are the subscriptions of the leaf connection, of the listening client, and of a second leaf connection.
+		interest, listens, otherInterest string
+		// paused is set if the uploader has to be paused, because its answers depend on the congested connection.
+		paused bool
 	}{
 		{name: "listener", interest: "LS+ S", listens: "SUB S 1", paused: true},
 		{name: "queue listener", interest: "LS+ S", listens: "SUB S q 1", paused: true},
-		{name: "listener on another server", listenerAt: 1, interest: "LS+ S", listens: "SUB S 1", paused: true},
+		{name: "listener on another server", listenerServer: 1, interest: "LS+ S", listens: "SUB S 1", paused: true},
 		{name: "listener on another leaf node", interest: "LS+ S", listens: "SUB x 1", otherInterest: "LS+ S", paused: true},
 		{name: "queue group behind the link", interest: "LS+ S workers 1", listens: "SUB S 1", paused: true},
 		{name: "to a hub", toHub: true, interest: "LS+ S", listens: "SUB S q 1", paused: true},
 		{name: "to a queue group at a hub", toHub: true, interest: "LS+ S workers 1", listens: "SUB S 1", paused: true},
-		{name: "route to the link", linkAt: 1, interest: "LS+ S", listens: "SUB S 1", paused: true},
-		{name: "route to a spoke cluster", linkAt: 1, interest: spokeStream, listens: "SUB S 1", paused: true},
+		{name: "route to the link", linkServer: 1, interest: "LS+ S", listens: "SUB S 1", paused: true},
+		{name: "route to a spoke cluster", linkServer: 1, interest: spokeStream, listens: "SUB S 1", paused: true},
 		{name: "only an observer behind the link", interest: "LS+ >", listens: "SUB S 1"},
 		{name: "stream at the hub", hubStream: true, interest: "LS+ S", listens: "SUB x 1"},
-		{name: "stream in a spoke cluster", linkAt: 1, interest: "LS+ S", listens: "SUB x 1", otherInterest: spokeStream},
+		{name: "stream in a spoke cluster", linkServer: 1, interest: "LS+ S", listens: "SUB x 1", otherInterest: spokeStream},
 	}
 	for _, test := range cases {
 		t.Run(test.name, func(t *testing.T) {
@@ -46,11 +48,12 @@ func TestUploadOverALeafConnectionIsPausedBesideListeners(t *testing.T) {
 			r := c.rigs[0]
 			if test.hubStream {
 				c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, "did_create")
-				r = c.rigs[c.leaderOf("S")[1]-'1']
+				leader := c.leaderOf("S")[1] - '1' // the names are n1 and n2
+				r = c.rigs[leader]
 			}
 			linked := r
-			if test.linkAt != 0 {
-				linked = c.rigs[test.linkAt]
+			if test.linkServer != 0 {
+				linked = c.rigs[test.linkServer]
 			}
 
 			connect := `"headers":true,"cluster":"far"`
@@ -59,8 +62,8 @@ func TestUploadOverALeafConnectionIsPausedBesideListeners(t *testing.T) {
 			}
 			linked.openLeaf(link, connect)
 			linked.send(link, test.interest+"\r\n")
-			c.rigs[test.listenerAt].open(listener, `"headers":true`)
-			c.rigs[test.listenerAt].send(listener, test.listens+"\r\n")
+			c.rigs[test.listenerServer].open(listener, `"headers":true`)
+			c.rigs[test.listenerServer].send(listener, test.listens+"\r\n")
 			if test.otherInterest != "" {
 				r.openLeaf(otherLink, `"headers":true,"cluster":"other"`)
 				r.send(otherLink, test.otherInterest+"\r\n")
@@ -68,16 +71,17 @@ func TestUploadOverALeafConnectionIsPausedBesideListeners(t *testing.T) {
 			r.openUploader()
 			c.settle()
 
-			// That congests a link or a route, and no stream.
-			chunks := (6 << 20) / uploadChunk
-			if test.linkAt != 0 {
-				chunks = (14 << 20) / uploadChunk
+			// Neither size is enough to congest a stream.
+			const bytesThatCongestLink, bytesThatCongestRoute = 6 << 20, 14 << 20
+			chunks := bytesThatCongestLink / uploadChunk
+			if test.linkServer != 0 {
+				chunks = bytesThatCongestRoute / uploadChunk
 			}
 			op := wire.Op{Kind: wire.KindPub, Subject: []byte("S"), Reply: []byte("ack.1"), Payload: make([]byte, uploadChunk)}
 			sent := 0
 			for ; sent < chunks && !r.uploaderPaused(); sent++ {
 				r.node.Step(event.Input{Kind: event.Ops, Conn: uploader, Ops: []wire.Op{op}})
-				if test.linkAt != 0 && test.otherInterest != "" {
+				if test.linkServer != 0 && test.otherInterest != "" {
 					r.settle() // the other link keeps up
 				}
 			}

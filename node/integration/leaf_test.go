@@ -4,20 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
-	"weir/node/event"
-	"weir/spec/ident"
-	"weir/transport/wire"
 )
-
-// openLeaf accepts a leaf connection with the given fields of CONNECT.
-func (r *rig) openLeaf(id ident.Conn, connect string) {
-	r.parsers[id], r.out[id] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-	r.node.Step(event.Input{Kind: event.Opened, Conn: id, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
-	r.send(id, "CONNECT {"+connect+"}\r\n")
-}
 
 // TestLeafNodesShowAnySubject sends leaf messages to internal subjects, with a reply that names another subject for receivers to see.
 func TestLeafNodesShowAnySubject(t *testing.T) {

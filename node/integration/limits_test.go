@@ -9,21 +9,9 @@ import (
 	"weir/model/consumer"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/node/monitor"
 	"weir/spec/gate"
 	"weir/spec/ident"
 )
-
-// reached returns the counts of the limits that have been reached, by name.
-func (r *rig) reached() map[string]uint64 {
-	counts := map[string]uint64{}
-	for _, l := range r.node.Engine().Snapshot(r.now, monitor.Want{}).Limits {
-		if l.Count > 0 {
-			counts[l.Name] = l.Count
-		}
-	}
-	return counts
-}
 
 // limitLines collects the log lines about limits from now on.
 func (r *rig) limitLines() *[]string {

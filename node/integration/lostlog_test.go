@@ -29,7 +29,7 @@ func TestServerWhoseLogIsGoneIsRefilledByOthers(t *testing.T) {
 			}
 		}
 		c.rigs[i].config.Seed += 100 // as every start draws another
-		delete(c.rigs[i].out, 900)
+		c.rigs[i].forgetRequestConn()
 		c.restart(i)
 		c.run(200)
 		got := c.request((i+1)%3, "$JS.API.STREAM.INFO.S", "")

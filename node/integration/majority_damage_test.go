@@ -64,7 +64,7 @@ func TestDamagedReplicasOfAMajorityKeepWhatTheyHave(t *testing.T) {
 		for _, i := range victims {
 			c.kill(i)
 			damageLog(t, c.rigs[i].disk, group)
-			delete(c.rigs[i].out, 900)
+			c.rigs[i].forgetRequestConn()
 		}
 		for _, i := range victims {
 			c.restart(i)

@@ -11,7 +11,6 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -20,17 +19,6 @@ func newMirrored(t *testing.T) (r *rig, ask func(subject, body string) string) {
 	t.Helper()
 	r = newRig(t, nil)
 	return r, r.asker(1)
-}
-
-// asker connects a client and returns a function that sends its requests.
-func (r *rig) asker(id ident.Conn) func(subject, body string) string {
-	r.open(id, `"headers":true,"no_responders":true`)
-	r.send(id, "SUB in.> 1\r\n")
-	return func(subject, body string) string {
-		r.read(id)
-		r.pub(id, subject, "in.x", body)
-		return r.read(id)
-	}
 }
 
 func infoOf(t *testing.T, answer string) *jsapi.StreamInfoResponse {
@@ -231,7 +219,7 @@ func TestMirrorFollowsThroughLossOfEitherLeader(t *testing.T) {
 		if info := infoOf(t, c.request(j, "$JS.API.STREAM.INFO.M", "")); info.State.Msgs != uint64(sent) {
 			t.Fatalf("without %d the mirror holds %+v of %d and says %+v", i, info.State, sent, info.Mirror)
 		}
-		delete(c.rigs[i].out, 900)
+		c.rigs[i].forgetRequestConn()
 		c.restart(i)
 		c.run(40)
 	}

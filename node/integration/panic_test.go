@@ -79,16 +79,3 @@ func panicInOneStream(t *testing.T, servers int) {
 		}
 	}
 }
-
-// restartAll stops all servers and starts them again.
-func (c *cluster) restartAll() {
-	c.t.Helper()
-	for i := range c.rigs {
-		c.kill(i)
-	}
-	for i, r := range c.rigs {
-		delete(r.out, 900)
-		c.restart(i)
-	}
-	c.run(100)
-}

@@ -48,7 +48,7 @@ func TestChosenLeadersStayAndReturnAfterAFailover(t *testing.T) {
 	for _, name := range streams {
 		c.expect(1, name, "message", `"seq":1`)
 	}
-	delete(c.rigs[0].out, 900)
+	c.rigs[0].forgetRequestConn()
 	c.restart(0)
 	c.run(balancedTicks)
 	if led := c.ledBy("n1", streams); led != 3 {

@@ -14,31 +14,6 @@ import (
 	"weir/transport/mqttwire"
 )
 
-// expectProblems compares the problems of all running servers, each as "KIND ABOUT", and returns them.
-func (c *cluster) expectProblems(want ...string) []monitor.Problem {
-	c.t.Helper()
-	var all []monitor.Problem
-	for i, r := range c.rigs {
-		if !c.down[i] {
-			all = monitor.MergeProblems(all, monitor.Problems(source{r}))
-		}
-	}
-
-	var got []string
-	for _, p := range all {
-		got = append(got, string(p.Kind)+" "+p.About)
-		if p.What == "" || p.Remedy == "" || p.Since == 0 {
-			c.t.Errorf("incomplete: %+v", p)
-		}
-	}
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		c.t.Fatalf("the problems are %+v, want %q", all, want)
-	}
-	return all
-}
-
-func (c *cluster) runFor(d time.Duration) { c.run(int(d / time.Duration(engine.TickNanosDefault))) }
-
 func TestProblemsNameAStreamThatNoRunningServerHolds(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 1)

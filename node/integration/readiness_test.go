@@ -19,24 +19,6 @@ import (
 	"weir/spec/ident"
 )
 
-// wipe replaces a server with one of the same name and an empty disk, and returns the new one's index.
-func (c *cluster) wipe(i int, change func(*engine.Config)) int {
-	c.kill(i)
-	was := c.rigs[i].config
-	c.add(func(config *engine.Config) {
-		config.ServerName, config.Cluster, config.JetStream = was.ServerName, was.Cluster, was.JetStream
-		config.Accounts, config.SystemAccount, config.Auth = was.Accounts, was.SystemAccount, was.Auth
-		change(config)
-	})
-	heir := len(c.rigs) - 1
-	for j := range heir {
-		if !c.down[j] {
-			c.connect(j, heir)
-		}
-	}
-	return heir
-}
-
 func unchanged(*engine.Config) {}
 
 // smallLogs makes a replica that falls behind by some kilobytes need a snapshot.

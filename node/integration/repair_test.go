@@ -65,7 +65,7 @@ func damageAndMend(t *testing.T, victim int) {
 		t.Fatalf("the replica was given up: %q", text)
 	}
 	// Restart the repaired server and make it the leader, so that it has to read from its own disk.
-	delete(r.out, 900)
+	r.forgetRequestConn()
 	c.restart(victim)
 	c.run(40)
 	name := fmt.Sprintf("n%d", victim+1)
@@ -159,7 +159,7 @@ func damageCatalog(t *testing.T, victim int) {
 		t.Fatalf("the log says %q", text)
 	}
 	create("AFTER")
-	delete(r.out, 900)
+	r.forgetRequestConn()
 	c.restart(victim)
 	c.run(40)
 	for i := range 10 {

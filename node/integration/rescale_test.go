@@ -34,7 +34,7 @@ func (c *counted) publish(i int) {
 func (c *counted) restartAll(then func(i int)) {
 	for i := range c.rigs {
 		c.kill(i)
-		delete(c.rigs[i].out, 900)
+		c.rigs[i].forgetRequestConn()
 		c.restart(i)
 		c.run(100)
 		then(i)

@@ -17,16 +17,6 @@ import (
 
 const rescueSubject = "$JS.API.META.RESCUE"
 
-// asker returns a function that sends a request as a user of a server and checks that the answer contains want.
-func (c *cluster) asker(user string, server int) func(subject, body, want string) {
-	return func(subject, body, want string) {
-		c.t.Helper()
-		if got := c.as(user, server, subject, body); !strings.Contains(got, want) {
-			c.t.Fatalf("%s %s on n%d: got %q, want %q", subject, body, server+1, got, want)
-		}
-	}
-}
-
 func TestRescueOfALastServer(t *testing.T) {
 	for last := range 3 { // a former leader or follower
 		c := newClusterOf(t, 3, systemUsers(t))

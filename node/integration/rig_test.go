@@ -1,7 +1,11 @@
 package integration
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,6 +15,8 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/monitor"
+	"weir/node/replica"
 	"weir/node/storage"
 	"weir/spec/ident"
 	"weir/spec/splitmix"
@@ -229,4 +235,232 @@ func (w *rigWorker) Submit(ops []event.Op) {
 	if w.submitted != nil {
 		w.submitted(ops)
 	}
+}
+
+// openLeaf accepts a leaf connection with the given fields of CONNECT.
+func (r *rig) openLeaf(id ident.Conn, connect string) {
+	r.parsers[id], r.out[id] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
+	r.node.Step(event.Input{Kind: event.Opened, Conn: id, Text: "127.0.0.1:5000", ConnType: auth.LeafNode})
+	r.send(id, "CONNECT {"+connect+"}\r\n")
+}
+
+func (r *rig) withClient() *rig {
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	return r
+}
+
+// api makes a request and returns the answer.
+func (r *rig) api(subject, body string) map[string]any {
+	r.t.Helper()
+	r.pub(1, "$JS.API."+subject, "answer", body)
+	var answer map[string]any
+	for _, m := range r.messages(1) {
+		if m.subject == "answer" {
+			if err := json.Unmarshal(m.payload, &answer); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+	}
+	return answer
+}
+
+// mustAPI sends a request that must succeed, and returns the response.
+func (r *rig) mustAPI(subject, body string) string {
+	r.t.Helper()
+	r.pub(1, "$JS.API."+subject, "in", body)
+	got := r.read(1)
+	if got == "" || strings.Contains(got, `"error"`) {
+		r.t.Fatalf("%s: %q", subject, got)
+	}
+	return got
+}
+
+// asker connects a client and returns a function that sends its requests.
+func (r *rig) asker(id ident.Conn) func(subject, body string) string {
+	r.open(id, `"headers":true,"no_responders":true`)
+	r.send(id, "SUB in.> 1\r\n")
+	return func(subject, body string) string {
+		r.read(id)
+		r.pub(id, subject, "in.x", body)
+		return r.read(id)
+	}
+}
+
+func (r *rig) get(id ident.Conn, stream, seq string) string {
+	r.pub(id, "$JS.API.DIRECT.GET."+stream, "in.x", `{"seq":`+seq+`}`)
+	return r.read(id)
+}
+
+// messages reads what a client was sent.
+func (r *rig) messages(id ident.Conn) (all []delivered) {
+	r.t.Helper()
+	text := r.read(id)
+	for text != "" {
+		line, rest, _ := strings.Cut(text, "\r\n")
+		args := strings.Fields(line)
+		if len(args) < 4 || args[0] != "MSG" && args[0] != "HMSG" {
+			r.t.Fatalf("the client was sent %q", line)
+		}
+		size, _ := strconv.Atoi(args[len(args)-1])
+		head, fixed := 0, 4
+		if args[0] == "HMSG" {
+			head, _ = strconv.Atoi(args[len(args)-2])
+			fixed = 5
+		}
+		m := delivered{subject: args[1], header: rest[:head], payload: []byte(rest[head:size])}
+		if len(args) > fixed {
+			m.reply = args[3]
+		}
+		all = append(all, m)
+		text = rest[size+2:]
+	}
+	return all
+}
+
+// burst publishes n messages before the disk does anything, on the subjects in turn, and returns how many were stored. The others must be refused for lack of space.
+func (r *rig) burst(n, size int, subjects ...string) (stored int) {
+	r.t.Helper()
+	var text strings.Builder
+	payload := strings.Repeat("x", size)
+	for i := range n {
+		fmt.Fprintf(&text, "PUB %s in %d\r\n%s\r\n", subjects[i%len(subjects)], size, payload)
+	}
+	for rest := []byte(text.String()); len(rest) > 0; {
+		ops, used, err := r.parsers[1].Feed(rest, nil)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.node.Step(event.Input{Kind: event.Ops, Conn: 1, Ops: ops})
+		rest = rest[used:]
+	}
+	r.settle()
+	got := r.read(1)
+	refused := strings.Count(got, `"err_code":10023`)
+	if answers := strings.Count(got, "MSG in "); answers != n || strings.Count(got, `"error"`) != refused {
+		r.t.Fatalf("%d messages have got %d answers: %.300s", n, answers, got)
+	}
+	return n - refused
+}
+
+// backup takes an archive of a stream in chunks of 1 KiB. meanwhile is called after the first chunk.
+func (r *rig) backup(stream string, meanwhile func()) ([]byte, string) {
+	r.t.Helper()
+	r.pub(1, "$JS.API.STREAM.SNAPSHOT."+stream, "answer", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`)
+	var data []byte
+	for range 10_000 {
+		for _, m := range r.messages(1) {
+			switch {
+			case m.subject != "chunks":
+				if bytes.Contains(m.payload, []byte(`"error"`)) {
+					r.t.Fatalf("%s: %s", m.subject, m.payload)
+				}
+			case len(m.payload) == 0:
+				return data, strings.TrimSpace(m.header)
+			default:
+				data = append(data, m.payload...)
+				if meanwhile != nil {
+					meanwhile()
+					meanwhile = nil
+				}
+				if m.reply != "" {
+					r.pub(1, m.reply, "", "")
+				}
+			}
+		}
+	}
+	r.t.Fatal("the archive does not end")
+	return nil, ""
+}
+
+// restore sends an archive and returns the answer to the last chunk.
+func (r *rig) restore(config string, data []byte) map[string]any {
+	r.t.Helper()
+	var request struct{ Name string }
+	if err := json.Unmarshal([]byte(config), &request); err != nil {
+		r.t.Fatal(err)
+	}
+	begun := r.api("STREAM.RESTORE."+request.Name, `{"config":`+config+`,"state":{}}`)
+	to, _ := begun["deliver_subject"].(string)
+	if to == "" {
+		return begun
+	}
+	for {
+		n := min(len(data), 1000)
+		r.pub(1, to, "answer", string(data[:n]))
+		answers := r.messages(1)
+		if len(answers) != 1 {
+			r.t.Fatalf("a chunk of %d bytes has %d answers", n, len(answers))
+		}
+		if len(answers[0].payload) > 0 {
+			var answer map[string]any
+			if err := json.Unmarshal(answers[0].payload, &answer); err != nil {
+				r.t.Fatal(err)
+			}
+			return answer
+		}
+		data = data[n:]
+	}
+}
+
+// idle lets seconds pass in which neither frames nor completions arrive.
+func (r *rig) idle(seconds int) {
+	for range seconds {
+		r.now.Mono += 1e9
+		r.node.Step(event.Input{Kind: event.Woke})
+	}
+}
+
+// wait lets time pass, and runs the timers that are due.
+func (r *rig) wait(nanos int64) {
+	r.now.Mono, r.now.Wall = r.now.Mono+nanos, r.now.Wall+nanos
+	r.node.Step(event.Input{Kind: event.Woke})
+	r.settle()
+}
+
+// sleep advances the clock and runs the timers that are due.
+func (r *rig) sleep(nanos int64) {
+	r.now.Mono += nanos
+	r.now.Wall += nanos
+	r.node.Step(event.Input{Kind: event.Woke})
+	r.settle()
+}
+
+// pass lets time pass, with the idle work that a host does.
+func (r *rig) pass(seconds int) {
+	for range seconds {
+		r.sleep(1e9)
+		for more := true; more; {
+			var err error
+			if more, err = r.node.Storage().IdleLog(); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+	}
+}
+
+// health returns the response to /healthz.
+func (r *rig) health() string {
+	return strings.ReplaceAll(string(monitor.Handle("/healthz", nil, source{r}).Body), `\u003e`, ">")
+}
+
+// reached returns the counts of the limits that have been reached, by name.
+func (r *rig) reached() map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, l := range r.node.Engine().Snapshot(r.now, monitor.Want{}).Limits {
+		if l.Count > 0 {
+			counts[l.Name] = l.Count
+		}
+	}
+	return counts
+}
+
+// replica is the replica of a group on a server, nil where there is none.
+func (r *rig) replica(group ident.Group) (own *replica.Replica) {
+	r.node.Engine().EachReplica(func(id ident.Group, other *replica.Replica) {
+		if id == group {
+			own = other
+		}
+	})
+	return own
 }

@@ -122,7 +122,7 @@ func withReusedGroup(t *testing.T, replicas int) *cluster {
 
 	for i, r := range c.rigs {
 		c.kill(i)
-		delete(r.out, 900)
+		r.forgetRequestConn()
 		r.config.Seed += 100
 	}
 	for i, volume := range volumes {

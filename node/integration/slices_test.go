@@ -42,7 +42,11 @@ func newSlicedRig(t *testing.T, config string) *slicedRig {
 	r.pub(1, "$JS.API.STREAM.CREATE.S", "", config)
 	var fill strings.Builder
 	for i := range slicedMessages {
-		if fmt.Fprintf(&fill, "PUB s.%d.%d 0\r\n\r\n", i/2, i/2%2); i%400 == 399 {
+		// The filters s.*.0 and s.*.1 each select half of the subjects.
+		key := i / 2
+		fmt.Fprintf(&fill, "PUB s.%d.%d 0\r\n\r\n", key, key%2)
+		const messagesPerSend = 400
+		if (i+1)%messagesPerSend == 0 {
 			r.send(1, fill.String())
 			fill.Reset()
 		}
@@ -65,18 +69,22 @@ func (r *slicedRig) run(text string, rest uint64) {
 		if work := r.machine.Visits() + r.effects - before; work > stepWorkMax {
 			r.t.Fatalf("step %d has %d visits to subjects and effects, want at most %d", step, work, stepWorkMax)
 		}
-		if msgs := r.machine.State().Msgs; msgs != rest && (msgs < slicedMessages || r.out[1].Len() > 0) {
+		msgs := r.machine.State().Msgs
+		tookEffect := msgs < slicedMessages || r.out[1].Len() > 0
+		if tookEffect && msgs != rest {
 			r.t.Fatalf("step %d leaves %d messages, want %d; the client has %q", step, msgs, rest, r.read(1))
 		}
 		inputs = []event.Input{{Kind: event.Woke}}
 		for _, c := range r.node.Storage().Do(r.ops, nil) {
-			if inputs = append(inputs, event.Input{Kind: event.Done, Done: c}); c.Kind == event.Save {
+			inputs = append(inputs, event.Input{Kind: event.Done, Done: c})
+			if c.Kind == event.Save {
 				r.saves++
 			}
 		}
 		r.ops = nil
-		r.now.Mono += int64(step) * 4000 // slowly at first, so that the request does not time out
-		r.now.Wall += int64(step) * 4000
+		elapsedNanos := int64(step) * 4000 // slowly at first, so that the request does not time out
+		r.now.Mono += elapsedNanos
+		r.now.Wall += elapsedNanos
 	}
 }
 

@@ -211,7 +211,7 @@ func TestReadEndsTheHoldOfAQuiescentReplicaThatTheMajorityNeeds(t *testing.T) {
 	s.kill(s.other)
 
 	r := s.rigs[s.leader]
-	r.pub(900, "$JS.API.STREAM.MSG.GET.S", "_INBOX.q.1", `{"seq":1}`)
+	r.pub(requestConn, "$JS.API.STREAM.MSG.GET.S", "_INBOX.q.1", `{"seq":1}`)
 	if s.settle(); s.rigs[s.damaged].replica(meta.FirstGroup).Quiesced() {
 		t.Error("the held replica stays quiescent")
 	}

@@ -42,7 +42,7 @@ func TestFollowerThatGetsADamagedSnapshotSaysSo(t *testing.T) {
 	}
 	var lines []string
 	c.rigs[leader].logged = func(line event.LogLine) { lines = append(lines, line.Text) }
-	delete(c.rigs[away].out, 900)
+	c.rigs[away].forgetRequestConn()
 	c.restart(away)
 	for range 2 { // long before the search for damage would have come there
 		c.run(20)

@@ -9,7 +9,6 @@ import (
 	"weir/disk/vfs"
 	"weir/node/engine"
 	"weir/node/event"
-	"weir/spec/ident"
 )
 
 // blockBytes returns the total size of the message blocks, checkpointBytes that of the checkpoints.
@@ -23,11 +22,6 @@ func (r *rig) fileBytes(in string) (bytes int64) {
 		}
 	}
 	return bytes
-}
-
-func (r *rig) get(id ident.Conn, stream, seq string) string {
-	r.pub(id, "$JS.API.DIRECT.GET."+stream, "in.x", `{"seq":`+seq+`}`)
-	return r.read(id)
 }
 
 // TestDeletedMessagesGiveTheirSpaceBack deletes most messages of every block, so that all blocks become sparse.
@@ -126,14 +120,6 @@ func TestFullDiskIsReadAndOutlived(t *testing.T) {
 	if got := r.read(1); !strings.Contains(got, `"seq":3`) {
 		t.Fatalf("a publish afterwards: %q", got)
 	}
-}
-
-// sleep advances the clock and runs the timers that are due.
-func (r *rig) sleep(nanos int64) {
-	r.now.Mono += nanos
-	r.now.Wall += nanos
-	r.node.Step(event.Input{Kind: event.Woke})
-	r.settle()
 }
 
 // TestSmallWritesWaitForCompany checks that small writes to blocks are deferred, at most until the next checkpoint.
