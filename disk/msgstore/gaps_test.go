@@ -45,3 +45,22 @@ func TestCorruptGapCostsNoMessageBesideIt(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeMessageBetweenSmallOnesIsNotRead(t *testing.T) {
+	s := newStore(IndexOptions{BlockBytes: 32 << 10})
+	for _, size := range []int{1, gapBytesMax, 1, 1, 1, gapBytesMax, gapBytesMax} {
+		s.add(make([]byte, size))
+	}
+	must(t, errors.Join(s.settle(), s.reopen()))
+
+	before, _ := s.index.Lookup(1)
+	after, _ := s.index.Lookup(3)
+	if !after.Follows(&before) {
+		t.Fatal("the average size of the block does not hide the gap")
+	}
+	var scratch Scratch
+	s.files.ReadEachWith(&scratch, []Loc{before, after}, func(_ Msg, err error) { must(t, err) })
+	if len(scratch.bytes) > 0 {
+		t.Errorf("%d bytes were read for two small messages", len(scratch.bytes))
+	}
+}
