@@ -51,6 +51,7 @@ func TestReadersShareTheDisk(t *testing.T) {
 	}{
 		{name: "scattered reads wait here", most: Max, mostBytes: BytesMax, loads: []load{{distance: scattered}}, want: []int{lineTurnsMax}},
 		{name: "neighbours do not", most: Max, mostBytes: BytesMax, loads: []load{{distance: 1}}, want: []int{Max}},
+		{name: "nor do gets", most: Max, mostBytes: BytesMax, loads: []load{{Request: Request{ForGet: true}, distance: scattered}}, want: []int{Max}},
 		{name: "gaps count as memory", most: Max, mostBytes: 100 * messageBytes, loads: []load{{distance: 10}}, want: []int{10}},
 		{name: "streams", most: Max, mostBytes: BytesMax, loads: []load{{distance: 1}, {distance: 1}}, want: []int{Max / 2, Max / 2}},
 		{
