@@ -289,12 +289,12 @@ func TestAddressing(t *testing.T) {
 	}
 }
 
-func TestOnlyTheTimeoutOfARequestEndsTheWaitForItsAnswer(t *testing.T) {
-	transport, err := newTransport(true)
+func TestTheTransportWaitsAsLongAsTheTimeoutSays(t *testing.T) {
+	transport, err := newTransport(true, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if transport.ResponseHeaderTimeout != 0 {
+	if transport.ResponseHeaderTimeout != time.Hour {
 		t.Errorf("the transport gives up after %v", transport.ResponseHeaderTimeout)
 	}
 }
