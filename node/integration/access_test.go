@@ -65,7 +65,9 @@ func newTenants(t *testing.T, servers int) *tenants {
 			},
 			Mappings: []exports.Mapping{
 				{Subject: "purge.*", Destinations: []exports.Destination{{Subject: "$JS.API.STREAM.PURGE.$1", Weight: 100}}},
-				{Subject: "in.*", Destinations: []exports.Destination{{Subject: "s.mapped.$1", Weight: 100}}},
+				{Subject: "in.*", Destinations: []exports.Destination{
+					{Subject: "s.mapped.$1", Weight: 50}, {Subject: "s.part.{{partition(3,1)}}", Weight: 50},
+				}},
 			},
 		},
 		{
@@ -266,6 +268,7 @@ func TestImportersNameOnlyDeadLetterSubjectsThatTheyCanPublishTo(t *testing.T) {
 			{from: visitorConn, consumer: "new", to: "s.open", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.exported", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.mapped.x", refused: true},
+			{from: guestConn, consumer: "new", to: "s.part.admin", refused: true},
 			{from: guestConn, consumer: "new", to: "s.open"},
 			{from: guestConn, consumer: "new", to: "s.mapped.x"},
 			{from: guestConn, consumer: "new", to: "s.exported"},

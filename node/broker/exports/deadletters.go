@@ -113,7 +113,7 @@ func (m *Mappings) sourcesOf(to []byte) (patterns [][]byte) {
 		return nil
 	}
 	for _, mapping := range m.list {
-		if slices.ContainsFunc(mapping.destinations, func(s share) bool { return s.to != nil && subject.Subset(to, s.pattern) }) {
+		if slices.ContainsFunc(mapping.destinations, func(s share) bool { return s.pattern != "" && subject.Subset(to, s.pattern) }) {
 			patterns = append(patterns, []byte(mapping.pattern))
 		}
 	}
