@@ -12,7 +12,7 @@ import (
 
 // Large payloads are written once, to a draft, and the log only refers to them there. If the draft turns out to hold exactly the messages of
 // a block, it is promoted: renamed to become that block. A block that has to change while the log still needs the draft is demoted, which
-// undoes the rename, and is written anew.
+// undoes the rename, and is written anew. If a checkpoint may need that block too, the draft is duplicated instead.
 
 // draftFile is the file of a Draft that the log may still refer to. Until a checkpoint covers LastEntry it holds the only durable
 // copy of acknowledged payloads, so it is neither modified nor removed. It only moves between its own path and that of its block,

@@ -19,8 +19,8 @@ import (
 //	setAside         -                         are dropped                     are kept, so that a single server can start on them
 //	deleteData       -                         are dropped                     are deleted at once (event.Op.Reap)
 //
-// The methods named Forget and removeStream only delete the group from a table in memory. Condemn stops a faulty replica later in the
-// step, and keeps its log and its files for the repair.
+// The methods named Forget and removeStream end what one part of the server does for the group. Condemn stops a faulty replica later in
+// the step, and keeps its log and its files for the repair.
 
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
@@ -85,7 +85,7 @@ func (gs *Groups) retireReplica(g *Group) []*replica.Batch {
 }
 
 // deleteData drops a group from the log and deletes its files. The caller must have a committed catalog entry that ends the replica. keep
-// says that no other server may have the data, which is then set aside instead.
+// says that this may be the only copy of the data, which is then set aside instead.
 func (gs *Groups) deleteData(g *Group, keep bool) {
 	if keep {
 		gs.setAside(g.Entry)
