@@ -41,6 +41,7 @@ import (
 //	damage SERVER  the checkpoint of the stream that was created after that of the sessions becomes unreadable
 //	clog FROM TO  frames wait on that route, until "unclog"
 //	part SERVER  it sends its clients away, as in lame duck mode
+//	stop SERVER  it closes its MQTT clients, as a single server does when its shutdown begins
 //
 // A line that begins with "&" is followed by the next one at once.
 func TestStories(t *testing.T) {
@@ -277,6 +278,8 @@ func (s *story) runOnCluster(words []string) bool {
 		}
 	case "part":
 		target.inputs = append(target.inputs, event.Input{Kind: event.Part})
+	case "stop":
+		target.inputs = append(target.inputs, event.Input{Kind: event.PartMQTT})
 	case "clog":
 		s.clogged = [2]*server{s.named[words[1]], target}
 	case "unclog":
