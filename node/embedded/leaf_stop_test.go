@@ -51,3 +51,21 @@ func TestShutdownSendsWillsAcrossALink(t *testing.T) {
 		})
 	}
 }
+
+func TestShutdownWithoutALinkKeepsWillsForTheRestart(t *testing.T) {
+	soak.Only(t, soak.Timing) // the link must be back before the restarted server gives up on its devices
+
+	hub, edge := newTestServer(t, true), newTestServer(t, true)
+	startSites(hub, edge, "")
+	edge.device(edge.deviceOptions("device").SetWill("state", "offline", 1, false))
+	edge.await("Leafnode connection created", 1)
+	hub.stop()
+	edge.await("Leafnode connection closed", 1)
+	edge.stop()
+
+	startSites(hub, edge, "")
+	dashboard := hub.subscriber("dashboard", "state")
+	awaitInterest(edge, hub)
+	edge.device(edge.deviceOptions("other")) // the first client ends the connections of the previous run
+	dashboard.expect("state=offline 1")
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"weir/node/event"
@@ -68,6 +69,11 @@ func (h *Host) closeListeners() error {
 
 // RemoteConnected reports whether one of LeafNodes.Remotes has a link.
 func (h *Host) RemoteConnected(r *remotes.Remote) bool { return h.remotes.Connected(r) }
+
+// missesHub reports whether an enabled remote has no link.
+func (h *Host) missesHub() bool {
+	return slices.ContainsFunc(h.leafs.Load().Remotes, func(r remotes.Remote) bool { return !r.Config.Disabled && !h.RemoteConnected(&r) })
+}
 
 // serveRemote runs a dialed leaf connection until it is closed or ctx is canceled.
 func (h *Host) serveRemote(ctx context.Context, link *remotes.Link) {
