@@ -21,7 +21,9 @@ func TestBrokenAndRefusedReadersAreReported(t *testing.T) {
 		{workload: streamWorkload, pattern: `"max_ack_pending":2`, replacement: `"max_ack_pending":9`, want: "Violations: consumer-max-ack-pending"},
 		{workload: streamWorkload, pattern: `((?:filtered\.|"filter_subject":")\w+)\.k0`, replacement: `$1.k1`, want: "consumer-invented ("},
 		{workload: bucketWorkload, pattern: `(MSG \S+)\.k0( \d+ \$JS\.ACK\.\w+\.\w+\.1\.\d\.\d\.\d+\.0 )`, replacement: `$1.k1$2`, want: "Violations: watch"},
+		{workload: streamWorkload, pattern: `((?:filtered\.|"filter_subject":")\w+)\.k0`, replacement: `$1.k9`, want: "has arrived.\nNo violation"},
 		// The server refuses these requests.
+		{workload: streamWorkload, pattern: `API\.CONSUMER\.DELETE`, replacement: `???.CONSUMER.DELETE`, want: "could not use one (delete a consumer"},
 		{workload: streamWorkload, pattern: `"max_deliver":2`, replacement: `"max_deliver":?`, want: "may forbid it.\nNo violation"},
 		{workload: bucketWorkload, pattern: `"flow_control":true`, replacement: `"flow_control":????`, want: "may forbid it.\nNo violation"},
 	} {
