@@ -34,6 +34,8 @@ type delivery struct {
 type message struct {
 	Message
 	deliveries []*delivery // by consumer sequence
+	// publishUnknown says that only deliveries show the message, so Sent means nothing.
+	publishUnknown bool
 	// These are the earliest such times, or history.Never.
 	ackSent, ackConfirmed, nakSent int64
 }
@@ -81,8 +83,11 @@ func (c *checker) indexDeliveries() {
 	slices.SortStableFunc(c.deliveries, func(a, b *delivery) int { return cmp.Compare(a.ConsumerSeq, b.ConsumerSeq) })
 
 	for _, d := range c.deliveries {
-		// A message whose publish is not known may have a TTL.
-		m := c.add(Message{Seq: d.Seq, Subject: d.Subject, Limited: true})
+		m := c.bySeq[d.Seq]
+		if m == nil {
+			m = c.add(Message{Seq: d.Seq, Subject: d.Subject})
+			m.publishUnknown = true
+		}
 		m.deliveries = append(m.deliveries, d)
 		c.lastConsumerSeq, c.end = d.ConsumerSeq, max(c.end, d.Return)
 	}

@@ -18,6 +18,13 @@
 // A request takes effect at some instant from its call to its return. An ack without a confirmation takes effect at any time after its
 // call, or never. A history is wrong only if it breaks a rule however these doubts are resolved.
 //
+// # Names in the rules
+//
+//   - madeBy is the time by which a delivery was surely made: the first arrival of it, or of one with a higher consumer sequence.
+//   - mayBeRemoved says that something other than this consumer's ack can have removed a message from the stream by a given time.
+//   - Limited marks a message that a TTL, or a limit of the stream such as max_age, can remove some day.
+//   - earlierFloor is the highest ack floor of the infos that had returned before an info was called. earlierDeliveredSeq is alike.
+//
 // # What is left out
 //
 //   - Progress. No rule says how soon a message must come.
@@ -28,6 +35,8 @@ package consumers
 
 import (
 	"maps"
+	"math"
+	"slices"
 
 	"weir/linearizability/check"
 	"weir/linearizability/history"
@@ -54,11 +63,19 @@ func (c *checker) owes(m *message, at int64) bool {
 	return wanted && !c.mayBeRemoved(m, at)
 }
 
-// isOpen reports whether a message surely still needs an ack at a time, when the consumer has reached a consumer sequence. That ends as
-// soon as a worker has sent an ack, or the last attempt that max_deliver allows may have been made, perhaps in unseen deliveries.
+// isOpen reports whether a message still needs an ack at a time, when the consumer has reached a consumer sequence. That ends as
+// soon as a worker has sent an ack, or a client has got the last attempt that max_deliver allows.
 func (c *checker) isOpen(m *message, at int64, consumerSeq uint64) bool {
-	mayBeUsedUp := c.MaxDeliver > 0 && m.attemptUpTo(consumerSeq)+c.unseenUpTo(consumerSeq) >= uint64(c.MaxDeliver)
-	return at < m.ackSent && !mayBeUsedUp && c.owes(m, at)
+	return at < m.ackSent && c.attemptsLeft(m, consumerSeq) > 0 && c.owes(m, at)
+}
+
+// attemptsLeft returns how many unseen deliveries it takes to use up a message's max_deliver by a consumer sequence. Rules 6 and 7 excuse
+// an open message that may be used up in this way, but each unseen delivery counts for only one message.
+func (c *checker) attemptsLeft(m *message, consumerSeq uint64) uint64 {
+	if c.MaxDeliver <= 0 {
+		return math.MaxUint64
+	}
+	return uint64(c.MaxDeliver) - min(m.attemptUpTo(consumerSeq), uint64(c.MaxDeliver))
 }
 
 // Rule 1: A delivery has the subject and the payload that were published under its sequence, and the subject matches the filter.
@@ -126,7 +143,8 @@ func (c *checker) checkOrder() {
 
 // Rule 5: A request that is sent after the confirmation of an ack does not get that message. And each attempt is followed by its ack wait
 // before the message comes again, unless a worker has sent a nak for the message by then. Clients cannot see when a wait begins. So they know
-// only that attempt n must not arrive until n-1 ack waits after the call of the publish.
+// only that attempt n must not arrive until n-1 ack waits after the call of the publish. The rule therefore misses an early redelivery of
+// a message that has waited in a backlog, or whose publish is not known.
 func (c *checker) checkRedeliveries() {
 	for _, d := range c.deliveries {
 		m := c.bySeq[d.Seq]
@@ -138,7 +156,7 @@ func (c *checker) checkRedeliveries() {
 		if c.mayHaveBeenReserved(d) {
 			waits = c.ackWaits(2, d.Attempt)
 		}
-		mustWait := waits > 0 && d.Return < m.nakSent
+		mustWait := waits > 0 && !m.publishUnknown && d.Return < m.nakSent
 		if early := m.Sent + waits - d.Return; mustWait && early > d.ClockError {
 			c.fail("consumer-early", d.Return, "delivery %d of message %d came %d ns before the end of its ack wait", d.Attempt, d.Seq, early)
 		}
@@ -152,7 +170,7 @@ func (c *checker) mayHaveBeenReserved(d *delivery) bool {
 	return d.AfterFailure && c.MaxDeliver <= 0 && c.bySeq[d.Seq].Limited
 }
 
-// Rule 6: After each delivery, at most max_ack_pending of the messages that clients have got so far are open.
+// Rule 6: After each delivery, at most max_ack_pending of the messages that clients have got so far are open and not excused.
 func (c *checker) checkMaxAckPending() {
 	if c.MaxAckPending <= 0 {
 		return
@@ -163,24 +181,52 @@ func (c *checker) checkMaxAckPending() {
 		if len(pending) > c.MaxAckPending {
 			maps.DeleteFunc(pending, func(_ uint64, m *message) bool { return !c.isOpen(m, d.madeBy, d.ConsumerSeq) })
 		}
-		if len(pending) > c.MaxAckPending {
+		if len(pending) <= c.MaxAckPending {
+			continue
+		}
+		if waiting := len(pending) - c.mostExcused(pending, d.ConsumerSeq); waiting > c.MaxAckPending {
 			c.fail("consumer-max-ack-pending", d.Return, "with message %d, %d messages wait for an ack, and max_ack_pending is %d",
-				d.Seq, len(pending), c.MaxAckPending)
+				d.Seq, waiting, c.MaxAckPending)
 			return
 		}
 	}
 }
 
-// Rule 7: In a consumer info, no message at or below the ack floor is open, the floor is not beyond the last delivery, and the count of
-// pending acks keeps to max_ack_pending. Neither the floor nor the highest delivered message falls from one info to a later one.
+// mostExcused returns how many of the open messages can have been used up by the unseen deliveries up to a consumer sequence.
+func (c *checker) mostExcused(open map[uint64]*message, consumerSeq uint64) int {
+	var needs []uint64
+	for _, seq := range slices.Sorted(maps.Keys(open)) {
+		needs = append(needs, c.attemptsLeft(open[seq], consumerSeq))
+	}
+	slices.Sort(needs)
+
+	unseen := c.unseenUpTo(consumerSeq)
+	for excused, need := range needs {
+		if need > unseen {
+			return excused
+		}
+		unseen -= need
+	}
+	return len(needs)
+}
+
+// Rule 7: In a consumer info, every open message at or below the ack floor is excused, the floor is not beyond the last delivery, and the
+// count of pending acks keeps to max_ack_pending. If one info is called after another has returned, neither its floor nor its highest
+// delivered message is lower than in the other.
 func (c *checker) checkInfos() {
-	var reached uint64
+	var reached, spent uint64
 	for _, info := range c.infos {
+		unseen := c.unseenUpTo(info.ConsumerSeq)
 		for _, m := range c.between(reached, info.Floor+1) {
-			if c.isOpen(m, info.Return, info.ConsumerSeq) {
+			if !c.isOpen(m, info.Return, info.ConsumerSeq) {
+				continue
+			}
+			need := c.attemptsLeft(m, info.ConsumerSeq)
+			if need > unseen-min(spent, unseen) {
 				c.fail("consumer-floor", info.Return, "the ack floor %d covers message %d, which nobody had acknowledged", info.Floor, m.Seq)
 				break
 			}
+			spent += need
 		}
 		reached = max(reached, info.Floor)
 

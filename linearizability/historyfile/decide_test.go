@@ -68,3 +68,13 @@ func TestAVerdictSaysWhatItLeavesOpenAboutConsumers(t *testing.T) {
 		}
 	}
 }
+
+func TestAPartialHistoryLeavesTheLimitsOfAConsumerOpen(t *testing.T) {
+	result := decideLines(t, `{"kind":"stream","partial":true}
+		{"kind":"consumer","consumer":"c","call":0,"deliver_policy":"all","ack_wait":30,"max_ack_pending":1}
+		{"kind":"deliver","consumer":"c","id":1,"call":1,"return":1,"outcome":"ok","seq":7,"value":7,"attempt":2,"consumer_seq":9}`)
+	remarks := strings.Join(result.Remarks, "; ")
+	if result.Verdict == check.Violated || !strings.Contains(remarks, "ack_wait") || !strings.Contains(remarks, "max_ack_pending") {
+		t.Errorf("%v, with the remarks %q", result, remarks)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 
 	"weir/linearizability/consumers"
 	"weir/linearizability/history"
@@ -20,27 +21,32 @@ type stored struct {
 	bySubject map[string][]uint64
 	// sentBy has, for each element of seqs, the latest call of the publishes up to it.
 	sentBy []int64
-	// unplaced counts, by subject, the unanswered publishes that may have taken any other sequence.
-	unplaced map[string]int
+	// unplaced has, by subject and in order, the calls of the unanswered publishes that may have taken any other sequence.
+	unplaced map[string][]int64
 	// removals are the purges, deletes, rollups and updates.
 	removals []*witness.Op
 	// largest bounds the bytes of a message.
 	largest  int64
 	readBack map[uint64]bool
-	// removesUnseen says that the history does not show every cause for which a message may leave.
+	// removesUnseen is the result of hidesRemovals.
 	removesUnseen bool
+}
+
+// hidesRemovals reports whether a message may leave the stream for a cause that the history does not show.
+func (s *Stream) hidesRemovals() bool {
+	r := &s.Rules
+	// Only in a work queue does a message have a single consumer.
+	othersAck := r.AcksRemove && s.Retention != WorkQueue
+	return s.Uncovered() != "" || othersAck || r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0
 }
 
 // Stored returns what the rules of consumers need to know about the stream.
 func (s *Stream) Stored() consumers.Stream {
-	x := &stored{Stream: s, bySubject: map[string][]uint64{}, unplaced: map[string]int{}, readBack: map[uint64]bool{}, largest: 1}
+	x := &stored{Stream: s, bySubject: map[string][]uint64{}, unplaced: map[string][]int64{}, readBack: map[uint64]bool{}, largest: 1}
 	x.findWriters()
+	x.removesUnseen = s.hidesRemovals()
 
 	r := &s.Rules
-	// Only in a work queue does a message have a single consumer.
-	othersAck := r.AcksRemove && s.Retention != WorkQueue
-	x.removesUnseen = s.Uncovered() != "" || othersAck || r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0
-
 	evicts := (r.MaxMsgs > 0 || r.MaxBytes > 0) && r.Discard != models.DiscardNew
 	updated := slices.ContainsFunc(x.removals, func(op *witness.Op) bool { return op.Kind == history.Update })
 	limited := evicts || updated || r.MaxAge > 0 || r.MaxMsgsPerSubject > 0 || x.removesUnseen
@@ -96,12 +102,15 @@ func (x *stored) findWriters() {
 		}
 		x.largest = max(x.largest, cmp.Or(op.Bytes, history.Never))
 		if seq := cmp.Or(op.Seq, x.Rules.StoredAt[op.ID], seenAt[op.ID]); seq == 0 {
-			x.unplaced[op.Subject]++
+			x.unplaced[op.Subject] = append(x.unplaced[op.Subject], op.Call)
 		} else if op.Stored() || x.writers[seq] == nil {
 			x.writers[seq] = op
 		}
 	}
 	x.seqs = slices.Sorted(maps.Keys(x.writers))
+	for _, subject := range slices.Sorted(maps.Keys(x.unplaced)) {
+		slices.Sort(x.unplaced[subject])
+	}
 }
 
 func (x *stored) removableFrom(seq uint64) (from int64) {
@@ -130,13 +139,35 @@ func (x *stored) limitReached(seq uint64, w *witness.Op) int64 {
 		from = min(from, x.assignedFrom(seq+uint64(r.MaxBytes/x.largest)))
 	}
 	if r.MaxMsgsPerSubject > 0 {
-		onSubject := x.bySubject[w.Subject]
-		position, _ := slices.BinarySearch(onSubject, seq)
-		if needed := max(r.MaxMsgsPerSubject-x.unplaced[w.Subject], 0); needed < len(onSubject)-position {
-			from = min(from, x.assignedFrom(onSubject[position+needed]))
-		}
+		from = min(from, x.displacedFrom(seq, w.Subject))
 	}
 	return from
+}
+
+// displacedFrom returns the earliest time at which max_msgs_per_subject newer messages can have followed the one at seq. Any number of
+// them may be unplaced publishes, but each of those must have been called, and needs a free sequence after seq.
+func (x *stored) displacedFrom(seq uint64, subject string) int64 {
+	limit, onSubject, calls := x.Rules.MaxMsgsPerSubject, x.bySubject[subject], x.unplaced[subject]
+	position, _ := slices.BinarySearch(onSubject, seq)
+	newer := len(onSubject) - position - 1
+
+	from := history.Never
+	for unplaced := max(limit-newer, 0); unplaced <= min(limit, len(calls)); unplaced++ {
+		at := x.assignedFrom(onSubject[position+limit-unplaced])
+		if unplaced > 0 {
+			at = max(at, calls[unplaced-1], x.assignedFrom(x.freeAfter(seq, unplaced)))
+		}
+		from = min(from, at)
+	}
+	return from
+}
+
+// freeAfter returns the nth sequence after seq that has no known publish. seq must be among x.seqs.
+func (x *stored) freeAfter(seq uint64, n int) uint64 {
+	position, _ := slices.BinarySearch(x.seqs, seq)
+	later := x.seqs[position+1:]
+	taken := sort.Search(len(later), func(i int) bool { return later[i]-seq > uint64(n+i) })
+	return seq + uint64(n+taken)
 }
 
 // assignedFrom returns the earliest time at which the stream can have reached a sequence. That must not be below the first of x.seqs.
