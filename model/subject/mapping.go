@@ -65,6 +65,29 @@ func (m *Mapping) Append(dst, literal []byte, random uint32) ([]byte, bool) {
 	return dst, true
 }
 
+// GuessSource returns a literal of the source with the tokens that the mapping would copy into a mapped literal. Its other tokens are
+// arbitrary, so only Append can tell whether the guess is right.
+func (m *Mapping) GuessSource(mapped []byte) []byte {
+	separators := []byte{separator}
+	tokens := bytes.Split([]byte(m.source), separators)
+	for i, token := range tokens {
+		if HasWildcard(token) {
+			tokens[i] = []byte("any")
+		}
+	}
+
+	results := bytes.Split(mapped, separators)
+	for i, t := range m.tokens {
+		if t.function == wildcard && i < len(results) {
+			tokens[t.from[0]] = results[i]
+		}
+	}
+	if m.tail >= 0 && len(results) > len(m.tokens) {
+		tokens = append(tokens[:m.tail], results[len(m.tokens):]...)
+	}
+	return bytes.Join(tokens, separators)
+}
+
 // Random reports whether the result of Append depends on its random input.
 func (m *Mapping) Random() bool {
 	return slices.ContainsFunc(m.tokens, func(t mappedToken) bool { return t.function == randomNumber })

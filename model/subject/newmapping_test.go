@@ -53,6 +53,24 @@ func TestDestinationPatternsMatchWhatMappingsMake(t *testing.T) {
 }
 
 // TestMappingReadsABoundedNumberOfTokens rejects a destination that would hash gigabytes for each message.
+func TestGuessedSourcesHaveTheCopiedTokens(t *testing.T) {
+	for _, c := range []struct{ source, destination, mapped, want string }{
+		{source: "in", destination: "out", mapped: "out", want: "in"},
+		{source: "in.*.*", destination: "out.$2.$1", mapped: "out.a.b", want: "in.b.a"},
+		{source: "in.*.*", destination: "out.{{partition(3,1)}}.$2", mapped: "out.0.a", want: "in.any.a"},
+		{source: "in.*.>", destination: "$1.x.y.>", mapped: "a.x.y.b.c", want: "in.a.b.c"},
+		{source: "in.*.>", destination: "x.$1.>", mapped: "short", want: "in.any.any"},
+	} {
+		m, err := subject.NewMapping(c.source, c.destination)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := m.GuessSource([]byte(c.mapped)); string(got) != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
 func TestMappingReadsABoundedNumberOfTokens(t *testing.T) {
 	half := "{{partition(3" + strings.Repeat(",1", subject.TokensMax/2) + ")}}"
 	if _, err := subject.NewMapping("*", half+"."+half); err != nil {

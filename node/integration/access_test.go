@@ -43,7 +43,7 @@ func newTenants(t *testing.T, servers int) *tenants {
 		{Name: "owner", Account: "OWNER"},
 		{Name: "device", Account: "OWNER", Permissions: mayPublish(auth.Rules{Deny: []string{"$JS.>", "third.>"}})},
 		{Name: "guest", Account: "GUEST"},
-		{Name: "visitor", Account: "GUEST", Permissions: mayPublish(auth.Rules{Allow: []string{"owner.API.>"}})},
+		{Name: "visitor", Account: "GUEST", Permissions: mayPublish(auth.Rules{Allow: []string{"owner.API.>", "in.dead"}})},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -66,8 +66,9 @@ func newTenants(t *testing.T, servers int) *tenants {
 			Mappings: []exports.Mapping{
 				{Subject: "purge.*", Destinations: []exports.Destination{{Subject: "$JS.API.STREAM.PURGE.$1", Weight: 100}}},
 				{Subject: "in.*", Destinations: []exports.Destination{
-					{Subject: "s.mapped.$1", Weight: 50}, {Subject: "s.part.{{partition(3,1)}}", Weight: 50},
+					{Subject: "s.mapped.$1", Weight: 50}, {Subject: "s.part.{{partition(1,1)}}.$1", Weight: 50}, {Subject: "s.unused.$1"},
 				}},
+				{Subject: "in.special", Destinations: []exports.Destination{{Subject: "s.special", Weight: 100}}},
 			},
 		},
 		{
@@ -268,7 +269,11 @@ func TestImportersNameOnlyDeadLetterSubjectsThatTheyCanPublishTo(t *testing.T) {
 			{from: visitorConn, consumer: "new", to: "s.open", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.exported", refused: true},
 			{from: visitorConn, consumer: "new", to: "s.mapped.x", refused: true},
-			{from: guestConn, consumer: "new", to: "s.part.admin", refused: true},
+			{from: guestConn, consumer: "new", to: "s.part.admin.x", refused: true},
+			{from: guestConn, consumer: "new", to: "s.unused.x", refused: true},
+			{from: guestConn, consumer: "new", to: "s.mapped.special", refused: true},
+			{from: visitorConn, consumer: "new", to: "s.mapped.dead"},
+			{from: guestConn, consumer: "new", to: "s.part.0.x"},
 			{from: guestConn, consumer: "new", to: "s.open"},
 			{from: guestConn, consumer: "new", to: "s.mapped.x"},
 			{from: guestConn, consumer: "new", to: "s.exported"},

@@ -71,7 +71,7 @@ func deadLetterSubject(body []byte) (to []byte, decoded bool) {
 	return []byte(request.Config.DeadLetterSubject()), true
 }
 
-// canPublish reports whether the client at the start of the current chain can cause messages on a subject or a whole pattern of an account.
+// canPublish reports whether the client at the start of the current chain can cause messages on a subject of an account.
 // They may pass through the accounts that have the imports in via.
 func (s *Services) canPublish(client ident.Conn, via []*service, account *subs.Table, to []byte) bool {
 	origin := s.chain[0].importer
@@ -107,15 +107,23 @@ func (s *Services) spend() bool {
 	return s.crossings <= CrossingsMax
 }
 
-// sourcesOf returns the patterns of the mappings that can produce a subject or pattern. The receiver may be nil.
-func (m *Mappings) sourcesOf(to []byte) (patterns [][]byte) {
+// sourcesOf returns subjects that the mappings can turn into a subject. It finds at most one for each destination. The receiver may be nil.
+func (m *Mappings) sourcesOf(to []byte) (sources [][]byte) {
 	if m == nil {
 		return nil
 	}
+	isWanted := func(mapped []byte) bool { return bytes.Equal(mapped, to) }
 	for _, mapping := range m.list {
-		if slices.ContainsFunc(mapping.destinations, func(s share) bool { return s.pattern != "" && subject.Subset(to, s.pattern) }) {
-			patterns = append(patterns, []byte(mapping.pattern))
+		for _, s := range mapping.destinations {
+			if s.to == nil || !subject.Subset(to, s.pattern) {
+				continue
+			}
+			// A function such as partition may give another subject, and a more specific mapping may take the source.
+			source := s.to.GuessSource(to)
+			if slices.ContainsFunc(m.destinations(source), isWanted) {
+				sources = append(sources, source)
+			}
 		}
 	}
-	return patterns
+	return sources
 }
