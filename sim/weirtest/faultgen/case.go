@@ -3,6 +3,7 @@ package faultgen
 import (
 	"reflect"
 	"runtime/debug"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -20,11 +21,11 @@ type outcome struct {
 	standstill *bubble.Standstill
 }
 
-// runCase runs a case in virtual time.
-func runCase(t *rapid.T, run func(*rapid.T)) outcome {
+// runCase runs a case in virtual time. The deadline is that of the whole test.
+func runCase(t *rapid.T, deadline time.Time, run func(*rapid.T)) outcome {
 	own := disposableCopy(t)
 	var result outcome
-	standstill := bubble.Run(func(w *bubble.Watch) { result = runInBubble(own, w, run) })
+	standstill := bubble.Run(deadline, func(w *bubble.Watch) { result = runInBubble(own, w, run) })
 	switch {
 	case standstill == nil:
 		return result

@@ -23,9 +23,12 @@ type report struct {
 
 func (r *report) Errorf(format string, args ...any) { r.errors += fmt.Sprintf(format, args...) }
 
-func run(t *testing.T, test func()) (*Standstill, *report) {
+// run runs a test whose deadline has come, so that it waits for no standstill to end.
+func run(t *testing.T, test func()) (*Standstill, *report) { return runUntil(t, time.Now(), test) }
+
+func runUntil(t *testing.T, deadline time.Time, test func()) (*Standstill, *report) {
 	r := &report{}
-	return Run(func(w *Watch) {
+	return Run(deadline, func(w *Watch) {
 		synctest.Test(t, func(t *testing.T) {
 			r.T = t
 			w.Enter(r)
@@ -118,11 +121,17 @@ func TestOnlyLooksCountTowardsTheLimit(t *testing.T) {
 	}
 }
 
-// warning is a writer that keeps its last text.
-type warning struct{ text atomic.Value }
+// warning is a writer that keeps its last text, and then calls a function if it has one.
+type warning struct {
+	text atomic.Value
+	then func()
+}
 
 func (w *warning) Write(text []byte) (int, error) {
 	w.text.Store(string(text))
+	if w.then != nil {
+		w.then()
+	}
 	return len(text), nil
 }
 
@@ -141,6 +150,56 @@ func TestLongRunIsNamedAndGoesOn(t *testing.T) {
 	text := fmt.Sprint(got.text.Load())
 	if standstill != nil || !strings.Contains(text, "one run of "+t.Name()) || !strings.Contains(text, "bubble_test.go:") {
 		t.Errorf("the warning is %q; the standstill is %v", text, standstill)
+	}
+}
+
+func TestWaitsThatMayEndAreNamedAndGoOn(t *testing.T) {
+	usual, stderr := causes, warnings
+	defer func() { causes, warnings = usual, stderr }()
+	causes[realWorld].limit, causes[ownMutex].limit = lookInterval, lookInterval
+	later := time.Now().Add(time.Hour)
+
+	for _, c := range []struct {
+		name               string
+		deadline           time.Time
+		limit              time.Duration
+		mutex, anotherTest bool
+		goesOn             bool
+	}{
+		{name: "a query", deadline: later, goesOn: true},
+		{name: "a query without a deadline", goesOn: true},
+		{name: "a query at the deadline", deadline: time.Now()},
+		{name: "a query beyond the test's limit", deadline: later, limit: lookInterval},
+		{name: "a mutex", deadline: later, mutex: true},
+		{name: "a mutex beside another test", deadline: later, mutex: true, anotherTest: true, goesOn: true},
+	} {
+		var mu sync.Mutex
+		mu.Lock()
+		answered := make(chan struct{})
+		got := warning{then: func() { close(answered); mu.Unlock() }}
+		warnings = &got
+
+		ended := make(chan *Standstill, 1)
+		watch := func() {
+			standstill, _ := runUntil(t, c.deadline, func() {
+				Current().SetLimit(c.limit)
+				if c.mutex {
+					mu.Lock()
+				}
+				<-answered
+			})
+			ended <- standstill
+		}
+		if c.anotherTest {
+			go watch() // so the goroutine of this test is the other one
+		} else {
+			watch()
+		}
+
+		standstill, text := <-ended, fmt.Sprint(got.text.Load())
+		if (standstill == nil) != c.goesOn || strings.Contains(text, "bubble_test.go:") != c.goesOn {
+			t.Errorf("%s: the warning is %q; the standstill is %v", c.name, text, standstill)
+		}
 	}
 }
 

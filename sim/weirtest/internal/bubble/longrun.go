@@ -24,3 +24,8 @@ func (w *Watch) warnOfLongRun() {
 	fmt.Fprintf(warnings, "weirtest: one run of %s has taken %v of real time, and its virtual time still advances.\n"+
 		"If it waits for something that may never happen, give that wait a timeout.\n\n%s\n\n", w.name, longRun, stacksOf(test))
 }
+
+// warnOfStandstill explains a standstill that may end by itself.
+func (w *Watch) warnOfStandstill(s *Standstill) {
+	fmt.Fprintf(warnings, "weirtest: one run of %s has waited for %v of real time, and goes on waiting. Its %v\n\n", w.name, s.lasted, s)
+}

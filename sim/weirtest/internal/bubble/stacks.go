@@ -67,6 +67,14 @@ func (g goroutine) works() bool {
 	return hasPrefix(g.state, "running", "runnable", "preempted", "copystack", "semacquire", "GC assist", "wait for GC", "garbage collection")
 }
 
+// runsTest reports whether the goroutine runs a test in real time, and waits neither for other tests nor for a mutex.
+func (g goroutine) runsTest() bool {
+	if g.bubble != 0 || !g.calls("testing.tRunner") || g.waitsForMutex() {
+		return false
+	}
+	return !hasPrefix(g.callers()[0], "testing.")
+}
+
 // calls reports whether the stack has a function whose full name begins with the prefix.
 func (g goroutine) calls(prefix string) bool { return strings.Contains(g.text, "\n"+prefix) }
 

@@ -86,6 +86,8 @@ type Standstill struct {
 	cause      cause
 	goroutines []goroutine
 	lasted     time.Duration
+	// mayEnd is set if a slow but correct test looks the same, unless the test has set a limit of its own.
+	mayEnd bool
 }
 
 // Unavoidable reports whether a mutex of nats.go has caused the standstill, which can happen to a correct test of a correct program.
@@ -94,7 +96,10 @@ func (s *Standstill) Unavoidable() bool { return s.cause == natsMutex }
 // String returns the cause, the remedy and the stacks.
 func (s *Standstill) String() string {
 	text := fmt.Sprintf("virtual time stands still, because %v.\n%s\n", s.cause, causes[s.cause].remedy)
-	if s.lasted > 0 {
+	switch {
+	case s.mayEnd:
+		text += "The test fails just before the -timeout of go test. To fail sooner, pass the option weirtest.StandstillLimit.\n"
+	case s.lasted > 0:
 		text += fmt.Sprintf("If the goroutine only needs more than %v of real time, pass the option weirtest.StandstillLimit.\n", s.lasted)
 	}
 	return text + "\n" + stacksOf(s.goroutines)
@@ -124,6 +129,7 @@ func (s *stall) look(inside, outside []goroutine, limit time.Duration) *Standsti
 	}
 	s.lasted[largest] += lookInterval
 
+	byDefault := limit == 0
 	limit = cmp.Or(limit, causes[largest].limit)
 	if largest == natsMutex {
 		// Only the bubble can release such a mutex, so a second look is enough. But the holder seems to be outside the bubble while it helps the
@@ -141,7 +147,10 @@ func (s *stall) look(inside, outside []goroutine, limit time.Duration) *Standsti
 	if largest <= ownMutex && len(blockers[natsMutex]) > 0 {
 		return &Standstill{cause: natsMutex, goroutines: blockers[natsMutex]}
 	}
-	return &Standstill{cause: largest, goroutines: blockers[largest], lasted: limit}
+
+	// Many short database calls look like one endless call, and a parallel test may hold the mutex.
+	mayEnd := largest >= realWorld || largest == ownMutex && slices.ContainsFunc(outside, goroutine.runsTest)
+	return &Standstill{cause: largest, goroutines: blockers[largest], lasted: limit, mayEnd: mayEnd && byDefault}
 }
 
 // Tally counts the runs of a test, and those among them that were skipped at an unavoidable standstill.
