@@ -77,6 +77,9 @@ func (t *Table) addSession(clientID string) *Session {
 // ClientID returns the id by which clients ask for the session.
 func (s *Session) ClientID() string { return s.clientID }
 
+// Will returns the will of the session, or nil. The caller must not modify it.
+func (s *Session) Will() *Message { return s.will }
+
 func (s *Session) timer() *timer { return &s.deadline }
 
 // SmallWillBytesMax bounds a will that is accepted at a storage limit. Wills are stored beyond that limit, and devices have to connect in

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/node/broker/session"
 	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/wire"
@@ -88,6 +89,16 @@ func (b *Broker) Connections() (clients, links int) {
 		}
 	}
 	return len(b.clients) - links, links
+}
+
+// Links returns the leaf connections that have completed their handshake and are open.
+func (b *Broker) Links() (links []*session.Session) {
+	for _, id := range b.ids() {
+		if s := b.clients[id].session; s.Linked() && s.Closed() == 0 {
+			links = append(links, s)
+		}
+	}
+	return links
 }
 
 // keepInboxes ends the subscriptions of a client that is sent to another server. The mailbox takes over those that are inboxes.

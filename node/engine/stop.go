@@ -11,7 +11,7 @@ import (
 const (
 	// LeaveTimeout bounds the transfer of leadership, during which clients are still served.
 	LeaveTimeout = 1500 * time.Millisecond
-	// PartTimeout is how long clients may take to find another server, and their wills to be published.
+	// PartTimeout is how long clients may take to find another server, and their wills to be published and confirmed.
 	PartTimeout = 700 * time.Millisecond
 	// LinksTimeout is how long hubs and leaf nodes may take to read what is queued for them.
 	LinksTimeout = time.Second
@@ -46,6 +46,21 @@ func (e *Engine) StopStages() []StopStage {
 		// The far end sends requests until it notices the end of a link, and after event.Shutdown they would be dropped. Their answers
 		// take the links of the other servers.
 		return []StopStage{leave, clients, links, answers}
+	}
+}
+
+// RunStages calls run for each stage, with the timeout that is left for it. run returns the time that it has taken.
+func RunStages(stages []StopStage, run func(StopStage) time.Duration) {
+	var willsTook time.Duration
+	for _, stage := range stages {
+		// The links were already being read while the wills waited for them, and a dead link must not delay the shutdown twice.
+		if stage.Input == event.PartLinks {
+			stage.Timeout -= willsTook
+		}
+		took := run(stage)
+		if stage.Input == event.PartMQTT {
+			willsTook = min(took, stage.Timeout)
+		}
 	}
 }
 

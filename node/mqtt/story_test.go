@@ -42,6 +42,7 @@ import (
 //	clog FROM TO  frames wait on that route, until "unclog"
 //	part SERVER  it sends its clients away, as in lame duck mode
 //	stop SERVER  it closes its MQTT clients, as a single server does when its shutdown begins
+//	shutdown SERVER  the time for their wills is over
 //
 // A line that begins with "&" is followed by the next one at once.
 func TestStories(t *testing.T) {
@@ -280,6 +281,8 @@ func (s *story) runOnCluster(words []string) bool {
 		target.inputs = append(target.inputs, event.Input{Kind: event.Part})
 	case "stop":
 		target.inputs = append(target.inputs, event.Input{Kind: event.PartMQTT})
+	case "shutdown":
+		target.inputs = append(target.inputs, event.Input{Kind: event.Shutdown})
 	case "clog":
 		s.clogged = [2]*server{s.named[words[1]], target}
 	case "unclog":

@@ -49,6 +49,7 @@ var complaints = []complaint{
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
 	{[]string{"The time has stepped", "Clock differs", "The clock of "}, (*machine).anyClockWasWrong},
 	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
+	{[]string{"has not confirmed the wills"}, func(m *machine) bool { return m.stopping != nil && m.stopping.HubIsDead }},
 	{[]string{"MQTT needs JetStream"}, func(m *machine) bool { return m.w.plan.Cluster.Bare == m.Index+1 }},
 }
 

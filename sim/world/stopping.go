@@ -13,6 +13,9 @@ import (
 // Stopping plays the part of node/host in lame duck mode and in all stages of a graceful shutdown. Unlike the fault in leave.go, a story
 // drives it, and no other fault may strike the server meanwhile.
 type Stopping struct {
+	// HubIsDead declares that the story has silenced the leaf connection, which explains a warning about unconfirmed wills.
+	HubIsDead bool
+
 	machine *machine
 	// await lets time pass until done returns true, or the limit has passed.
 	await func(limit time.Duration, done func() bool) bool
@@ -56,9 +59,11 @@ func (s *Stopping) LameDuck(pause time.Duration) {
 func (s *Stopping) Shutdown(down time.Duration) {
 	m := s.machine
 	s.ending = true
-	for _, stage := range m.Node.Engine().StopStages() {
+	engine.RunStages(m.Node.Engine().StopStages(), func(stage engine.StopStage) time.Duration {
+		began := m.w.now
 		s.runStage(stage)
-	}
+		return time.Duration(m.w.now - began)
+	})
 
 	// A socket that is closed while input arrives is reset, and the kernel then discards what it has not delivered.
 	for _, l := range s.links(func(l *Link) bool { return l.leaf }) {

@@ -148,6 +148,18 @@ func (l *leaf) heardSince(at int64) bool {
 	return l.silence.heardAt > at || l.silence.paused || l.session.reading.awaitsMemory
 }
 
+// PingLink sends a PING behind the output that is queued for an established link. If the link has closed, that PING stays unanswered.
+func (s *Session) PingLink() {
+	if s.reason != 0 {
+		s.leaf.silence.unanswered++
+		return
+	}
+	s.sendPing(s.step.Mono)
+}
+
+// PingsAnswered reports whether the far end of a link has answered every PING, and so has processed the output before them.
+func (s *Session) PingsAnswered() bool { return s.leaf.silence.unanswered == 0 }
+
 // Receiving records that a part of a message has arrived.
 func (s *Session) Receiving() {
 	if l := s.leaf; l != nil && l.linked {

@@ -1,6 +1,7 @@
 // Package edgestops is the scenario in which a leaf node stops gracefully, with or without lame duck mode, while its clients publish.
 //
-// The hub gets every acknowledged reading and every will once, and no will before its delay. A dead hub delays the stop only briefly.
+// The hub gets every acknowledged reading and every will once, and no will before its delay. A dead hub delays the stop only briefly,
+// and gets the wills of a single server after the restart.
 package edgestops
 
 import (
@@ -70,6 +71,7 @@ func start(e *scenario.Env) scenario.Running {
 		r.Reshape(network.Shape{Silent: true})
 	}
 	stopping := r.Edge.BeginStop(r.server, r.work)
+	stopping.HubIsDead = deadHub
 	if v["lame_duck"] != 0 {
 		stopping.LameDuck(2 * readingInterval)
 	}
@@ -79,8 +81,13 @@ func start(e *scenario.Env) scenario.Running {
 		r.Fail("slow-stop", "the shutdown has taken %v", took)
 	}
 
-	if !deadHub {
+	// Lame duck mode and the other servers of a cluster publish a will at once, whether or not the hub can be reached.
+	keepsWills := v["lame_duck"] == 0 && v["edge_servers"] <= 1
+	switch {
+	case !deadHub:
 		r.checkHub()
+	case keepsWills:
+		r.checkReturningHub()
 	}
 	return r.Report()
 }
@@ -156,6 +163,17 @@ func (r *run) checkHub() {
 		due := d.lostAt + d.willDelay - 10*time.Millisecond
 		if slices.ContainsFunc(r.arrivals[d.will()], func(at time.Duration) bool { return at < due }) {
 			r.Fail("edge-will", "%q has arrived at %v, but was not due before %v", d.will(), r.arrivals[d.will()], due)
+		}
+	}
+}
+
+// checkReturningHub ends the silence of the hub, and checks that it gets every will after the restart.
+func (r *run) checkReturningHub() {
+	r.Reshape(network.Shape{})
+	r.Sleep(downtime + 11*time.Second)
+	for _, d := range r.devices {
+		if len(r.arrivals[d.will()]) == 0 {
+			r.Fail("edge-will", "the hub, which was dead during the stop, has never received %q", d.will())
 		}
 	}
 }
