@@ -3,6 +3,7 @@ package cryptfs
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"weir/disk/vfs"
 )
@@ -59,6 +60,40 @@ func (f *file) readFrom(stored io.ReaderAt, p []byte, off int64) (n int, err err
 		err = io.EOF
 	}
 	return n, err
+}
+
+// ReadParts implements vfs.PartReader. It decrypts only the cells that hold a part.
+func (f *file) ReadParts(p []byte, parts []vfs.Part, scratch *[]byte) error {
+	end := parts[len(parts)-1].Off + parts[len(parts)-1].Size
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	if end > size {
+		return io.ErrUnexpectedEOF
+	}
+
+	first := cellAt(parts[0].Off)
+	span := int((cellAt(end-1) - first + 1) * CellBytes)
+	*scratch = slices.Grow((*scratch)[:0], span)[:span]
+	if err := vfs.ReadFull(f.File, *scratch, first*CellBytes); err != nil {
+		return err
+	}
+
+	unsealed := int64(-1) // small parts can share a cell
+	for _, part := range parts {
+		for off, partEnd := part.Off, part.Off+part.Size; off < partEnd; {
+			index := cellAt(off)
+			if index != unsealed {
+				f.unseal((*scratch)[(index-first)*CellBytes:], index)
+				unsealed = index
+			}
+			start, stop := cellStart(index), min(cellStart(index+1), partEnd)
+			p = p[copy(p, f.content[off-start:stop-start]):]
+			off = stop
+		}
+	}
+	return nil
 }
 
 // WriteAt implements vfs.File.

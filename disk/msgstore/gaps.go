@@ -1,10 +1,14 @@
 package msgstore
 
-import "slices"
+import (
+	"slices"
+
+	"weir/disk/vfs"
+)
 
 // A reader with a filter wants messages that lie apart. Reading each by itself can take a cloud volume much longer than reading the whole
 // block, because the volume limits the number of operations. So one read also covers small gaps between the messages. The bytes of a gap are
-// neither verified nor kept.
+// neither decrypted, verified nor kept.
 
 const (
 	// gapBytesMax is the largest gap that is read. A cloud volume would gain from up to 40 KiB, but in the page cache a gap of 32 KiB
@@ -43,7 +47,10 @@ func (l *Loc) GapAfter(prev *Loc) (bytes int, follows bool) {
 
 // Scratch is reusable memory for reads that cover gaps. It serves one call at a time, and no message refers to it. The zero value is ready
 // for use.
-type Scratch struct{ bytes []byte }
+type Scratch struct {
+	bytes []byte
+	parts []vfs.Part
+}
 
 // readFrames reads ascending places of one block with one call. It returns their bytes one after the other, without the gaps.
 func (f *Files) readFrames(places []Loc, scratch *Scratch) ([]byte, error) {
@@ -56,6 +63,19 @@ func (f *Files) readFrames(places []Loc, scratch *Scratch) ([]byte, error) {
 	frames := make([]byte, wanted)
 	if wanted == span {
 		return frames, f.ReadRange(block, int64(start), frames)
+	}
+
+	file, err := f.file(block)
+	if err != nil {
+		return nil, err
+	}
+	// Decrypting the gaps would cost a reader with a warm cache more than all of its other work.
+	if encrypted, ok := file.(vfs.PartReader); ok {
+		scratch.parts = scratch.parts[:0]
+		for i := range places {
+			scratch.parts = append(scratch.parts, vfs.Part{Off: int64(places[i].Offset), Size: int64(places[i].Size)})
+		}
+		return frames, encrypted.ReadParts(frames, scratch.parts, &scratch.bytes)
 	}
 
 	scratch.bytes = slices.Grow(scratch.bytes[:0], span)[:span]

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
 )
 
 func TestOnlySmallGapsAreRead(t *testing.T) {
@@ -62,5 +63,54 @@ func TestALargeMessageBetweenSmallOnesIsNotRead(t *testing.T) {
 	s.files.ReadEachWith(&scratch, []Loc{before, after}, func(_ Msg, err error) { must(t, err) })
 	if len(scratch.bytes) > 0 {
 		t.Errorf("%d bytes were read for two small messages", len(scratch.bytes))
+	}
+}
+
+// partsFS opens files that implement vfs.PartReader, as encrypted ones do, and counts the parts that they are asked for.
+type partsFS struct {
+	vfs.FS
+	parts int
+}
+
+type partsFile struct {
+	vfs.File
+	fs *partsFS
+}
+
+func (fs *partsFS) Open(name string) (vfs.File, error) {
+	file, err := fs.FS.Open(name)
+	return partsFile{File: file, fs: fs}, err
+}
+
+func (f partsFile) ReadParts(p []byte, parts []vfs.Part, _ *[]byte) (err error) {
+	for _, part := range parts {
+		err = errors.Join(err, vfs.ReadFull(f, p[:part.Size], part.Off))
+		p = p[part.Size:]
+		f.fs.parts++
+	}
+	return err
+}
+
+func TestAFileThatCanSkipGapsIsAskedForTheMessagesOnly(t *testing.T) {
+	s := newStore(IndexOptions{BlockBytes: 32 << 10})
+	for range 50 {
+		s.add(make([]byte, 1000))
+	}
+	must(t, errors.Join(s.settle(), s.reopen()))
+
+	fs := &partsFS{FS: s.fs}
+	before, _ := s.index.Lookup(2)
+	after, _ := s.index.Lookup(18)
+	var scratch Scratch
+	var got []Msg
+	NewStableReader(fs, "g/msgs").ReadEachWith(&scratch, []Loc{before, after}, func(m Msg, err error) {
+		must(t, err)
+		got = append(got, m)
+	})
+	if len(got) != 2 || !same(got[0], s.twin[2]) || !same(got[1], s.twin[18]) {
+		t.Error("wrong messages")
+	}
+	if fs.parts != 2 || len(scratch.bytes) > 0 {
+		t.Errorf("the file was asked for %d parts, and for a range of %d bytes", fs.parts, len(scratch.bytes))
 	}
 }

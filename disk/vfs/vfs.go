@@ -113,6 +113,16 @@ type File interface {
 	Close() error
 }
 
+// Part is a range of a file.
+type Part struct{ Off, Size int64 }
+
+// PartReader is a File that has to work on each byte that it returns, and can spare that work for the gaps between some parts.
+type PartReader interface {
+	// ReadParts fills p with the parts, one after the other, and reads the device once. The parts ascend, and their sizes add up to len(p).
+	// It may grow and overwrite scratch.
+	ReadParts(p []byte, parts []Part, scratch *[]byte) error
+}
+
 // Uncached is a File that can be written past the cache of the operating system.
 type Uncached interface {
 	// WriteUncached hints that the file is written in whole pages of 4096 bytes, that each write is waited for, and that the data will not
