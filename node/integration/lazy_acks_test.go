@@ -269,3 +269,20 @@ func TestWorkerKeepsItsCreditDuringTheDelayOfAnAck(t *testing.T) {
 		t.Errorf("30 fetches have waited for %v", waited)
 	}
 }
+
+// The other side, that these acks do join other appends on a slow disk, is in the table of mixed loads.
+func TestReplicatedAcksOnAFastDiskWaitForTheirOwnStream(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
+	const sync = 300 * time.Microsecond
+	worker := clientGroup{name: "a worker", does: working{}, pause: sync / 2, replicas: 3}
+	syncsPerSecond := func(groups ...clientGroup) float64 {
+		return mixedLoad{servers: 3, groups: groups}.run(t, sync)[0].syncRate
+	}
+
+	publisher := clientGroup{name: "a publisher", does: publishing{}, replicas: 3}
+	alone, withWorker := syncsPerSecond(publisher), syncsPerSecond(worker, publisher)
+	if withWorker > 1.15*alone {
+		t.Errorf("a publisher causes %.0f syncs a second alone, and %.0f with the worker of another stream", alone, withWorker)
+	}
+}
