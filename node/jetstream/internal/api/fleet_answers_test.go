@@ -263,6 +263,23 @@ func TestDeletionIsConfirmedLaterWhenServersAreMissing(t *testing.T) {
 	}
 }
 
+// While a stream gains replicas, its deletion needs every server. The error advises removing those that it names.
+func TestUnconfirmedDeletionNamesOnlyUnreachableServers(t *testing.T) {
+	for down := ident.Server(2); down <= 3; down++ {
+		f := newFleet(3)
+		f.mustAsk(t, "STREAM.CREATE.S", `{"name":"S"}`)
+		f.mustAsk(t, "STREAM.UPDATE.S", `{"name":"S","num_replicas":3}`)
+		f.down[down] = true
+
+		want := fmt.Sprintf("the stream is deleted; until n%d can be reached", down)
+		if got := f.ask("A", "STREAM.DELETE.S", ""); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %q", got, want)
+		}
+		f.down[down] = false
+		f.mustAsk(t, "STREAM.DELETE.S", "")
+	}
+}
+
 // TestDeletionDoesNotWaitForServersThatAreRemoved: by removing a server, the operator declares that it serves no clients. A deletion still
 // waits for every other server.
 func TestDeletionDoesNotWaitForServersThatAreRemoved(t *testing.T) {

@@ -160,7 +160,8 @@ func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missin
 				ended()
 			case wanted == 0 && answer != nil:
 				a.backend.AwaitLeaseExpiry(ended)
-			case wanted > 0 && open < wanted && open+1 >= wanted && answer == nil:
+			case wanted > 0 && open == 0:
+				// The error advises removing the servers that it names, so it must not name one whose answer is still on its way.
 				tell(unaware)
 			}
 		})
