@@ -111,7 +111,7 @@ func (l *Workload) stayedWhole(k *call) bool {
 		return false
 	}
 	if !n.hadStream {
-		return true
+		return !n.lacksServer // see noteDeletion
 	}
 	deleted := checker.NewestCatalog().ByGroup(n.group) == nil
 	return n.ofStream.Complete && !n.lacksServer && (deleted || l.keptLeader(n.group, n.ofStream))

@@ -140,6 +140,7 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 	}
 
 	s := k.streamIn(checker.NewestCatalog())
+	l.noteDeletion(k, s)
 	if s == nil {
 		return
 	}
@@ -167,6 +168,25 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 		}
 	}
 }
+
+// noteDeletion lets a repeated deletion need the servers that the first one needed, although the catalog has dropped the stream by then. s is
+// the stream of any request, or nil.
+func (l *Workload) noteDeletion(k *call, s *meta.Stream) {
+	if !strings.HasPrefix(k.subject, "$JS.API.STREAM.DELETE.") || l.world.Machines() == 1 {
+		return
+	}
+	name := accountStream{account: k.client.user, stream: k.needs.stream}
+	if s != nil {
+		l.lastDeleted[name] = s
+		return
+	}
+	if deleted := l.lastDeleted[name]; deleted != nil {
+		k.needs.lacksServer = l.world.Invariants.LacksServer(deleted)
+	}
+}
+
+// accountStream names a stream among those of all accounts.
+type accountStream struct{ account, stream string }
 
 // asksCatalog reports whether the stream's leader is not enough for a request.
 func (t target) asksCatalog() bool { return t.kind == kindOfStream || t.kind == kindReset }
