@@ -55,11 +55,6 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 	if e.ConsumerSeq != c.out.handed+1 {
 		c.out.skipped = 0 // the consumer was reset, or this is the first handoff here
 	}
-	if e.ConsumerSeq <= c.out.handed {
-		for i := range c.out.items {
-			c.out.items[i].predatesReset = true
-		}
-	}
 	c.out.handed = e.ConsumerSeq
 	if e.Deliveries == 1 {
 		if e.Seq <= c.out.confirmed {

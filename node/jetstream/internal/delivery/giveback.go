@@ -35,15 +35,26 @@ func (c *activeConsumer) renewGiveBackToken(config *jsapi.ConsumerConfig) {
 	}
 }
 
-// ResetEnded reports that the reset of a consumer may have been applied.
-func (d *Dispatcher) ResetEnded(group ident.Group, id uint64) {
-	if c := d.find(group, id); c != nil {
+// BeginReset must precede the proposal of a consumer's reset. ended must be called with the result, before the effects of later commands
+// are applied. Releases wait until then, because behind the reset in the log they could undo a new delivery of the same message.
+func (d *Dispatcher) BeginReset(group ident.Group, id uint64) (ended func(applied bool)) {
+	c := d.find(group, id)
+	if c == nil {
+		return func(bool) {}
+	}
+
+	c.out.resets++
+	return func(applied bool) {
+		c.out.resets--
 		c.renewGiveBackToken(c.config)
+		if applied {
+			c.out.noteReset()
+		}
 	}
 }
 
 // TakeBack releases a delivery, unless that could undo another one. It must be called at most once for a delivery, and not between the
-// proposal of a reset and ResetEnded.
+// proposal of a reset and its result.
 func (d *Dispatcher) TakeBack(now int64, back GivenBack) {
 	d.now = now
 	c := d.find(back.Group, back.Consumer)

@@ -1,9 +1,9 @@
 package delivery
 
 import (
+	"slices"
 	"testing"
 
-	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
 )
@@ -27,9 +27,8 @@ func TestGiveBackOfADeliveryThatWaitedForTheDiskDuringAReset(t *testing.T) {
 	w := oneAttempt(1, nil)
 	w.cold = true
 	w.pullNow("1")
-	w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: 1})
+	w.proposeReset(0)
 	w.commit()
-	w.dispatcher.ResetEnded(testGroup, 1)
 	w.cold = false
 	w.finishRead(0)
 	w.pullNow("1")
@@ -57,7 +56,7 @@ func TestReleaseFromBeforeAResetUndoesNoLaterDelivery(t *testing.T) {
 		w.proposeFor("leaving", "1")
 		w.commit()
 		if reset {
-			w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: 1})
+			w.proposeReset(0)
 			w.commit()
 			w.pullNow("1")
 		}
@@ -78,7 +77,7 @@ func TestDeliveryFromBeforeAResetGoesToNoOtherRequest(t *testing.T) {
 	w.cold = true
 	w.proposeFor("leaving", "1")
 	w.commit()
-	w.entry = append(w.entry, command.Command{Kind: command.Reset, Consumer: 1})
+	w.proposeReset(0)
 	w.commit()
 	w.pullNow("10")
 
@@ -88,5 +87,66 @@ func TestDeliveryFromBeforeAResetGoesToNoOtherRequest(t *testing.T) {
 	w.commit()
 	if len(w.sent) != 1 {
 		t.Errorf("the message is sent %d times, want once", len(w.sent))
+	}
+}
+
+// The first delivery turns out to have reached nobody when the next Deliver is in the log, but is not applied yet.
+func TestWorkerThatLeavesDuringAResetCausesNoDuplicate(t *testing.T) {
+	cases := []struct {
+		name, request string
+		resetApplied  bool
+	}{
+		{name: "the next request could take the message over", request: "10", resetApplied: true},
+		{name: "a release would follow the next delivery", request: `{"batch":10,"max_bytes":1000}`, resetApplied: true},
+		{name: "the reset is still in the log", request: `{"batch":10,"max_bytes":1000}`},
+	}
+	for _, tc := range cases {
+		t.Run(tc.name, func(t *testing.T) {
+			w := oneAttempt(2, nil)
+			w.cold = true
+			w.proposeFor("leaving", "1")
+			w.commit()
+			w.proposeReset(0)
+			if tc.resetApplied {
+				w.commit()
+			}
+			w.proposeFor("in", tc.request)
+
+			w.listen("leaving", 0)
+			w.cold = false
+			w.finishRead(0)
+			w.expectEachMessageOnce(t)
+		})
+	}
+}
+
+func TestResetThatIsRefusedLosesNoRelease(t *testing.T) {
+	w := oneAttempt(0, func(c *jsapi.ConsumerConfig) { c.DeliverPolicy = jsapi.DeliverNew })
+	w.publish(fakeMessage{subject: "a.b", size: 3})
+	w.cold = true
+	w.proposeFor("leaving", "1")
+	w.commit()
+	w.proposeReset(1) // This deliver policy allows no sequence.
+
+	w.listen("leaving", 0)
+	w.cold = false
+	w.finishRead(0)
+	w.proposeFor("in", "10")
+	w.expectEachMessageOnce(t)
+}
+
+// expectEachMessageOnce lets the consumer finish, and checks that it has sent the messages of the stream once and in order.
+func (w *fakeWorld) expectEachMessageOnce(t *testing.T) {
+	t.Helper()
+	w.commit()
+	w.tick(2 * RetryNanos)
+
+	var got []uint64
+	for _, m := range w.sent {
+		ack, _ := jsapi.ParseAckReply(m.reply)
+		got = append(got, ack.StreamSeq)
+	}
+	if want := []uint64{1, 2}[:w.stream.Last()]; !slices.Equal(got, want) {
+		t.Errorf("the messages %v were sent, want %v", got, want)
 	}
 }
