@@ -59,7 +59,8 @@ type Delivery struct {
 	Value                     uint64
 	// Previous is, for a watch, the sequence of the previous message, or the sequence after which the watch was to begin.
 	Previous uint64
-	// AfterFailure says that the stream's leader may have failed between the publish and this delivery.
+	// AfterFailure says that the stream's leader may have failed before this delivery, and that the next leader was not serving yet when
+	// the publish was called. The failure of a follower does not count, and neither does the step-down of a healthy leader.
 	AfterFailure bool
 	// ClockError is how much too early the delivery may come, because the clocks of servers are wrong.
 	ClockError int64

@@ -163,11 +163,12 @@ func (c *checker) checkRedeliveries() {
 	}
 }
 
-// mayHaveBeenReserved is the one exception to the ack wait. Without max_deliver, a leader may reserve first attempts in advance. If that
-// leader fails, and a limit of the stream could remove a reserved message, the second attempt comes at once ("Busy workers" in
-// docs/consumers.md). Later attempts wait as usual.
+// mayHaveBeenReserved is the one exception to the ack wait. A leader may reserve first attempts in advance, unless the consumer has a
+// max_deliver, or a max_ack_pending of 1. If that leader fails, and a limit of the stream could remove a reserved message, the second attempt
+// comes at once ("Busy workers" in docs/consumers.md). Later attempts wait as usual.
 func (c *checker) mayHaveBeenReserved(d *delivery) bool {
-	return d.AfterFailure && c.MaxDeliver <= 0 && c.bySeq[d.Seq].Limited
+	reserves := c.MaxDeliver <= 0 && c.MaxAckPending != 1
+	return reserves && d.AfterFailure && c.bySeq[d.Seq].Limited
 }
 
 // Rule 6: After each delivery, at most max_ack_pending of the messages that clients have got so far are open and not excused.

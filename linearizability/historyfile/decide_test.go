@@ -78,3 +78,16 @@ func TestAPartialHistoryLeavesTheLimitsOfAConsumerOpen(t *testing.T) {
 		t.Errorf("%v, with the remarks %q", result, remarks)
 	}
 }
+
+func TestAcksAreNoLimitThatLetsAReservedMessageComeEarly(t *testing.T) {
+	const lines = `
+		{"kind":"consumer","consumer":"c","call":0,"deliver_policy":"all","ack_wait":50}
+		{"kind":"publish","id":1,"call":1,"return":1,"outcome":"ok","subject":"a","seq":1}
+		{"kind":"deliver","id":2,"call":10,"return":10,"outcome":"ok","consumer":"c","seq":1,"value":1,"attempt":2,"consumer_seq":2,"after_failure":true}`
+	if result := decideLines(t, `{"kind":"stream","retention":"interest"}`+lines); result.Verdict != check.Violated {
+		t.Errorf("without a limit: %v", result)
+	}
+	if result := decideLines(t, `{"kind":"stream","retention":"interest","max_age":1000}`+lines); result.Verdict == check.Violated {
+		t.Errorf("with max_age: %v", result)
+	}
+}

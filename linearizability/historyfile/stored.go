@@ -34,10 +34,15 @@ type stored struct {
 
 // hidesRemovals reports whether a message may leave the stream for a cause that the history does not show.
 func (s *Stream) hidesRemovals() bool {
-	r := &s.Rules
 	// Only in a work queue does a message have a single consumer.
-	othersAck := r.AcksRemove && s.Retention != WorkQueue
-	return s.Uncovered() != "" || othersAck || r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0
+	othersAck := s.Rules.AcksRemove && s.Retention != WorkQueue
+	return s.Uncovered() != "" || othersAck || s.hasUnknownLimit()
+}
+
+// hasUnknownLimit reports whether the stream may remove messages by a limit that its declaration does not give.
+func (s *Stream) hasUnknownLimit() bool {
+	r := &s.Rules
+	return s.Retention == Other || r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0
 }
 
 // Stored returns what the rules of consumers need to know about the stream.
@@ -49,7 +54,7 @@ func (s *Stream) Stored() consumers.Stream {
 	r := &s.Rules
 	evicts := (r.MaxMsgs > 0 || r.MaxBytes > 0) && r.Discard != models.DiscardNew
 	updated := slices.ContainsFunc(x.removals, func(op *witness.Op) bool { return op.Kind == history.Update })
-	limited := evicts || updated || r.MaxAge > 0 || r.MaxMsgsPerSubject > 0 || x.removesUnseen
+	limited := evicts || updated || r.MaxAge > 0 || r.MaxMsgsPerSubject > 0 || s.hasUnknownLimit()
 
 	var messages []consumers.Message
 	var latest int64

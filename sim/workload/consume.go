@@ -10,6 +10,7 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim/internal/excuse"
+	"weir/sim/internal/invariant"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -120,15 +121,26 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 	}
 }
 
-// leaderMayHaveFailed reports whether a fault has touched the servers, or a stream has got another leader, since the call of a publish.
+// leaderMayHaveFailed reports whether the leader of a stream has failed since the call of a publish, or was being replaced at that time.
 func (l *Workload) leaderMayHaveFailed(stream int, publish uint64) bool {
 	at, found := slices.BinarySearchFunc(l.History.Records, publish, func(r history.Record, id uint64) int { return cmp.Compare(r.ID, id) })
 	if !found {
 		return false
 	}
 	since := l.History.Records[at].Call
-	replaced := l.world.Machines() > 1 && !l.hasKeptLeader(stream, since)
-	return replaced || l.world.Disturbance(l.world.ServersSince(since), since) != ""
+	if l.world.Machines() == 1 {
+		return l.world.Disconnection(1, since) != ""
+	}
+
+	entry := l.entryOf(stream)
+	if entry == nil {
+		return true // All servers are down.
+	}
+	return slices.ContainsFunc(l.world.Invariants.Successions(entry.Group), func(s invariant.Succession) bool {
+		// A healthy leader that steps down leaves no messages reserved. One whose disk is full hands over too, and may leave some.
+		failed := !s.HandedOver || l.world.Disturbance(1<<s.From, s.At) != ""
+		return failed && s.ServedAt >= since
+	})
 }
 
 // reaction is how a client answers a delivery.

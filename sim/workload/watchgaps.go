@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 
+	"weir/model/meta"
 	"weir/sim/internal/excuse"
 )
 
@@ -29,14 +30,19 @@ func (c *client) restartsWatch(w *Watch) bool {
 
 // hasKeptLeader reports whether a stream of the plan has had the same leader since a time.
 func (l *Workload) hasKeptLeader(stream int, since int64) bool {
+	entry := l.entryOf(stream)
+	if entry == nil {
+		return false
+	}
+	service := l.world.Invariants.ServiceOf(entry.Group)
+	return service.Leader >= 0 && service.ElectedAt < since
+}
+
+// entryOf returns a stream of the plan from the newest catalog of the running servers, or nil.
+func (l *Workload) entryOf(stream int) *meta.Stream {
 	catalog := l.world.Invariants.NewestCatalog()
 	if catalog == nil {
-		return false
+		return nil
 	}
-	s := catalog.Stream("$G", l.plan.Streams[stream].Name)
-	if s == nil {
-		return false
-	}
-	service := l.world.Invariants.ServiceOf(s.Group)
-	return service.Leader >= 0 && service.ElectedAt < since
+	return catalog.Stream("$G", l.plan.Streams[stream].Name)
 }

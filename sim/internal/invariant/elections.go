@@ -36,12 +36,15 @@ type elections struct {
 
 	stepDowns int // requests that clients have sent
 	handovers map[ident.Group]handovers
+
+	successions map[ident.Group][]Succession
 }
 
 func newElections(machines int) elections {
 	return elections{
 		well: NewHealthHistory(machines), led: map[ident.Group]int64{}, repeatedAt: map[ident.Group]int64{},
 		electedAt: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{}, overtakenOn: map[int]int64{},
+		successions: map[ident.Group][]Succession{},
 	}
 }
 

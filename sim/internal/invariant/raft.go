@@ -174,6 +174,7 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	}
 	if r.Serving() {
 		ch.elections.led[group] = ch.world.Now() // a leader that is asked to step down at once falls between two looks of CheckElections
+		ch.endSuccessions(m, r)
 	}
 	switch {
 	case leads && r.Commit() > s.commit:
@@ -219,6 +220,7 @@ func (ch *Checker) elected(m *Monitor, r *replica.Replica) {
 	ch.raft.leaders[key] = m.Index
 	ch.trace.CountElection()
 	ch.elections.electedAt[group] = ch.world.Now()
+	ch.noteSuccession(r)
 	// After a power loss it could be elected for the same term again, with another log.
 	if durable := m.ledger(group).hard.Term; durable < key.term && !r.Volatile() && len(r.Members()) > 1 {
 		ch.Violate("leads-before-durable", "group %d: node %d leads in term %d, on its disk is term %d", group, m.Index, key.term, durable)
