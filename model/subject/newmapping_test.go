@@ -52,7 +52,6 @@ func TestDestinationPatternsMatchWhatMappingsMake(t *testing.T) {
 	}
 }
 
-// TestMappingReadsABoundedNumberOfTokens rejects a destination that would hash gigabytes for each message.
 func TestGuessedSourcesHaveTheCopiedTokens(t *testing.T) {
 	for _, c := range []struct{ source, destination, mapped, want string }{
 		{source: "in", destination: "out", mapped: "out", want: "in"},
@@ -71,6 +70,7 @@ func TestGuessedSourcesHaveTheCopiedTokens(t *testing.T) {
 	}
 }
 
+// TestMappingReadsABoundedNumberOfTokens rejects a destination that would hash gigabytes for each message.
 func TestMappingReadsABoundedNumberOfTokens(t *testing.T) {
 	half := "{{partition(3" + strings.Repeat(",1", subject.TokensMax/2) + ")}}"
 	if _, err := subject.NewMapping("*", half+"."+half); err != nil {
