@@ -19,6 +19,19 @@ const (
 	AnswerTimeout = time.Second
 )
 
+// A single server publishes all of its wills again after the restart if any is confirmed too late. So it gets more time for a large fleet.
+const (
+	// timePerDevice is several times what a will costs the processor.
+	timePerDevice = 500 * time.Microsecond
+	// longestWillsTimeout keeps the whole shutdown below the usual grace period of supervisors.
+	longestWillsTimeout = 10 * time.Second
+)
+
+// willsTimeout returns how long a single server with that many MQTT clients may take to publish and confirm their wills.
+func willsTimeout(devices int) time.Duration {
+	return min(PartTimeout+time.Duration(devices)*timePerDevice, longestWillsTimeout)
+}
+
 // StopStage is one stage of a graceful shutdown. The owner of the engine steps the input, half-closes the connections that the broker has
 // SentAway, and waits until Done reports true or the timeout has passed. After the stage of event.Shutdown it closes the remaining clients.
 type StopStage struct {
@@ -32,7 +45,7 @@ type StopStage struct {
 func (e *Engine) StopStages() []StopStage {
 	leave := StopStage{Input: event.Leave, Timeout: LeaveTimeout, Done: e.Left}
 	clients := StopStage{Input: event.Part, Timeout: PartTimeout, Done: e.clientsMoved}
-	devices := StopStage{Input: event.PartMQTT, Timeout: PartTimeout, Done: e.willsPublished}
+	devices := StopStage{Input: event.PartMQTT, Timeout: willsTimeout(e.mqtt.Clients()), Done: e.willsPublished}
 	links := StopStage{Input: event.PartLinks, Timeout: LinksTimeout, Done: e.linksEnded}
 	answers := StopStage{Input: event.Shutdown, Timeout: AnswerTimeout, Done: func(event.Time) bool { return e.Answered() }}
 
@@ -59,7 +72,7 @@ func RunStages(stages []StopStage, run func(StopStage) time.Duration) {
 		}
 		took := run(stage)
 		if stage.Input == event.PartMQTT {
-			willsTook = min(took, stage.Timeout)
+			willsTook = min(took, PartTimeout)
 		}
 	}
 }
