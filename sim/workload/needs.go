@@ -309,5 +309,9 @@ func (l *Workload) hasResponder(k *call) bool {
 		return true
 	}
 	state, known := checker.Consumer(n.group, n.consumer)
-	return !known || n.takenBy(state) && (state.ID() == n.consumerID || n.consumerID == 0)
+	if !known {
+		deletedMeanwhile := n.consumerID != 0 && checker.LacksConsumer(n.group, n.consumerID)
+		return !deletedMeanwhile
+	}
+	return n.takenBy(state) && (state.ID() == n.consumerID || n.consumerID == 0)
 }

@@ -99,6 +99,22 @@ func (ch *Checker) Consumer(group ident.Group, name string) (state *consumer.Sta
 	return s.ConsumerByName(name), true
 }
 
+// LacksConsumer reports whether the replica of a stream that has applied the most entries has no consumer with an id. Unlike Consumer, it
+// needs no leader. It reports false for a local consumer, which no replica has between two leaders.
+func (ch *Checker) LacksConsumer(group ident.Group, id uint64) bool {
+	if stream.IsLocal(id) {
+		return false
+	}
+
+	var newest *stream.Machine
+	for _, m := range ch.machines {
+		if s := m.stream(group); s != nil && (newest == nil || s.Applied() > newest.Applied()) {
+			newest = s
+		}
+	}
+	return newest != nil && newest.Consumer(id) == nil
+}
+
 // ConsumerBegunAt returns the index of the entry that created or last reset a consumer, or 0 if the leader of its stream does not know it.
 func (ch *Checker) ConsumerBegunAt(group ident.Group, id uint64) uint64 {
 	s := ch.leadingStream(group)
