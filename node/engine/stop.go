@@ -21,15 +21,15 @@ const (
 
 // A single server publishes all of its wills again after the restart if any is confirmed too late. So it gets more time for a large fleet.
 const (
-	// timePerDevice is several times what a will costs the processor.
-	timePerDevice = 500 * time.Microsecond
-	// longestWillsTimeout keeps the whole shutdown below the usual grace period of supervisors.
-	longestWillsTimeout = 10 * time.Second
+	// timePerWill is several times what a will costs the processor, which leaves some time for a slow link.
+	timePerWill = 500 * time.Microsecond
+	// longestWillsTimeout keeps the whole shutdown below ten seconds, the grace period of "docker stop".
+	longestWillsTimeout = 6 * time.Second
 )
 
-// willsTimeout returns how long a single server with that many MQTT clients may take to publish and confirm their wills.
-func willsTimeout(devices int) time.Duration {
-	return min(PartTimeout+time.Duration(devices)*timePerDevice, longestWillsTimeout)
+// willsTimeout returns how long a single server may take to publish and confirm that many wills.
+func willsTimeout(wills int) time.Duration {
+	return min(PartTimeout+time.Duration(wills)*timePerWill, longestWillsTimeout)
 }
 
 // StopStage is one stage of a graceful shutdown. The owner of the engine steps the input, half-closes the connections that the broker has
@@ -45,7 +45,7 @@ type StopStage struct {
 func (e *Engine) StopStages() []StopStage {
 	leave := StopStage{Input: event.Leave, Timeout: LeaveTimeout, Done: e.Left}
 	clients := StopStage{Input: event.Part, Timeout: PartTimeout, Done: e.clientsMoved}
-	devices := StopStage{Input: event.PartMQTT, Timeout: willsTimeout(e.mqtt.Clients()), Done: e.willsPublished}
+	devices := StopStage{Input: event.PartMQTT, Timeout: willsTimeout(e.mqtt.PromptWills()), Done: e.willsPublished}
 	links := StopStage{Input: event.PartLinks, Timeout: LinksTimeout, Done: e.linksEnded}
 	answers := StopStage{Input: event.Shutdown, Timeout: AnswerTimeout, Done: func(event.Time) bool { return e.Answered() }}
 

@@ -39,7 +39,7 @@ func TestOnlyALargeFleetProlongsTheStop(t *testing.T) {
 		0:         700 * time.Millisecond,
 		100:       750 * time.Millisecond,
 		9000:      5200 * time.Millisecond,
-		1_000_000: 10 * time.Second,
+		1_000_000: 6 * time.Second,
 	} {
 		if got := willsTimeout(devices); got != want {
 			t.Errorf("the wills of %d devices get %v, want %v", devices, got, want)
