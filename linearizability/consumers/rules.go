@@ -11,9 +11,9 @@
 //	3                  3        1
 //	4                  2        1
 //
-// No client has got the consumer sequence 2, so that delivery is unseen. An unseen delivery may have had any message. It was lost on its
-// way and counts as an attempt, or the server took it back and does not count it. Here it can have had message 2, so the history is right.
-// With the consumer sequences 1, 2 and 3, the history would be wrong, because message 3 would have overtaken message 2.
+// No client has got the consumer sequence 2, so that delivery is unseen. An unseen delivery may have had any message. If it was lost
+// on its way, it counts as an attempt, and if the server took it back, it does not. The rules accept both. Here it can have had message 2, so
+// the history is right. With the consumer sequences 1, 2 and 3, the history would be wrong, because message 3 would have overtaken message 2.
 //
 // A request takes effect at some instant from its call to its return. An ack without a confirmation takes effect at any time after its
 // call, or never. A history is wrong only if it breaks a rule however these doubts are resolved.
@@ -23,7 +23,8 @@
 //   - madeBy is the time by which a delivery was surely made: the first arrival of it, or of one with a higher consumer sequence.
 //   - mayBeRemoved says that something other than this consumer's ack can have removed a message from the stream by a given time.
 //   - Limited marks a message that a TTL, or a limit of the stream such as max_age, can remove some day.
-//   - earlierFloor is the highest ack floor of the infos that had returned before an info was called. earlierDeliveredSeq is alike.
+//   - earlierFloor is the highest ack floor of the infos that had returned before an info was called. earlierDeliveredSeq is the highest
+//     delivered sequence of those infos.
 //
 // # What is left out
 //
