@@ -1,15 +1,41 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
+
+var offlineWill = &mqttwire.Will{Topic: []byte("state"), Payload: []byte("offline")}
+
+// connectDevice connects an MQTT client with a will, which may be nil.
+func (r *rig) connectDevice(conn ident.Conn, will *mqttwire.Will) {
+	login := &mqttwire.Connect{Version: mqttwire.V311, ClientID: fmt.Appendf(nil, "d%d", conn), Will: will}
+	r.out[conn] = &strings.Builder{}
+	r.node.Step(event.Input{Kind: event.Opened, Conn: conn, Text: "127.0.0.1:5000", ConnType: auth.MQTT})
+	r.node.Step(event.Input{Kind: event.Packets, Conn: conn, Packets: []mqttwire.Packet{{Type: mqttwire.CONNECT, Connect: login}}})
+	r.pass(1)
+}
+
+func TestOnlyClientsWithWillsProlongTheStop(t *testing.T) {
+	r := newRig(t, nil).withClient()
+	r.connectDevice(7, offlineWill)
+	r.connectDevice(8, offlineWill)
+	r.connectDevice(9, nil)
+
+	want := engine.PartTimeout + time.Millisecond
+	if got := r.node.Engine().StopStages()[0].Timeout; got != want {
+		t.Errorf("two wills get %v, want %v", got, want)
+	}
+}
 
 // A will that is still unconfirmed when the server exits is published again after the restart, to every subscriber.
 func TestStopAwaitsOnlyLeafNodesThatWantTheWills(t *testing.T) {
@@ -27,12 +53,7 @@ func TestStopAwaitsOnlyLeafNodesThatWantTheWills(t *testing.T) {
 		r.openLeaf(leaf, `"headers":true`)
 		r.send(leaf, "LS+ "+test.interest+"\r\n")
 
-		will := &mqttwire.Will{Topic: []byte("state"), Payload: []byte("offline")}
-		connect := mqttwire.Packet{Type: mqttwire.CONNECT, Connect: &mqttwire.Connect{Version: mqttwire.V311, ClientID: []byte("d"), Will: will}}
-		r.out[device] = &strings.Builder{}
-		r.node.Step(event.Input{Kind: event.Opened, Conn: device, Text: "127.0.0.1:5000", ConnType: auth.MQTT})
-		r.node.Step(event.Input{Kind: event.Packets, Conn: device, Packets: []mqttwire.Packet{connect}})
-		r.pass(1)
+		r.connectDevice(device, offlineWill)
 		r.pub(1, test.interest, "", "long before the stop")
 
 		stage := r.node.Engine().StopStages()[0]
