@@ -22,7 +22,15 @@ func (r *rig) connectDevice(conn ident.Conn, will *mqttwire.Will) {
 	r.out[conn] = &strings.Builder{}
 	r.node.Step(event.Input{Kind: event.Opened, Conn: conn, Text: "127.0.0.1:5000", ConnType: auth.MQTT})
 	r.node.Step(event.Input{Kind: event.Packets, Conn: conn, Packets: []mqttwire.Packet{{Type: mqttwire.CONNECT, Connect: login}}})
-	r.pass(1)
+
+	// The first client waits until the stream of sessions has been created, which takes several steps.
+	for steps := 0; r.out[conn].Len() == 0 && steps < 100; steps++ {
+		r.sleep(int64(time.Millisecond))
+	}
+	const accepted = "\x20\x02\x00\x00"
+	if got := r.read(conn); got != accepted {
+		r.t.Fatalf("device %d got %q instead of a CONNACK that accepts it", conn, got)
+	}
 }
 
 func TestOnlyClientsWithWillsProlongTheStop(t *testing.T) {
@@ -48,13 +56,15 @@ func TestStopAwaitsOnlyLeafNodesThatWantTheWills(t *testing.T) {
 		{name: "a dead leaf node", interest: "state"},
 		{name: "a healthy leaf node", interest: "state", answers: true, confirmed: true},
 		{name: "a link that breaks before the will", interest: "state", closes: true},
+		{name: "a leaf node with other interests that stops too", interest: "commands", closes: true, confirmed: true},
+		{name: "a leaf node with MQTT sessions that stops too", interest: "$MQTT.msgs.>", closes: true},
 	} {
 		r := newRig(t, func(c *engine.Config) { c.Linked = true }).withClient()
 		r.openLeaf(leaf, `"headers":true`)
 		r.send(leaf, "LS+ "+test.interest+"\r\n")
 
 		r.connectDevice(device, offlineWill)
-		r.pub(1, test.interest, "", "long before the stop")
+		r.pub(1, "commands", "", "long before the stop")
 
 		stage := r.node.Engine().StopStages()[0]
 		r.node.Step(event.Input{Kind: stage.Input})
