@@ -136,6 +136,20 @@ func TestRefusedChunkLeavesTheObjectAlone(t *testing.T) {
 	}
 }
 
+func TestEachUploadGetsTheReasonOfItsOwnRefusal(t *testing.T) {
+	const tooLarge, storeFull = "message size exceeds", "maximum bytes exceeded"
+	s, _ := singleStoreClient(t, func(*jsapi.Limits) {})
+	s.create("OBJ_b", objectStoreOptions+`,"max_msg_size":3500,"max_bytes":4000`)
+	s.succeed(chunksText("old", 1000) + metadataText("old", 1))
+
+	s.expect(chunksText("large", 4000), 1, tooLarge)
+	s.expect(chunksText("late", 3000), 1, storeFull)
+	s.succeed(chunksText("lossy", 100))
+	s.expect(metadataText("lossy", 2), 1, jsapi.ChunksMissing)
+	s.expect(metadataText("large", 1), 1, tooLarge)
+	s.expect(metadataText("late", 1), 1, storeFull)
+}
+
 // TestRefusalOfTheOnlyChunkRefusesTheMetadata leaves the store without any sign of the upload, also for the leader that gets the metadata.
 func TestRefusalOfTheOnlyChunkRefusesTheMetadata(t *testing.T) {
 	c := newClusterOf(t, 3, func(*engine.Config) {})

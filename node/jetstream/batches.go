@@ -196,7 +196,6 @@ func (in *ingest) recountFast(g *multiraft.Group) {
 
 // forget drops what is kept for a stream that ends.
 func (in *ingest) forget(g *multiraft.Group) {
-	delete(in.uploadRefusals, g.ID)
 	in.atomic.Drop(g.ID)
 	in.countFast(g, 0)
 }

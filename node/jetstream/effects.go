@@ -160,7 +160,8 @@ func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 			continue // the publisher of a fast batch detects the gap itself
 		}
 		if diskNearlyFull != nil {
-			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
+			part := uploadPart(dropped.Origin(i).Tag)
+			o.ingest.sendPubAckError(g, reply, o.ingest.uploadError(g, part, jsapi.CodeInsufficientResources.Err()))
 			continue
 		}
 

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"strings"
 	"time"
 
 	"weir/model/jsapi"
@@ -14,30 +13,36 @@ import (
 // uploadRefusalAge is how long a refusal counts as the reason for missing chunks.
 const uploadRefusalAge = 30 * time.Second
 
-// uploadRefusal is the latest error with which a limit has kept a message out of an object store.
+// uploadRefusal is the latest error with which a limit has kept a chunk of an upload out of its object store.
 type uploadRefusal struct {
 	err *jsapi.Error
 	at  int64 // monotonic
 }
 
-// uploadError must see each error that a publisher is about to get. It returns the error to send.
-func (in *ingest) uploadError(g *multiraft.Group, err *jsapi.Error) *jsapi.Error {
-	if !strings.HasPrefix(g.Entry.Name, jsapi.ObjectStorePrefix) {
-		return err
-	}
-
-	if err.Description == jsapi.ChunksMissing {
-		cause, known := in.uploadRefusals[g.ID]
-		if known && time.Duration(in.step.Mono-cause.at) < uploadRefusalAge {
+// uploadError must see each error with which a limit or a stream refuses a single message. It returns the error to send. An error for the
+// metadata ends the upload.
+func (in *ingest) uploadError(g *multiraft.Group, part uploadPart, err *jsapi.Error) *jsapi.Error {
+	switch part.kind() {
+	case uploadChunk:
+		if isLimit(err) {
+			in.uploadRefusals.put(part.upload(g.ID), uploadRefusal{err: err, at: in.step.Mono})
+		}
+	case uploadMetadata:
+		cause := in.uploadRefusals.take(part.upload(g.ID))
+		recent := cause.err != nil && time.Duration(in.step.Mono-cause.at) < uploadRefusalAge
+		if recent && err.Description == jsapi.ChunksMissing {
 			return cause.err
 		}
-		return err
 	}
+	return err
+}
 
+// isLimit reports whether an error says that a message has met a limit.
+func isLimit(err *jsapi.Error) bool {
 	switch err.ErrCode {
 	case jsapi.CodeStreamStoreFailed, jsapi.CodeStreamMessageExceedsMaximum, jsapi.CodeAccountResourcesExceeded,
 		jsapi.CodeInsufficientResources, jsapi.CodeStreamTooManyRequests:
-		in.uploadRefusals[g.ID] = uploadRefusal{err: err, at: in.step.Mono}
+		return true
 	}
-	return err
+	return false
 }

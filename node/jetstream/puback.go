@@ -42,7 +42,8 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 	}
 	if result.Err != nil {
 		// If the leader has refused an atomic batch before proposing its entry, the publisher gets the leader's reason.
-		in.sendPubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
+		refused := cmp.Or(batch.Refused(), result.Err)
+		in.sendPubAckError(g, reply, in.uploadError(g, uploadPart(origin.Tag), refused))
 		return
 	}
 
@@ -70,8 +71,13 @@ func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsa
 	if len(reply) == 0 || g.Entry.Config.NoAck {
 		return
 	}
-	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, in.uploadError(g, refused))
+	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
 	g.Account.Send(reply, nil, in.scratch)
+}
+
+// refuse answers a message that does not enter the log.
+func (in *ingest) refuse(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
+	in.sendPubAckError(g, m.Reply, in.uploadError(g, uploadPartOf(m), refused))
 }
 
 // refuseUnlessStored answers a publish that exceeds a storage limit. If the publish is the retry of a stored message, an error would be
@@ -82,7 +88,7 @@ func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refu
 	// A message of a fast or an atomic batch has no PubAck of its own.
 	singleRetry := original != 0 && !batch.IsFast(batch.OriginalReply(m.Reply, m.Header)) && !header.Has(m.Header, header.BatchID)
 	if !singleRetry {
-		in.sendPubAckError(g, m.Reply, refused)
+		in.refuse(g, m, refused)
 		return
 	}
 

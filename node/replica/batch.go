@@ -13,8 +13,9 @@ import (
 type Origin struct {
 	// Done is called with the Result effect of the command, or with nil if this replica will never learn the outcome.
 	Done func(result *effect.Effect)
-	// Publisher is that of Published.
+	// Publisher and Tag are those of Published.
 	Publisher Publisher
+	Tag       uint64
 
 	replyEnd int // end of the reply subject in Batch.replies
 }
