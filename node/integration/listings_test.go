@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
@@ -306,6 +307,19 @@ func TestListFallsBackWhenItsLeaderChanges(t *testing.T) {
 		b.expectValues(reader, "a1/2 c3/1 b4/0")
 		b.expectFallbacks(cause, false)
 	}
+}
+
+// TestHandoverCountsItsFallbackBeforeItCanBeCommitted checks the moment after which a crash would leave the next leader an ordinary consumer.
+func TestHandoverCountsItsFallbackBeforeItCanBeCommitted(t *testing.T) {
+	b := threeKeys(t, 3, 1)
+	b.list()
+	b.put("b")
+	b.run(20)
+
+	b.caller(b.leader).publish("$JS.API.STREAM.LEADER.STEPDOWN."+b.name, "in", "")
+	leader := b.rigs[b.leader].replica(meta.FirstGroup + 1) // the bucket is the second stream
+	b.await(leader.Transferring)
+	b.expectFallbacks("replicated", true)
 }
 
 func TestListingsEndAfterAMinute(t *testing.T) {

@@ -107,12 +107,26 @@ func (ls *listings) countOnce(c *localConsumer, cause stream.Fallback) {
 
 // noteAdopted counts a fallback if the record of a consumer is in the middle of its listing. A leader that has crashed could not count it.
 func (ls *listings) noteAdopted(c *localConsumer) {
-	if !c.lists() {
-		return
-	}
-	if _, stored, found := c.state.NextNew(); found && stored <= c.state.Created() {
+	if c.amidListing() {
 		ls.countOnce(c, stream.FallbackFailover)
 	}
+}
+
+// noteLeaving counts a fallback if a handover will end a listing. The count cannot wait for the end of the handover, which may be committed
+// after this leader has crashed. The next leader would then find an ordinary consumer, and count nothing.
+func (ls *listings) noteLeaving(c *localConsumer) {
+	if c.listing != nil && c.listing.Active() && c.amidListing() {
+		ls.countOnce(c, stream.FallbackReplicated)
+	}
+}
+
+// amidListing reports whether a consumer lists, and has yet to deliver messages from before its creation.
+func (c *localConsumer) amidListing() bool {
+	if !c.lists() {
+		return false
+	}
+	_, stored, found := c.state.NextNew()
+	return found && stored <= c.state.Created()
 }
 
 // noteResumed counts a fallback if a consumer was moved to its client, and that may not have received all of its listing.

@@ -166,6 +166,7 @@ func (l *locals) record(c *localConsumer) {
 func (l *locals) handOver(c *localConsumer) {
 	if !c.leaving || c.unapplied == 0 {
 		c.leaving, c.frozen = true, true
+		l.listings.noteLeaving(c)
 		l.record(c)
 	}
 }
