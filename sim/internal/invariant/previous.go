@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the simulator's previous release can read. That is 5a72a130, the last release whose newest version is
+// This file describes what the simulator's previous release can read. That is 9d56e143, the last release whose newest version is
 // rules.Previous. The file uses that release's numbers and none of today's constants, so that a new kind or layout counts as too new without
 // anybody saying so. Only a new field in an old kind needs a case here.
 //
@@ -29,11 +29,11 @@ var (
 )
 
 const (
-	previousVersion       = 12
+	previousVersion       = 13
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
-	previousLastFrame     = 27
+	previousLastFrame     = 28
 	previousLastMQTTOp    = 15
 	previousLastMQTTLink  = 11
 
@@ -53,7 +53,7 @@ func previousOpens(format string) bool {
 		"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n",
 		"weir data 8\n", "weir data 8, encrypted\n", "weir data 9\n", "weir data 9, encrypted\n",
 		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
-		"weir data 12\n", "weir data 12, encrypted\n",
+		"weir data 12\n", "weir data 12, encrypted\n", "weir data 13\n", "weir data 13, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -138,8 +138,6 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
-	case f.Kind == peerwire.Response && f.Token != 0:
-		return "a delivery that may be given back"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

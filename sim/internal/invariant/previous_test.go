@@ -45,8 +45,8 @@ func TestPreviousReleaseKnowsNoNewFrames(t *testing.T) {
 		tooNew bool
 	}{
 		{peerwire.Frame{Kind: peerwire.Response}, false},
-		{peerwire.Frame{Kind: peerwire.Response, Token: 1}, true},
-		{peerwire.Frame{Kind: peerwire.Response + 1}, true},
+		{peerwire.Frame{Kind: peerwire.Response, Token: 1}, false},
+		{peerwire.Frame{Kind: peerwire.GiveBack + 1}, true},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: command.Append(nil, new(meta.Form()))}, false},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: raise}, true},
 		{peerwire.Frame{Kind: peerwire.Request, Confirmation: []byte{2, 1}}, false},
