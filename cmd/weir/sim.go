@@ -46,9 +46,9 @@ func simCommand() *cobra.Command {
 			"injected faults, so the same seed always gives the same run. Runs are checked for linearizability, lost messages,\n" +
 			"unanswered requests and violations of Raft's rules. Some runs leave out some of these checks, for example after a fault\n" +
 			"that destroys more than a cluster can bear.\n\n" +
-			"The output ends with a summary and the line \"COUNT passed, COUNT failed\". The summary says which checks were switched\n" +
-			"off, and which anomalies were tolerated. Each failing seed is printed with the command that replays it, and the exit code\n" +
-			"is then 1. The default of 500 seeds takes minutes.\n\n" +
+			"The output ends with a summary and the line \"COUNT passed, COUNT failed\". With --details, the summary also counts the\n" +
+			"faults, the tolerated anomalies and the checks that were left out. Each failing seed is printed with the command that replays\n" +
+			"it, and the exit code is then 1. The default of 500 seeds takes minutes.\n\n" +
 			"With --plan FILE, every seed runs the streams, clients and faults that you describe in a YAML file. The output gives each\n" +
 			"client's stalls, errors, duplicates and lost messages. See weir help plans.\n\n" +
 			"With --plant NAME the server contains a deliberate bug, to show that the simulator finds it. The output ends with\n" +
@@ -67,7 +67,8 @@ func simCommand() *cobra.Command {
 			if o.Plan == "" && c.Flags().Changed("plan") {
 				return errors.New("--plan needs the name of a file")
 			}
-			o.Swarm, o.Args = swarm == "on", os.Args[1:]
+			o.Swarm = swarm == "on"
+			o.Program, o.Args = os.Args[0], os.Args[1:]
 			if c.Flags().Changed("seed") {
 				o.Replay = strconv.FormatUint(seed, 10)
 			}
@@ -98,6 +99,7 @@ func simCommand() *cobra.Command {
 	flags.StringVar(&o.Scenario, "scenario", "", "include this scenario in every seed; see --list-scenarios")
 	flags.BoolVar(&o.ListScenarios, "list-scenarios", false, "list the scenarios, the seeds that include each, and what each checks; runs nothing")
 	flags.StringVar(&swarm, "swarm", "on", "on: half of the seeds use a random subset of the kinds of faults; off: all seeds use predefined profiles")
+	flags.BoolVar(&o.Details, "details", false, "count the faults, checks and tolerated anomalies of random runs in the summary")
 	flags.BoolVar(&o.Twice, "twice", false, "run every seed twice and compare the hashes")
 	flags.BoolVar(&o.Hash, "hash", false, "print SEED HASH for each seed")
 	flags.BoolVar(&o.ListPlants, "list-plants", false, "list the planted bugs, one per line")

@@ -62,6 +62,10 @@ type Options struct {
 	Site, Serve string
 	// Hash prints the hash of every seed, Twice runs every seed twice and compares.
 	Hash, Twice bool
+	// Details prints all counts of the summary.
+	Details bool
+	// Program is the name by which the user has started Weir, such as "bin/weir"; "" means "weir".
+	Program string
 	// ListPlants prints the planted bugs, a name and what it does a line.
 	ListPlants bool
 	// Shrink also shrinks the plans that catch planted bugs, and a replay that fails.
@@ -321,9 +325,12 @@ func sweep(o *Options, stdout io.Writer) int {
 		measured.print(stdout, o.question, total)
 		return conclude(int(passed), int(failed), stdout)
 	}
-	total.print(stdout)
-	fmt.Fprintf(stdout, "%d events in %s, %.0f virtual seconds per second of one core\n",
-		events, time.Since(began).Round(time.Millisecond), total.virtual.Seconds()/max(busy, 1).Seconds())
+	total.print(stdout, o, o.Nodes)
+	if o.Details {
+		fmt.Fprintf(stdout, "%d events in %s, %.0f virtual seconds per second of one core\n",
+			events, time.Since(began).Round(time.Millisecond), total.virtual.Seconds()/max(busy, 1).Seconds())
+	}
+	printWayToBrowser(stdout, o, shownSeed(o, first))
 	fmt.Fprintf(stdout, "%d passed, %d failed\n", passed, failed)
 	if failed > 0 {
 		return 1

@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -41,16 +42,34 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 	if !o.writesRun() {
 		return nil
 	}
-	seed := o.From
-	if failed != nil {
-		seed = failed.seed
-	}
+	seed := shownSeed(o, failed)
 	result, recorded := runPlan(o, o.planOf(seed))
 	if err := writeRun(o, result, recorded, stdout); err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout, "wrote the run of seed %d; use --seed to choose another seed\n", seed)
 	return nil
+}
+
+// shownSeed returns the seed that stands for a sweep. failed is its first failure, or nil.
+func shownSeed(o *Options, failed *outcome) uint64 {
+	if failed != nil {
+		return failed.seed
+	}
+	return o.From
+}
+
+// printWayToBrowser names the page that shows a seed, or else the command that writes such a page.
+func printWayToBrowser(w io.Writer, o *Options, seed uint64) {
+	if o.HTML != "" {
+		fmt.Fprintf(w, "To see the run in your browser, open %s.\n", o.HTML)
+		return
+	}
+
+	// After `make sim`, weir is not on the PATH.
+	program := shellWord(cmp.Or(o.Program, "weir"))
+	arguments := strings.TrimPrefix(command(o, seed), "weir ")
+	fmt.Fprintf(w, "To see a run in your browser: %s %s --html run.html\n", program, arguments)
 }
 
 // writeRun writes the files that are asked for.

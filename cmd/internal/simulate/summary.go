@@ -178,7 +178,23 @@ func (s *summary) printVerdict(w io.Writer) {
 	}
 }
 
-func (s *summary) print(w io.Writer) {
+// print writes the summary in the form that the options ask for. servers is the size of the cluster.
+func (s *summary) print(w io.Writer, o *Options, servers int) {
+	if o.Details {
+		s.printDetails(w)
+		return
+	}
+
+	fmt.Fprintf(w, "Simulated %s for %s of virtual time, with %s.\n",
+		counted(servers, "server"), s.virtual.Round(time.Second), counted(s.operations, "client operation"))
+	s.printVerdict(w)
+	// The sentence does not depend on the counts, because only the anomalies with a name are counted.
+	fmt.Fprintln(w, "The checks tolerate some results, such as a request that fails while its server is down;")
+	fmt.Fprintln(w, "docs/internals/tolerated-anomalies.md says why, and --details shows the counts.")
+}
+
+// printDetails writes the verdict with all counts.
+func (s *summary) printDetails(w io.Writer) {
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(w, "  %-20s %s\n", name, fmt.Sprintf(format, args...))
 	}

@@ -50,7 +50,7 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	total.add(calm)
 	total.add(troubled)
 	var out strings.Builder
-	total.print(&out)
+	total.printDetails(&out)
 	for _, want := range []string{
 		`^No violation was found in 2 runs with 5 faults.\nChecked: linearizability, durability, the safety of Raft, timely answers.\n`,
 		`\nSimulated \w+ of virtual time in 2 runs:\n`,
@@ -73,7 +73,7 @@ func TestSummaryLeadsWithItsFailures(t *testing.T) {
 	total.add(&summary{runs: 1})
 
 	var out strings.Builder
-	total.print(&out)
+	total.printDetails(&out)
 	if want := "Violations were found in 1 of 2 runs.\nChecked: deliveries.\n"; !strings.HasPrefix(out.String(), want) {
 		t.Errorf("the summary does not begin with %q:\n%s", want, &out)
 	}
@@ -87,7 +87,7 @@ func TestSummaryNamesExcusesAndChecksThatWereSwitchedOff(t *testing.T) {
 	total.add(summaryOf(t, p))
 
 	var out strings.Builder
-	total.print(&out)
+	total.printDetails(&out)
 	if want := "\n    histories-after-blackout 2, invariants-after-blackout 2\n"; !strings.HasSuffix(out.String(), want) {
 		t.Errorf("the summary does not end with %q:\n%s", want, &out)
 	}
@@ -106,7 +106,7 @@ func TestSummaryCountsTheFaultsThatFollowedATrigger(t *testing.T) {
 	))
 
 	var out strings.Builder
-	s.print(&out)
+	s.printDetails(&out)
 	if want := "2, of which 1 followed a trigger\n    kill -9 1, power failure 1\n"; !strings.Contains(out.String(), want) {
 		t.Errorf("the summary lacks %q:\n%s", want, &out)
 	}
@@ -137,5 +137,28 @@ func TestSummaryIncludesTheSitesOfAScenario(t *testing.T) {
 func TestProgressLineEstimatesTheRemainingTime(t *testing.T) {
 	if got, want := progressLine(20, 1, 500, 10*time.Second), "20 of 500 seeds, 1 failed, 120 seeds/min, about 4m0s left"; got != want {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestSweepEndsWithAShortSummaryUnlessDetailsAreAskedFor(t *testing.T) {
+	o := Options{Seeds: 1, From: 2, Swarm: true, Program: "bin/weir"}
+	var short, detailed strings.Builder
+	Main(o, &short)
+	o.Details = true
+	Main(o, &detailed)
+
+	want := regexp.MustCompile(`^Simulated 1 server for \w+ of virtual time, with \d+ client operations.
+No violation was found in 1 run with .*
+Checked: .*
+The checks tolerate .*
+docs/internals/tolerated-anomalies.md says why, and --details .*
+To see a run in your browser: bin/weir sim --replay 2 --html run.html
+1 passed, 0 failed
+$`)
+	if !want.MatchString(short.String()) {
+		t.Errorf("the summary is:\n%s", &short)
+	}
+	if text := detailed.String(); !strings.Contains(text, "\n  checks switched off ") || !strings.HasSuffix(text, "\n1 passed, 0 failed\n") {
+		t.Errorf("with --details, the summary is:\n%s", text)
 	}
 }
