@@ -49,15 +49,18 @@ func TestReadmeShowsWhatItsCommandsPrint(t *testing.T) {
 	root := must(filepath.Abs("../.."))(t)
 
 	for _, shown := range readCommands(t, "../../README.md") {
+		if usesNatsTool(shown.command) || strings.HasPrefix(shown.command, "make bin/tools/nats ") {
+			continue // make manual builds the tool, and runs TestManualReadmeStoresAMessage
+		}
 		t.Run(shown.command, func(t *testing.T) {
 			switch shown.command {
-			case "bin/weir sim --plant skips-fsync --shrink":
+			case "weir sim --plant skips-fsync --shrink":
 				expectShownLines(t, "weir sim --plant skips-fsync --shrink --dir .", shown.output)
 			case "make sim":
 				expectShownLines(t, "weir sim --nodes 3 --seeds 2", shown.output)
 			case "make properties":
 				expectPropertiesAreRun(t, root, shown.output)
-			case "bin/weir check --server nats://localhost:4222 --duration 5s":
+			case "weir check --server localhost:4222 --duration 5s":
 				soak.Only(t, soak.Timing)
 				expectShownLines(t, "weir check --duration 2s --server "+startServer(t, t.TempDir()).url, shown.output)
 			case "make power-cut":
@@ -72,6 +75,22 @@ func TestReadmeShowsWhatItsCommandsPrint(t *testing.T) {
 				t.Error("nothing checks the output of this command; add it to this test")
 			}
 		})
+	}
+}
+
+func usesNatsTool(command string) bool { return strings.HasPrefix(command, "nats ") }
+
+func TestManualReadmeStoresAMessage(t *testing.T) {
+	soak.Only(t, soak.Machine)
+	if _, err := exec.LookPath("nats"); err != nil {
+		t.Skip("the nats tool is not installed; run make manual")
+	}
+
+	url := startServer(t, t.TempDir()).url
+	for _, shown := range readCommands(t, "../../README.md") {
+		if usesNatsTool(shown.command) {
+			expectShownLines(t, shown.command+" --server "+url, shown.output)
+		}
 	}
 }
 
