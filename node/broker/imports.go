@@ -48,7 +48,9 @@ func (b *Broker) Reshare(shared []exports.Account) {
 // ReshareSome is like Reshare, but leaves alone the accounts that are not listed. With an account whose exports or mappings change, all its
 // importers must be listed.
 func (b *Broker) ReshareSome(shared []exports.Account) {
+	reimported := map[*subs.Table]string{}
 	for _, a := range b.setShared(shared) {
+		reimported[a.routes] = a.name
 		a.countImportedHomes(-1)
 		listened := a.unimport()
 
@@ -63,6 +65,7 @@ func (b *Broker) ReshareSome(shared []exports.Account) {
 		a.eachSubscription(a.routes.Reimport)
 		a.countImportedHomes(1)
 	}
+	b.services.EndWithdrawn(reimported)
 }
 
 // setShared records what accounts share, and applies their mappings. It returns those whose imports have to be set up again.

@@ -5,7 +5,7 @@ import "time"
 // activationCheckInterval is how often activation tokens are checked. Their expiry has a resolution of one second.
 const activationCheckInterval = time.Second
 
-// expireActivations begins and ends imports with their activation tokens, until end is closed.
+// expireActivations begins and ends imports with their activation tokens and their accounts, until end is closed.
 func (p *process) expireActivations(end <-chan struct{}) {
 	ticker := time.NewTicker(activationCheckInterval)
 	defer ticker.Stop()

@@ -80,3 +80,32 @@ func TestImportLastsAsLongAsItsToken(t *testing.T) {
 		}
 	}
 }
+
+func TestImportEndsWithEitherAccountAndReturnsWithItsRenewal(t *testing.T) {
+	for _, expiring := range []string{"EXPORTER", "IMPORTER"} {
+		sign := func(name string, expires int64) []*auth.Account {
+			c := jwt.NewAccountClaims(name)
+			c.Expires = expires
+			c.Exports.Add(&jwt.Export{Subject: jwt.Subject(name), Type: jwt.Service})
+			if from := map[string]string{"IMPORTER": "EXPORTER", "EXPORTER": "THIRD"}[name]; from != "" {
+				c.Imports.Add(&jwt.Import{Subject: jwt.Subject(from), Type: jwt.Service, Account: from})
+			}
+			return []*auth.Account{{Claims: c}}
+		}
+		g, _, _ := Graph{}.Update(slices.Concat(sign("EXPORTER", 0), sign("IMPORTER", 0)), nil, 0)
+		g, _, _ = g.Update(sign(expiring, 2), nil, 0)
+
+		for second, want := range []int{1, 1, 0, 0, 1, 0} {
+			wall := int64(second) * 1e9
+			if second == 4 {
+				g, _, _ = g.Update(sign(expiring, 5), nil, wall)
+			}
+			// Another update that comes first must not make the graph forget what is due.
+			g, _, _ = g.Update(sign("THIRD", 0), nil, wall)
+			g, _, _ = g.Update(g.Due(wall), nil, wall)
+			if got := len(Find(g.All(), "IMPORTER").Imports); got != want || g.Due(wall) != nil {
+				t.Errorf("%s, second %d: %d imports, want %d; still due: %v", expiring, second, got, want, g.Due(wall))
+			}
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 
 	"weir/model/jsapi"
 	"weir/node/broker/msgtrace"
@@ -38,6 +39,10 @@ type response struct {
 	subject  string
 	reply    []byte
 	usedAt   int64 // monotonic
+	// asked is the subject, in the importing account, of the request that began the exchange.
+	asked []byte
+	// withdrawn says that no import permits that request any more; see EndWithdrawn.
+	withdrawn bool
 	// measured is the latency measurement until the first response; nil if the request is not sampled.
 	measured *measurement
 	element  *list.Element // of service.open
@@ -62,7 +67,7 @@ func (s *Services) listen(t *subs.Table) {
 }
 
 // expect opens a return path from one account to a reply subject in the other.
-func (v *service) expect(from, to *subs.Table, reply []byte) *response {
+func (v *service) expect(from, to *subs.Table, reply, asked []byte) *response {
 	s := v.owner
 	now := s.step.Mono
 	v.expire(now)
@@ -72,7 +77,9 @@ func (v *service) expect(from, to *subs.Table, reply []byte) *response {
 		}
 		v.forget(v.oldest())
 	}
-	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, reply: bytes.Clone(reply), usedAt: now}
+	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, usedAt: now}
+	both := slices.Concat(reply, asked) // one allocation
+	r.reply, r.asked = slices.Clip(both[:len(reply)]), both[len(reply):]
 	tail := fastBatchTail(reply)
 	if tail != "" {
 		r.kind = Streamed // one message can get several answers, such as a gap and the end of the batch
@@ -193,9 +200,14 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
 	}
 	var next *response
-	if len(m.Reply) > 0 && !bytes.HasPrefix(m.Reply, ackPrefix) {
+	ofConsumer := bytes.HasPrefix(m.Reply, ackPrefix)
+	switch {
+	case len(m.Reply) == 0 || ofConsumer:
+	case r.withdrawn:
+		back.Reply = nil // or the two accounts could go on answering each other
+	default:
 		// The response is itself a request, and needs a return path in the other direction.
-		next = v.expect(r.to, r.from, m.Reply)
+		next = v.expect(r.to, r.from, m.Reply, r.asked)
 		back.Reply = []byte(next.subject)
 	}
 	measured := r.measured
@@ -212,7 +224,10 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	switch {
 	case !delivered, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
 		v.forget(r)
-	case in.owner.pending[r.subject] == r:
+	case r.withdrawn && ofConsumer:
+		// A mapping or a further import has hidden from EndWithdrawn that the request is a pull.
+		v.forget(r)
+	case !r.withdrawn && in.owner.pending[r.subject] == r:
 		r.usedAt = now
 		v.open.MoveToBack(r.element)
 	}

@@ -138,7 +138,8 @@ func (a *account) roleOf(c *credentials) role {
 // importsFrom reports whether the account's import of a channel is in force.
 func (a *account) importsFrom(exporter *account, channel int, now int64) bool {
 	e, i := exporter.exports[channel], a.imports[channel]
-	if a.deleted || exporter.deleted || e.removed || i.removed {
+	ended := a.deleted || exporter.deleted || expired(a.expires, now) || expired(exporter.expires, now)
+	if ended || e.removed || i.removed {
 		return false
 	}
 

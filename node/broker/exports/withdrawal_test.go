@@ -1,0 +1,73 @@
+package exports
+
+import (
+	"testing"
+
+	"weir/model/subject"
+	"weir/node/broker/subs"
+)
+
+// reimport replaces the imports as a reload does, with one from the given account.
+func (s *stage) reimport(from *subs.Table, there, here string) {
+	names, err := subject.NewRenaming(there, here)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.services.Unimport(s.asks)
+	s.services.Import(s.asks, names, false, Provider{Routes: from, Export: Export{Kind: Service, Responses: Streamed, ThresholdNanos: 4}})
+	s.services.EndWithdrawn(map[*subs.Table]string{s.asks: "ASKS"})
+}
+
+func TestResponsesLastAsLongAsTheRequestIsPermitted(t *testing.T) {
+	const responses = 10
+	for _, request := range []struct {
+		name, prefix, reply string
+		afterWithdrawal     int
+	}{
+		{name: "request", prefix: "help.", afterWithdrawal: 3},
+		{name: "conversation", prefix: "help.", reply: "more", afterWithdrawal: 3},
+		{name: "pull", prefix: "$JS.API.CONSUMER.MSG.NEXT.S.", reply: "$JS.ACK.S.me.1"},
+		{name: "pull in a domain", prefix: "$JS.hub.API.CONSUMER.MSG.NEXT.S.", reply: "$JS.ACK.S.me.1"},
+		{name: "pull under another name", prefix: "next.", reply: "$JS.ACK.S.me.1", afterWithdrawal: 1},
+	} {
+		for _, change := range []struct {
+			name, there, here       string
+			otherAccount, withdraws bool
+		}{
+			{name: "unchanged", there: "*", here: "ask.*"},
+			{name: "renamed", there: "*", here: "call.*"},
+			{name: "widened", there: ">", here: "ask.>"},
+			{name: "narrowed to the request", there: "me", here: "ask.me"},
+			{name: "narrowed to another request", there: "you", here: "ask.me", withdraws: true},
+			{name: "from another account", there: "*", here: "ask.*", otherAccount: true, withdraws: true},
+		} {
+			t.Run(request.name+", "+change.name, func(t *testing.T) {
+				s := newStage(t, Export{})
+				s.reimport(s.serves, request.prefix+"*", "ask.*")
+				var path string
+				s.listen(s.serves, request.prefix+"me", func(m *subs.Message) { path = string(m.Reply) })
+				client := s.listen(s.asks, "inbox", nil)
+				publish(s.asks, "ask.me", "inbox", "")
+
+				s.reimport(s.serves, request.prefix+"*", "ask.*") // the request is older than the import that is changed
+				from := s.serves
+				if change.otherAccount {
+					from = subs.NewTable(s.random)
+				}
+				s.reimport(from, request.prefix+change.there, change.here)
+				for range responses {
+					s.step.Mono++
+					publish(s.serves, path, request.reply, "")
+				}
+
+				want := responses
+				if change.withdraws {
+					want = request.afterWithdrawal
+				}
+				if open := len(s.services.pending); len(client.got) != want || (open == 0) != change.withdraws {
+					t.Errorf("%d responses, want %d; %d return paths are open", len(client.got), want, open)
+				}
+			})
+		}
+	}
+}
