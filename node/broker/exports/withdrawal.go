@@ -22,7 +22,7 @@ func (s *Services) EndWithdrawn(importers map[*subs.Table]string) {
 			continue
 		}
 		if count := v.endWithdrawn(); count > 0 {
-			s.step.Log(event.Warn, fmt.Sprintf("Account %.256q has lost its import of %.256q from account %.256q (open requests: %d). "+
+			s.step.Log(event.Info, fmt.Sprintf("Account %.256q has lost its import of %.256q from account %.256q (open requests: %d). "+
 				"Pull requests end now, and other requests at the response threshold. If that is not intended, restore the export and the import",
 				importer, v.names.There(), v.Account, count))
 		}
