@@ -168,7 +168,8 @@ type file struct {
 	sections   places
 	live       int64 // bytes of the frames of the sections
 
-	unconfirmed bool // the last update may not be durable; see confirm.go
+	unconfirmed bool  // the last update may not be durable; see confirm.go
+	doubted     int64 // if above end, the pages up to here are in doubt; see vfs.Confirm
 }
 
 // parse reads a checkpoint file of a group. loaded, if not nil, receives its sections.
@@ -230,7 +231,7 @@ func parse(r *reader, group ident.Group, generation uint64, loaded *contents) (f
 	if later, ok := findLater(r, &f); ok {
 		return file{}, fmt.Errorf("bad bytes between offset %d and the update at %d: %w", f.end, later, ErrCorrupt)
 	}
-	f.torn = r.usedEnd(f.end)
+	f.torn = r.size // zeros count too, because the device may lack them
 	f.unconfirmed = f.last.number > 1
 	return f, nil
 }

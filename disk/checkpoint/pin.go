@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -89,7 +90,18 @@ func (s *Store) Section(id uint64) ([]byte, error) {
 func (s *Store) Verify() error { return s.verify(s.fs) }
 
 // Scrub is Verify past the cache of the operating system.
-func (s *Store) Scrub() error { return s.verify(deviceFS{s.fs}) }
+func (s *Store) Scrub() error {
+	err := s.verify(deviceFS{s.fs})
+	if err == nil || !s.unconfirmed {
+		return err
+	}
+
+	// That the device lacks an update in doubt is no damage.
+	if failure := s.confirm(); failure != nil {
+		return cmp.Or(s.Verify(), failure)
+	}
+	return s.verify(deviceFS{s.fs})
+}
 
 // deviceFS opens files whose reads go to the device.
 type deviceFS struct{ vfs.FS }

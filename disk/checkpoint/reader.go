@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 
@@ -91,16 +90,4 @@ func (r *reader) find(key *record.Key, off int64) (int64, bool) {
 		}
 		off += int64(len(data)-record.HeaderBytes) / record.Align * record.Align // a header may begin in this piece and end in the next
 	}
-}
-
-// usedEnd returns the offset after the last byte that is not zero, or off if there is none from there on.
-func (r *reader) usedEnd(off int64) int64 {
-	end := off
-	for data := r.from(off, 1); len(data) > 0; data = r.from(off, 1) {
-		if used := len(bytes.TrimRight(data, "\x00")); used > 0 {
-			end = off + int64(used)
-		}
-		off += int64(len(data))
-	}
-	return end
 }

@@ -151,7 +151,11 @@ func (s *Store) write(u *Update) error {
 	}
 	w := writer{f: s.f, generation: s.generation, key: s.key, bufAt: s.end, buf: s.buf[:0]}
 	c := commit{number: s.last.number + 1, start: s.end}
-	if err := w.update(u, &c); err != nil {
+	err := w.update(u, &c)
+	if err == nil && s.end < s.doubted {
+		err = s.confirmUpdate(s.end, w.bufAt)
+	}
+	if err != nil {
 		s.torn = w.at(len(w.buf))
 		return fmt.Errorf("append to checkpoint %d: %w", s.generation, err)
 	}
@@ -196,6 +200,7 @@ func (s *Store) zeroTornTail() error {
 		err = s.f.Sync()
 	}
 	if err == nil {
+		s.doubted = max(s.doubted, end)
 		s.torn = 0
 	}
 	return err

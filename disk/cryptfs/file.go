@@ -218,3 +218,12 @@ func (f *file) StartWriteback(off, size int64) {
 	end := cellAt(off+size-1) + 1
 	vfs.StartWriteback(f.File, first*CellBytes, (end-first)*CellBytes)
 }
+
+// Evict implements vfs.Evicter for the cells that lie wholly in the range.
+func (f *file) Evict(from, to int64) {
+	first := cellAt(from)
+	if cellStart(first) < from {
+		first++
+	}
+	vfs.Evict(f.File, first*CellBytes, cellAt(to)*CellBytes)
+}

@@ -1,15 +1,28 @@
 package memfs
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 
 	"weir/disk/vfs"
 )
 
-// ReadDeviceAt implements vfs.DeviceReader. It differs from ReadAt only for sectors with RotBehindCache.
+// ReadDeviceAt implements vfs.DeviceReader. It begins with a writeback of the unsynced writes, which the rules for Sync can fail.
 func (h *handle) ReadDeviceAt(p []byte, off int64) (int, error) {
 	n, err := h.ReadAt(p, off)
+	if n > 0 && len(h.c.writes) > 0 {
+		failure := h.fs.applyRules(Op{Kind: OpSync, Number: h.fs.ops, Name: h.name})
+		if failure != nil && !errors.Is(failure, errLie) {
+			h.fs.failWriteback(h.c, h.fs.aftermath)
+			h.c.unreported = failure
+			clear(p[:n])
+			return 0, failure
+		}
+	}
+	if n > 0 && h.c.syncFailed {
+		copy(p[:n], h.c.onDevice()[off:])
+	}
 	if n == 0 || len(h.c.badOnDevice) == 0 {
 		return n, err
 	}

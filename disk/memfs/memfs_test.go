@@ -219,6 +219,10 @@ func TestFullDiskWritesAPartAndRecovers(t *testing.T) {
 		t.Fatalf("overwriting on a full disk: %v", err)
 	}
 	must(t, f.Remove("x"))
+	if f.Used() == 0 {
+		t.Error("a removed file has given up its space although it is open")
+	}
+	must(t, h.Close())
 	if free, err := f.Free(); free != 1024 || err != nil {
 		t.Fatalf("free %d, %v", free, err)
 	}

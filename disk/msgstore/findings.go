@@ -50,8 +50,8 @@ func (f *Files) stillAgreed(now basis) *block {
 	return nil
 }
 
-// Distrust has a block verified again, because a read of it has failed.
-func (f *Files) Distrust(id BlockID) {
+// distrust has a block verified again, because a read of it has failed.
+func (f *Files) distrust(id BlockID) {
 	if !f.findings[id].damaged {
 		delete(f.findings, id)
 	}

@@ -86,6 +86,7 @@ func (f *Files) Hollow(id BlockID, needed Extent) error {
 	case needed.footer <= hollowFrom:
 		return nil
 	}
+	delete(f.overwrites, id) // its messages are no longer needed
 	if f.unerased(id) {
 		if err := f.shred(id, blockHeaderBytes, needed.footer); err != nil {
 			return err

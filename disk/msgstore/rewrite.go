@@ -40,9 +40,9 @@ func (f *Files) readAndWalk(c *catalog, visit func(*stored)) error {
 		err = f.walk(c, data, visit)
 	}
 	if err != nil {
-		f.Distrust(c.ID)
+		return f.ReadFailed(c.ID, err)
 	}
-	return err
+	return nil
 }
 
 // measure finds the usage of cold blocks. It leaves out those that it cannot read: reporting damage is the business of Scrub.

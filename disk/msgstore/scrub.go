@@ -50,9 +50,13 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 }
 
 // Scrub verifies the messages that were live when the request was made, as the device has them. If any are damaged, the error wraps
-// ErrCorrupt and gives the first one and their number.
+// ErrCorrupt and gives the first one and their number. A block whose write has failed is not verified; see ErrUnwritten.
 func (f *Files) Scrub(s *Scrub) error {
 	if err := f.flush(); err != nil {
+		return err
+	}
+	// After a failed write the device may lack messages that the log still has. That is no damage, and Confirm writes them from the cache.
+	if err := f.writeFailure(s.Block); err != nil {
 		return err
 	}
 	file, err := f.file(s.Block)
@@ -60,11 +64,7 @@ func (f *Files) Scrub(s *Scrub) error {
 		return missing(s.Block, err)
 	}
 
-	// After a failed sync the device may lack messages that the log still has. That is no damage, and Confirm writes them from the cache.
-	if !f.unconfirmed[s.Block] {
-		file = vfs.FromDevice(file)
-	}
-	err = f.verifyFile(file, s)
+	err = f.verifyFile(vfs.FromDevice(file), s)
 	switch {
 	case errors.Is(err, ErrCorrupt):
 		f.noteDamaged(s.Block) // a repair reads through the cache, where the block may still be intact

@@ -16,6 +16,9 @@ var (
 	deviceErrors = append([]syscall.Errno{unix.EIO}, corruptionErrors...)
 )
 
+// exhaustedErrors are those of an open that lacks descriptors or memory.
+var exhaustedErrors = []syscall.Errno{unix.EMFILE, unix.ENFILE, unix.ENOMEM}
+
 // cannotSync reports whether an error means that syncing the directory is unsupported or not permitted, as opposed to failed.
 func cannotSync(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, unix.EROFS) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTSUP)
@@ -53,7 +56,7 @@ func rename(from, to string) error { return os.Rename(from, to) }
 func syncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
-		return err
+		return markExhausted(err)
 	}
 	return errors.Join(d.Sync(), d.Close())
 }

@@ -2,7 +2,8 @@ package vfs
 
 // DeviceReader is a File that can be read past the cache of the operating system. A cached copy hides that the device has lost the data.
 type DeviceReader interface {
-	// ReadDeviceAt is ReadAt, but takes the bytes from the device as far as the system allows. It sees all earlier writes, synced or not.
+	// ReadDeviceAt is ReadAt, but takes the bytes from the device as far as the system allows. It first writes back what is unsynced.
+	// If that fails, so may the read, and the next Sync still reports the failure.
 	ReadDeviceAt(p []byte, off int64) (int, error)
 }
 

@@ -74,6 +74,7 @@ func (m *markFile) save(next mark) error {
 		return err
 	}
 	if err := m.f.Sync(); err != nil {
+		vfs.Evict(m.f, 0, vfs.EndOfFile) // the next attempt writes the same page
 		return err
 	}
 	m.last = next
@@ -83,6 +84,7 @@ func (m *markFile) save(next mark) error {
 // confirm makes the newest slot durable, because the next one is written over the other. Its writer may have been killed before the sync, or
 // the sync may have failed.
 func (m *markFile) confirm(newest mark) error {
+	vfs.Evict(m.f, 0, vfs.EndOfFile)
 	if newest.number > 0 {
 		// A full disk must not prevent a start, and an older mark is still true.
 		if err := m.save(newest); !vfs.Retriable(err) {

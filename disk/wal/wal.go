@@ -64,6 +64,7 @@ import (
 	"errors"
 
 	"weir/disk/record"
+	"weir/disk/vfs"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -156,6 +157,15 @@ var ErrTooLarge = errors.New("append is too large")
 // ErrDamaged means that a write goes to a group whose log is damaged and is neither a reset nor a drop. The log is
 // unchanged.
 var ErrDamaged = errors.New("the log of the group is damaged")
+
+// ErrSync means that a sync of appended data has failed. That poisons the log, even if the cause was only a lack of space.
+var ErrSync = errors.New("sync segment")
+
+// Passing reports whether an append has failed for a shortage, and can be repeated when that shortage is over.
+func Passing(err error) bool {
+	shortage := errors.Is(err, vfs.ErrNoSpace) || errors.Is(err, vfs.ErrExhausted)
+	return shortage && !errors.Is(err, ErrSync)
+}
 
 // ErrClosed means that the log was closed.
 var ErrClosed = errors.New("the write-ahead log is closed")

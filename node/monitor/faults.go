@@ -25,6 +25,9 @@ type fault struct {
 const catalogRemedy = "Start a majority of the servers with their data directories, and check the routes between them. " +
 	"Until a majority of the servers runs, none can be removed or replaced. If their data is permanently lost, see weir help lost-majority."
 
+// ExhaustedAdvice is what to do if files cannot be opened. The server then waits as it does on a full disk, but freeing space would not help.
+const ExhaustedAdvice = "raise the limit on open files (ulimit -n) or free some memory, and the server resumes automatically"
+
 // runbooks names the page of the manual that has the steps to recover from a kind of problem.
 var runbooks = map[ProblemKind]string{
 	ProblemDamaged:  "corruption",
@@ -39,7 +42,7 @@ func Explained(kind ProblemKind, account, stream, text string) Problem {
 	p := Problem{Kind: kind, Account: account, Stream: stream, What: what}
 
 	switch {
-	case kind == ProblemDiskFull:
+	case kind == ProblemDiskFull && advice != ExhaustedAdvice:
 		p.Remedy = kind.Remedy()
 	case kind == ProblemLost:
 		p.Remedy = "If that data directory still exists, first save its messages with weir salvage DIR --to BACKUP. " +

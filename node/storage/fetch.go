@@ -48,7 +48,7 @@ func (s *Storage) fetch(op *event.Op, c *event.Completion) {
 	}
 	c.Message, c.Err = blocks.Read(op.Loc)
 	if c.Err != nil {
-		blocks.Distrust(op.Loc.Block)
+		c.Err = blocks.ReadFailed(op.Loc.Block, c.Err)
 	}
 }
 
@@ -73,7 +73,7 @@ func (s *shard) fetchAll(scratch *msgstore.Scratch, ops []event.Op, done []event
 	blocks := s.files(ops[0].Group).blocks
 	blocks.ReadEachWith(scratch, s.locs, func(m msgstore.Msg, err error) {
 		if err != nil {
-			blocks.Distrust(ops[0].Loc.Block)
+			err = blocks.ReadFailed(ops[0].Loc.Block, err)
 		}
 		done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Group: ops[0].Group, Message: m, Err: err})
 		ops = ops[1:]

@@ -30,7 +30,11 @@ func (s *Storage) logSpace() event.LogSpace {
 		return event.LogSpace{}
 	}
 	room := min(s.log.Room(), s.log.SegmentBytes()) // a large segment may be left from a time with more space for blocks
-	return event.LogSpace{Room: room, Reserve: s.log.ReserveBytes(), Files: s.log.FileBytes()}
+	space := event.LogSpace{Room: room, Reserve: s.log.ReserveBytes(), Files: s.log.FileBytes()}
+	if !s.headroom.lacking {
+		space.Exhausted = s.log.Exhausted()
+	}
+	return space
 }
 
 // noteAppended keeps up the log's room after an append with that much data.

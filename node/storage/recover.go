@@ -144,7 +144,7 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	aheadOfCompaction := state.Index > log.Compact
 	fromSnapshot := installNumber(state.Meta) != 0
 	if err == nil && (aheadOfCompaction || fromSnapshot) {
-		err = files.checkpoints.Sync()
+		state, err = syncCheckpoint(files.checkpoints, state, log.Compact)
 	}
 	if err == nil {
 		err = s.resumeInstall(log.ID, files, &state) // a crash may have interrupted the installation of a snapshot
@@ -186,6 +186,20 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 		g.Repairable = true
 	}
 	return g
+}
+
+// syncCheckpoint makes a loaded checkpoint durable. If the disk does not take its last update, the result is the checkpoint that the device
+// has. The log, which is compacted up to the given index, still has the entries since then.
+func syncCheckpoint(store *checkpoint.Store, loaded checkpoint.State, compacted uint64) (checkpoint.State, error) {
+	failure := store.Sync()
+	if failure == nil {
+		return loaded, nil
+	}
+	stored, err := store.LoadFromDevice()
+	if err != nil || stored.Index < compacted {
+		return loaded, failure
+	}
+	return stored, nil
 }
 
 // errInaccessible marks an error that says nothing about a group's data, such as a lack of permission or of file descriptors.

@@ -228,7 +228,7 @@ func TestScrubDoesNotTakeAFailedSyncForDamage(t *testing.T) {
 		l.index.StateFailed(nil)
 	}
 	cache.rotten = l.blockFile(1)
-	if err := scrub(); err != nil {
+	if err := scrub(); !errors.Is(err, msgstore.ErrUnwritten) || errors.Is(err, wal.ErrCorrupt) {
 		t.Errorf("before the block is written again, the scrub gives %v", err)
 	}
 

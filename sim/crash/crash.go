@@ -245,7 +245,10 @@ func (e *enumerator) crashes(fs *memfs.FS, op memfs.Op, l *ledger) {
 func (e *enumerator) failSync(fs *memfs.FS, op memfs.Op, l *ledger) {
 	key := memfs.Hash(l.seed, "failed sync", op.Number)
 	image := fs.Crash(memfs.KeepAll, key)
-	image.FailWriteback()
+	aftermath := memfs.DrawAftermath(key)
+	image.FailWriteback(dir+"/groups", aftermath, nil)
+	image.FailWriteback("", aftermath&^memfs.Pinned, nil) // the log relies on eviction for the space behind its end
+	image = image.Crash(memfs.KeepAll, key)
 	e.report.Images++
 
 	if err := e.recover(image, l.clone(), key, true); err != nil {

@@ -1,12 +1,15 @@
 package collector
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"weir/disk/msgstore"
 	"weir/disk/vfs"
+	"weir/node/monitor"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -18,6 +21,8 @@ func (j *JetStream) trouble() string {
 	switch {
 	case j.Failed != nil:
 		return j.Failed.Error() + "; writes are rejected until the server is restarted on a healthy disk"
+	case errors.Is(cmp.Or(j.Full, j.Short), vfs.ErrExhausted):
+		return cmp.Or(j.Full, j.Short).Error() + "; " + monitor.ExhaustedAdvice
 	case j.Full != nil:
 		return j.Full.Error() + "; writes are rejected until disk space is freed, and then resume automatically"
 	case j.Short != nil:
@@ -42,7 +47,23 @@ func (v *Collector) notServed(g *Group) string {
 	case v.env.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
 		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
 	}
-	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or " + salvage
+	return g.Damaged.Error() + "; its data is left untouched and no other server has it: " + restartFirst(g.Damaged) +
+		"restore the data directory from a copy, or " + salvage
+}
+
+// restartFirst precedes advice that gives up data. After an error of the disk, as opposed to wrong bytes, the data may well be intact.
+func restartFirst(err error) string {
+	if errors.Is(err, vfs.ErrIO) {
+		return "fix the disk and restart the server, and only if that does not help, "
+	}
+	return ""
+}
+
+// failedWithoutDamage reports whether ReadFailed is due to a failed write or open, which has harmed nothing durable.
+func (g *Group) failedWithoutDamage() bool {
+	err := g.ReadFailed
+	failedWrite := errors.Is(err, vfs.ErrIO) && !errors.Is(err, msgstore.ErrCorrupt) // a failed read has both
+	return !g.Repairing && (failedWrite || errors.Is(err, msgstore.ErrUnwritten) || errors.Is(err, vfs.ErrExhausted))
 }
 
 // damage describes the stream's local damage, or returns "".
@@ -50,17 +71,22 @@ func (g *Group) damage() string {
 	switch {
 	case g.Contradicted != nil:
 		return g.Contradicted.Error() + "; compare what clients read through each server, or restore the stream"
-	case g.ReadFailed == nil:
+	case g.ReadFailed == nil || g.failedWithoutDamage():
 		return ""
 	case g.Repairing:
 		return g.ReadFailed.Error() + "; it is being fetched from the other servers"
 	}
-	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the damaged messages, or " + salvage
+	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: " + restartFirst(g.ReadFailed) +
+		"delete or purge the damaged messages, or " + salvage
 }
 
 // unsaved is why the group's newest checkpoint could not be written, "" when it could.
 func (g *Group) unsaved() string {
 	switch {
+	case g.failedWithoutDamage() && errors.Is(g.ReadFailed, vfs.ErrExhausted):
+		return g.ReadFailed.Error() + "; " + monitor.ExhaustedAdvice
+	case g.failedWithoutDamage():
+		return g.ReadFailed.Error() + "; no data is lost: fix the disk, and restart the server if this error stays"
 	case g.SaveFailed == nil:
 		return ""
 	case g.lacksSpace():

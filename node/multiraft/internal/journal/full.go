@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"weir/disk/vfs"
+	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/internal/step"
 )
@@ -21,7 +22,7 @@ const (
 // Failure returns the error that has permanently stopped the log, or nil.
 func (j *Journal) Failure() error { return j.failure }
 
-// Full returns the out-of-space error that currently blocks the log, or nil.
+// Full returns the lack of space or of file descriptors that currently blocks the log, or nil.
 func (j *Journal) Full() error { return j.full }
 
 // CanBuffer reports whether a follower can accept more entries, on disk or in the buffer.
@@ -32,7 +33,7 @@ func (j *Journal) failed(p persisting, err error) {
 	if j.failure != nil {
 		return
 	}
-	if errors.Is(err, vfs.ErrNoSpace) {
+	if wal.Passing(err) {
 		j.awaitSpace(p)
 		if j.full == nil {
 			j.noteFull(err)
@@ -58,7 +59,12 @@ func (j *Journal) awaitSpace(p persisting) {
 func (j *Journal) noteFull(err error) {
 	j.full = err
 	if j.fullNanos == 0 {
-		j.step.Log(event.Error, "The disk is full; JetStream rejects writes until space is freed: "+err.Error())
+		text := "The disk is full; JetStream rejects writes until space is freed: "
+		j.space.fullEnds = "Disk space recovered"
+		if errors.Is(err, vfs.ErrExhausted) {
+			text, j.space.fullEnds = exhaustedText, exhaustedEnds
+		}
+		j.step.Log(event.Error, text+err.Error())
 	}
 	j.fullNanos = min(max(2*j.fullNanos, j.electionNanos), retryElectionsMax*j.electionNanos)
 	j.step.Timers.Set(j.step.Mono+j.fullNanos, step.TimerAppendRetry, 0)
@@ -69,7 +75,7 @@ func (j *Journal) noteFull(err error) {
 func (j *Journal) noteSpace() {
 	if j.fullNanos != 0 && j.full == nil && len(j.stalled) == 0 {
 		j.fullNanos = 0
-		j.step.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
+		j.step.Log(event.Info, j.space.fullEnds+": JetStream accepts writes again")
 	}
 }
 

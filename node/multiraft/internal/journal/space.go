@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -42,6 +43,12 @@ const (
 // errShort is reported while the disk has space only for deletions.
 var errShort = errors.New("the disk is full: new messages are rejected, purges and deletes still work")
 
+// What the server logs when it runs out of file descriptors or memory, and when that is over.
+const (
+	exhaustedText = "The log cannot open a file; JetStream rejects new messages and keeps trying: "
+	exhaustedEnds = "The log can open files again"
+)
+
 // space is what the journal knows of the disk space.
 type space struct {
 	event.LogSpace
@@ -54,12 +61,15 @@ type space struct {
 	waiting    []func(*event.Completion)   // for that probe
 	probes     [][]func(*event.Completion) // those that wait for each probe under way, oldest first
 	quietUntil int64                       // monotonic time before which no further failure to reclaim segments is logged
+
+	// shortEnds and fullEnds begin the lines that will report the end of Short and of Full.
+	shortEnds, fullEnds string
 }
 
-// Short returns an error while the disk has space only for writes that free space, and nil otherwise.
+// Short returns an error while the disk has space only for writes that free space, or the log cannot open its next segment.
 func (j *Journal) Short() error {
 	if j.space.short {
-		return errShort
+		return cmp.Or(j.space.Exhausted, errShort)
 	}
 	return nil
 }
@@ -102,9 +112,16 @@ func (j *Journal) noteLeft(c *event.Completion) {
 	}
 	s.short = short
 	if !s.short {
-		j.step.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
+		j.step.Log(event.Info, s.shortEnds+": JetStream accepts messages again")
 		return
 	}
+	if s.Exhausted != nil {
+		s.shortEnds = exhaustedEnds
+		j.step.Log(event.Error, exhaustedText+s.Exhausted.Error())
+		j.env.Short()
+		return
+	}
+	s.shortEnds = "Disk space recovered"
 	s.shortUntil = j.step.Mono + int64(shortDwell)
 	j.step.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
 	j.env.Short()

@@ -1,0 +1,62 @@
+package wal
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"weir/disk/memfs"
+	"weir/disk/record"
+	"weir/disk/vfs"
+)
+
+// TestNoFailedSyncOrOpenLosesAnEntry fails each such call in turn. The log goes on if it can, or is restarted, and at last loses power.
+func TestNoFailedSyncOrOpenLosesAnEntry(t *testing.T) {
+	faults := []memfs.Fault{
+		{On: memfs.OpSync, Err: vfs.ErrNoSpace, Aftermath: memfs.Detached},
+		{On: memfs.OpSync, Err: vfs.ErrIO, Aftermath: memfs.Detached | memfs.Partial},
+		{On: memfs.OpOpen | memfs.OpCreate | memfs.OpSyncDir, Err: vfs.ErrExhausted},
+	}
+	for _, fault := range faults {
+		for _, lazy := range []bool{false, true} {
+			fault.From, fault.Times = 0, 1
+			for failed := appendThrough(t, fault, lazy); failed > 0; failed = appendThrough(t, fault, lazy) {
+				fault.From = failed + 1
+			}
+		}
+	}
+}
+
+// appendThrough returns the number of the call that the fault has failed, or 0.
+func appendThrough(t *testing.T, fault memfs.Fault, lazy bool) (failed uint64) {
+	options := Options{SegmentBytes: 2 * pageBytes, ReserveBytes: 2 * pageBytes, Lazy: lazy}
+	fs := memfs.New(memfs.Options{})
+	l, _, err := Open(fs, "wal", options)
+	must(t, err)
+	fs.Inject(fault)
+	fs.OnFailure(func(op memfs.Op) { failed = op.Number })
+
+	for index := uint64(1); index <= 12; index++ {
+		w := Write{Group: 1, Compact: index - 1, Entries: []Entry{{Term: 1, Index: index, Data: bytes.Repeat([]byte{1}, 3000)}}}
+		persist := func() error { return errors.Join(l.Append([]Write{w}), l.Sync()) }
+		if err := persist(); err != nil {
+			if !Passing(err) {
+				fs, options.Seed = fs.Crash(memfs.KeepAll, 0), record.Seed{1}
+				l, _, err = Open(fs, "wal", options)
+				must(t, err)
+			}
+			must(t, persist())
+		}
+
+		found, err := Scan(fs.Crash(memfs.LoseAll, 0), "wal", nil)
+		must(t, err)
+		if g := found.Groups; len(g) != 1 || len(g[0].Entries) != 1 || g[0].Entries[0].Index != index {
+			t.Fatalf("lazy %v, %v at call %d: entry %d is lost: %v", lazy, fault.Err, failed, index, found.Damaged)
+		}
+		for more := true; more; {
+			more, err = l.PrepareNext(pageBytes)
+			more = more && err == nil
+		}
+	}
+	return failed
+}
