@@ -119,6 +119,14 @@ func (v *Collector) leaderless(g *Group) string {
 	if len(away) <= (len(holders)-1)/2 {
 		return leaderUnknown
 	}
+	if len(holders) == 1 && !givenUp {
+		return fmt.Sprintf("%s, the only server that holds its data is unreachable (%s); start it again with its data directory, "+
+			"or if that is lost, %s", leaderUnknown, away[0], remedy(false))
+	}
+	if len(holders) == 1 {
+		return fmt.Sprintf("%s, the only server that held its data is unreachable (%s); a rescue has removed it permanently, so %s",
+			leaderUnknown, away[0], remedy(false))
+	}
 	first := "start them again with their data directories, or if those are lost,"
 	if givenUp {
 		first = "a rescue has removed them permanently, so"

@@ -9,10 +9,12 @@ import (
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"weir/model/jsapi"
 	"weir/node/monitor"
+	"weir/spec/browser"
 	"weir/spec/gate"
 )
 
@@ -89,8 +91,8 @@ const (
 func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 	gate.Only(t, "starts a browser")
 
-	const narrow, wide = 390, 1280
-	b := startBrowser(t)
+	const narrow, wide = browser.Phone, browser.Desktop
+	b := browser.Start(t)
 	console := badDay().console("n1")
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := "/" + strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/base"), "/")
@@ -102,9 +104,9 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 	}))
 	defer web.Close()
 
-	b.emulate(narrow, "dark")
-	b.open(web.URL + "/base#server?server=n3")
-	if text := b.run(readPage); !strings.Contains(text, "AWAY") {
+	b.Emulate(narrow, "dark")
+	b.Open(web.URL + "/base#server?server=n3")
+	if text := b.Run(readPage); !strings.Contains(text, "AWAY") {
 		t.Fatalf("an address that was sent on shows %s", text)
 	}
 
@@ -114,7 +116,7 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 	}{
 		{"overview", clickLink, "Overview", []string{
 			"1 problem", marked("what"), marked("remedy"), marked("command"), "for 1 h", "n1 7 behind", "n3 down", "All 10,003",
-			"n1 is draining, with 2 replicas left", "A rebalance has moved 3 replicas", "total 182/s", "−60 min",
+			"n1 is draining, with 2 replicas left", "A rebalance has moved 3 replicas", "total known 182/s", "−60 min",
 		}},
 		{"consumer", clickLink, marked("about"), []string{
 			"Not delivering: at max_ack_pending", "10 of 10", "ack_wait30 s", monitor.ShellWord(marked("worker")),
@@ -138,8 +140,8 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 		{"deleted", setAddress, "consumer?account=A&stream=S&consumer=c", []string{"No server describes this consumer"}},
 		{"unknown", setAddress, "constructor", []string{"no such page"}},
 	} {
-		b.run(step.action, step.argument)
-		text := b.run(readPage)
+		b.Run(step.action, step.argument)
+		text := b.Run(readPage)
 		for _, want := range step.shows {
 			if !strings.Contains(text, want) {
 				t.Errorf("the page %q lacks %s: %.3000s", step.page, want, text)
@@ -159,9 +161,58 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 		}
 		for _, width := range []int{wide, narrow} {
 			for _, scheme := range []string{"light", "dark"} {
-				b.emulate(width, scheme)
-				b.photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d-%s.png", step.page, width, scheme)))
+				b.Emulate(width, scheme)
+				b.Photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d-%s.png", step.page, width, scheme)))
 			}
 		}
 	}
+}
+
+func TestChromiumShowsAnOutage(t *testing.T) {
+	gate.Only(t, "starts a browser")
+
+	b := browser.Start(t)
+	console := outage().console("n2")
+	var dead atomic.Bool
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if dead.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		console.ServePath(w, r, r.URL.Path)
+	}))
+	defer web.Close()
+
+	b.Emulate(browser.Phone, "light")
+	b.Open(web.URL)
+	b.Run(readPage)
+	expect(t, "first heading", b.Run(`() => document.querySelector('h1, h2').textContent`), "2 of 3 streams are unavailable")
+	const lines = `() => [...document.querySelector('.plot').querySelectorAll('g:has(polyline)')]
+		.map(line => line.classList + (line.querySelector('.end') ? ' ends' : '')).join()`
+	expect(t, "lines", b.Run(lines), "colour0 ends,colour1,colour2")
+
+	expect(t, "consoles", b.Run(`() => String(document.querySelectorAll('td a[href^=http]').length)`), "2")
+
+	for _, page := range []struct{ address, shows string }{
+		{"consumers", "workerstream unavailable"},
+		{"consumers?stream=SOLO", "Consumersunknown"},
+		{"consumer?account=A&stream=ORDERS&consumer=worker", "The state of this consumer is unknown"},
+		{"stream?account=A&stream=SOLO", "list of consumers is unknown"},
+		{"flow", "list of consumers is unknown"},
+		{"connections", "The connections of n1 are unknown"},
+		{"server?server=n1", "Published by clientsunknown"},
+	} {
+		b.Run(setAddress, page.address)
+		if text := b.Run(readPage); !strings.Contains(text, page.shows) || strings.Contains(text, "There are none") {
+			t.Errorf("the page %s should say %q, and never none: %s", page.address, page.shows, text)
+		}
+	}
+
+	dead.Store(true)
+	b.Run(setAddress, "streams")
+	const links = `async () => {
+		while (!document.querySelector('main.stale')) await new Promise(wake => setTimeout(wake, 10));
+		return [...document.querySelectorAll('#outage a')].join();
+	}`
+	expect(t, "links to other consoles", b.Run(links), "http://192.0.2.1:8222/#streams")
 }

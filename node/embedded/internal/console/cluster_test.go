@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -31,6 +32,8 @@ type server struct {
 	// answer stands for the console at the other end of a route.
 	answer    func(request []byte) []byte
 	down      bool
+	release   string
+	http      monitor.HTTP
 	problems  []monitor.Problem
 	published uint64
 	// rest has the parts of a snapshot that do not follow from the cluster.
@@ -72,16 +75,16 @@ func addSource(s *monitor.Stream, source jsapi.StreamSourceInfo) {
 // record lets RecordEvery pass.
 func (c *cluster) record() {
 	c.clock = c.clock.Add(RecordEvery)
-	for _, s := range c.servers {
-		s.console.Record()
+	for _, name := range c.names {
+		c.console(name).Record()
 	}
 }
 
 func (s *server) Server() monitor.Server {
-	described := monitor.Server{Name: s.name, StartNanos: int64(*ago(time.Hour))}
+	described := monitor.Server{Name: s.name, StartNanos: int64(*ago(time.Hour)), HTTP: s.http}
 	for _, name := range s.cluster.names {
 		if name != s.name && !s.cluster.servers[name].down {
-			described.Routes = append(described.Routes, monitor.Route{RemoteID: name, RemoteName: name})
+			described.Routes = append(described.Routes, monitor.Route{RemoteID: name, RemoteName: name, IP: "192.0.2.1"})
 		}
 	}
 	return described
@@ -95,7 +98,9 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 	snapshot.NowNanos = int64(now)
 	snapshot.Tenants = []monitor.Tenant{{Name: c.account, Connections: 1, Published: s.published}}
 	for _, name := range c.names {
-		snapshot.Versions.Servers = append(snapshot.Versions.Servers, monitor.ServerVersions{Name: name, Offline: c.servers[name].down})
+		if member := c.servers[name]; want.Usage {
+			snapshot.Versions.Servers = append(snapshot.Versions.Servers, monitor.ServerVersions{Name: name, Offline: member.down, Release: member.release})
+		}
 	}
 
 	account := monitor.Account{Name: c.account, Limits: c.limits}
@@ -109,6 +114,8 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 		if leader == s.name {
 			account.Streams = append(account.Streams, *stream)
 			snapshot.Progress = append(snapshot.Progress, c.progress(stream)...)
+		} else if slices.ContainsFunc(info.Cluster.Replicas, func(p *jsapi.PeerInfo) bool { return p.Name == s.name }) {
+			account.Streams = append(account.Streams, monitor.Stream{Info: *info, Consumers: stream.Consumers})
 		}
 	}
 	snapshot.JetStream = &monitor.JetStream{Accounts: []monitor.Account{account}}

@@ -22,6 +22,8 @@ type Consumer struct {
 	Trouble    bool     `json:"trouble,omitempty"`
 	Filters    []string `json:"filters,omitempty"`
 	DeadLetter string   `json:"dead_letter,omitempty"`
+	// Unknown is set if the row has only names, because the stream has no leader.
+	Unknown bool `json:"unknown,omitempty"`
 
 	info   *jsapi.ConsumerInfo
 	stream *jsapi.StreamInfo

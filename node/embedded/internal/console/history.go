@@ -19,7 +19,7 @@ const pointsMax = 1 << 18
 type Plot struct {
 	Measure string `json:"measure"`
 	Server  string `json:"server"`
-	// Values are RecordEvery apart, the newest last.
+	// Values are RecordEvery apart, the newest last. Some may be unknownValue.
 	Values []float32 `json:"values"`
 }
 

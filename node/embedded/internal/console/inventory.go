@@ -25,6 +25,8 @@ type inventory struct {
 	streams   []Stream
 	places    map[object]int
 	consumers []Consumer
+	// unknownConsumers are those of the replicas here that have no leader.
+	unknownConsumers []Consumer
 }
 
 func (c *Console) takeInventory() *inventory {

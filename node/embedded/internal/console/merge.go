@@ -25,6 +25,8 @@ type state struct {
 	Next   *rank   `json:"next,omitempty"`
 	Detail *Detail `json:"detail,omitempty"`
 	Plots  []Plot  `json:"plots,omitempty"`
+
+	Availability Availability `json:"availability"`
 }
 
 // merge joins the reports of a cluster.
@@ -51,6 +53,8 @@ func merge(own *Report, others []*Report, s *selection) *state {
 
 	all.addAbsent(own.Members)
 	all.addProblems(reports, s)
+	all.addAvailability(reports)
+	all.addUnknownConsumers(own.unknownConsumers, s)
 	all.keepPage(s)
 	return all
 }

@@ -25,8 +25,12 @@ type Report struct {
 	Detail   *Detail `json:"detail,omitempty"`
 	Plots    []Plot  `json:"plots,omitempty"`
 
+	Availability Availability `json:"availability,omitzero"`
+
 	// placement is not sent: every server has the catalog.
 	placement *jsapi.PlacementReport
+	// unknownConsumers are not sent, or each replica would add them again.
+	unknownConsumers []Consumer
 }
 
 // Rows are one page of each list of a selection, and the number of rows on all pages.
@@ -89,11 +93,15 @@ func document(value any) json.RawMessage {
 
 // report returns this server's part of a page.
 func (c *Console) report(s *selection) *Report {
+	if s.View == newestView {
+		return c.newestValues()
+	}
+
 	v := c.inventory.get(c.env.Now, c.takeInventory)
 	problems := groupProblems(v.problems, s)
 	r := &Report{
 		Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement,
-		Problems: selectProblems(problems, s), ProblemsTotal: len(problems), PageRows: s.rows,
+		Problems: selectProblems(problems, s), ProblemsTotal: len(problems), PageRows: s.rows, Availability: v.availability(s),
 	}
 
 	switch s.View {
@@ -148,6 +156,16 @@ func (c *Console) report(s *selection) *Report {
 	return r
 }
 
+// newestValues answers newestView, without the cost of an inventory.
+func (c *Console) newestValues() *Report {
+	server := c.env.Source.Server()
+	plots := c.history.plots(object{}, server.Name)
+	for i, p := range plots {
+		plots[i].Values = p.Values[max(len(p.Values)-1, 0):]
+	}
+	return &Report{Server: Server{Name: server.Name, Console: listeningAt(server.HTTP)}, Plots: plots}
+}
+
 // addStreams adds those of the streams that no other server will report.
 func (r *Report) addStreams(streams []Stream, s *selection) {
 	own := make([]Stream, 0, len(streams))
@@ -167,4 +185,5 @@ func (r *Report) addStreams(streams []Stream, s *selection) {
 
 func (r *Report) addConsumers(v *inventory, s *selection) {
 	r.Consumers, r.ConsumersTotal, _ = page(v.consumers, s)
+	r.unknownConsumers = v.unknownConsumers
 }

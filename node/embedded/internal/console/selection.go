@@ -27,6 +27,8 @@ const (
 	accountView     view = "account"
 	streamView      view = "stream"
 	consumerView    view = "consumer"
+	// newestView is no page. It asks only for the last value of each plot of the server, and for its console's URL.
+	newestView view = "newest"
 )
 
 // rowsMax bounds the rows of a list on one page, and textBytesMax a filter or a text that a client has chosen.

@@ -30,6 +30,8 @@ type Server struct {
 	SyncNanos int64  `json:"sync_ns"`
 	// Started is 0 for a release whose reports have only streams and consumers.
 	Started jsapi.Time `json:"started,omitempty"`
+	// Console is the URL of its console, if it has one: in a Report where it listens, and on a page where a browser may reach it.
+	Console string `json:"console,omitempty"`
 }
 
 // serverCounters returns the figures that every snapshot has.
@@ -52,6 +54,7 @@ func describeServer(server *monitor.Server, snapshot *monitor.Snapshot, freeByte
 	s := serverCounters(snapshot)
 	s.Name, s.Release, s.Status = server.Name, server.Release, "ok"
 	s.Started, s.MemoryBytes, s.FreeBytes = jsapi.Time(server.StartNanos), server.MemoryBytes, -1
+	s.Console = listeningAt(server.HTTP)
 
 	j := snapshot.JetStream
 	if j == nil {

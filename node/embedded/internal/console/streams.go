@@ -102,6 +102,9 @@ func (v *inventory) addReplica(account string, s *monitor.Stream, h *history) {
 	}
 	r.Messages, r.Bytes, r.LastSeq = info.State.Msgs, info.State.Bytes, info.State.LastSeq
 	if !s.Led {
+		if r.leaderless() {
+			v.nameConsumers(r, s)
+		}
 		return
 	}
 

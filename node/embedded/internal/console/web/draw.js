@@ -15,6 +15,9 @@ export const link = (route, text, className = '') => html('a', {href: address(ro
 /** @type {(tone: Tone, text: string) => Element} */
 export const badge = (tone, text) => html('span', `badge ${tone}`, text);
 
+/** Stands in for a figure that no server could report. */
+export const unknown = () => html('span', 'soft', 'unknown');
+
 /** @param {...Child} children */
 export const note = (...children) => html('p', 'note', ...children);
 

@@ -4,6 +4,7 @@
 /** @import {State} from './state.js' */
 import {byId, fill, html} from './dom.js';
 import {badge, note} from './draw.js';
+import {noAnswer, outage} from './outage.js';
 import {PAGES} from './pages.js';
 import {verdict} from './problems.js';
 import {address, currentRoute} from './route.js';
@@ -19,6 +20,8 @@ const main = byId('main');
 let timer = 0;
 let polls = 0;
 let shownPage = '';
+/** @type {State | undefined} */
+let lastState;
 
 /** @param {string | undefined} current */
 function drawTabs(current) {
@@ -36,6 +39,7 @@ function draw(state, route) {
   document.title = `${route.consumer ?? route.stream ?? route.account ?? route.server ?? page?.tab ?? ''} · Weir ${state.cluster ?? state.self}`;
   fill(byId('name'), [state.cluster ? `${state.cluster}, seen from ${state.self}` : state.self]);
   fill(byId('verdict'), [verdict(state)]);
+  fill(byId('outage'), [outage(state)]);
   drawTabs(page?.tab);
 
   const wantedPage = address({...route, filter: '', order: '', minutes: ''});
@@ -60,9 +64,11 @@ async function poll() {
   if (!document.hidden) timer = setTimeout(poll, Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - began)));
   main.classList.toggle('stale', typeof answer === 'string');
   if (typeof answer === 'string') {
-    fill(byId('verdict'), [badge('wrong', `The page is old: this server does not answer (${answer})`)]);
+    fill(byId('verdict'), [badge('wrong', 'No answer')]);
+    fill(byId('outage'), [noAnswer(lastState, answer)]);
     return;
   }
+  lastState = answer;
   draw(answer, route);
   main.dataset.address = hash;
 }

@@ -7,6 +7,7 @@ import {details} from './detail.js';
 import {html} from './dom.js';
 import {card, commands, consumerTone, link, note, serverStatus, tiles} from './draw.js';
 import {flow} from './flow.js';
+import {absentServers, consoleLink, unknownRows} from './outage.js';
 import {plots} from './plots.js';
 import {concerning, problemList, routeOf} from './problems.js';
 import {accountRoute, streamRoute} from './route.js';
@@ -21,19 +22,37 @@ const EXCERPT = 8;
 /** @type {(above: Child[], name: Child, ...beside: Child[]) => Element} */
 const title = (above, name, ...beside) => html('div', 'title', html('div', 'above', ...above), html('h1', '', name), ...beside);
 
+/**
+ * Returns the length and the content of a list. If rows may be missing, neither claims to be complete.
+ * @type {(state: State, route: Route, total: number, content: Child) => {complete: boolean, length: string, content: Child[]}}
+ */
+function known(state, route, total, content) {
+  const why = unknownRows(state, route);
+  if (!why) return {complete: true, length: whole(total), content: [content]};
+  return {complete: false, length: total > 0 ? `at least ${whole(total)}` : 'unknown', content: [note(why), total > 0 && content]};
+}
+
+/** @type {(name: string, state: State, listRoute: Route, total: number, rows: Child) => Element} */
+function excerpt(name, state, listRoute, total, rows) {
+  const {complete, length, content} = known(state, listRoute, total, rows);
+  return card(name, link(listRoute, complete ? `All ${length}` : length), ...content);
+}
+
 /** @type {(state: State, route: Route) => Element} */
-const someStreams = (state, route) => card('Streams', link({...route, view: 'streams'}, `All ${whole(state.streams_total)}`),
+const someStreams = (state, route) => excerpt('Streams', state, {...route, view: 'streams'}, state.streams_total,
   table(STREAMS, state.streams?.slice(0, EXCERPT), route));
 
 /** @type {(state: State, route: Route) => Element} */
-const someConsumers = (state, route) => card('Consumers', link({...route, view: 'consumers'}, `All ${whole(state.consumers_total)}`),
+const someConsumers = (state, route) => excerpt('Consumers', state, {...route, view: 'consumers'}, state.consumers_total,
   table(CONSUMERS, state.consumers?.slice(0, EXCERPT), route));
 
 /** @type {(state: State, kind: string, name: string | undefined) => Child[]} */
 const missing = (state, kind, name) => [
   title([kind], name),
   problemList(concerning(state)),
-  note(`No server describes this ${kind}. It does not exist, or the server that has it does not answer or runs an earlier release.`),
+  note(kind === 'consumer' && state.availability.unreported > 0
+    ? 'The state of this consumer is unknown, because no leader answers for its stream.'
+    : `No server describes this ${kind}. It does not exist, or the server that has it does not answer or runs an earlier release.`),
 ];
 
 /** @type {Page} */
@@ -54,12 +73,12 @@ function server(state, route) {
   if (!s) return missing(state, 'server', route.server);
 
   return [
-    title(['server'], s.name, serverStatus(s.status)),
+    title(['server'], s.name, serverStatus(s.status), consoleLink(s, 'open its console')),
     problemList(concerning(state)),
     s.started && tiles(
       ['Release', s.release], ['Up for', timeFromNow(s.started)], ['Clients', link({view: 'connections', server: s.name}, whole(s.clients))],
       ['Leaders', whole(s.leaders)], ['Replicas', whole(s.replicas)], ['Disk free', s.free_bytes < 0 ? 'unknown' : bytes(s.free_bytes)]),
-    state.detail && plots(state, route, ['published', 'sent', 'sync', 'clients', 'memory', 'bytes']),
+    (state.detail || state.plots) && plots(state, route, ['published', 'sent', 'sync', 'clients', 'memory', 'bytes']),
     someStreams(state, route),
     state.detail && details(state.detail, 'the system account'),
   ];
@@ -72,9 +91,10 @@ function account(state, route) {
 
   /** @type {(view: string, text: string) => Element} */
   const part = (view, text) => link({view, account: a.account_id}, text, 'badge leader');
+  const atLeast = absentServers(state).length > 0 ? 'at least ' : '';
   return [
     title(['account'], a.account, html('span', 'badges',
-      part('connections', count(a.clients, 'client')), part('leafs', count(a.leafs, 'leaf link')),
+      part('connections', atLeast + count(a.clients, 'client')), part('leafs', atLeast + count(a.leafs, 'leaf link')),
       part('consumers', 'Consumers'), part('sessions', 'MQTT sessions'), part('flow', 'Flow'))),
     problemList(concerning(state)),
     plots(state, route, ['published', 'sent', 'clients']),
@@ -90,13 +110,14 @@ function stream(state, route) {
   if (!s || !state.detail) return missing(state, 'stream', route.stream);
 
   const connected = streams.length > 1 || Object.keys(s.flow ?? {}).length > 0;
+  const present = s.leader ? {messages: s.messages, bytes: s.bytes} : undefined;
   const cut = state.streams_total > streams.length + 1;
   return [
     title(['stream in ', link(accountRoute(s.account_id), s.account)], s.name, replicas(s)),
     problemList(concerning(state)),
-    state.detail.state && plots(state, route, ['stored', 'messages', 'bytes'], {messages: s.messages, bytes: s.bytes}),
+    (state.detail.state || state.plots) && plots(state, route, ['stored', 'messages', 'bytes'], present),
     connected && card('Flow', cut && link({...route, view: 'flow'}, 'More streams'), flow(streams, s.name)),
-    s.leader && someConsumers(state, route),
+    someConsumers(state, route),
     details(state.detail, s.account),
   ];
 }
@@ -135,14 +156,15 @@ function consumer(state, route) {
   ];
 }
 
-/** @type {(name: string, total: (state: State) => string, content: (state: State, route: Route) => Child, hint?: string) => Page} */
-const list = (name, total, content, hint) => (state, route) => {
+/** @type {(name: string, total: (state: State) => number, rows: (state: State, route: Route) => Child, hint?: string) => Page} */
+const list = (name, total, rows, hint) => (state, route) => {
+  const {length, content} = known(state, route, total(state), rows(state, route));
   const scope = [route.server, route.account, route.stream].filter(Boolean).join(' > ');
   return [
-    title(scope ? [`only ${scope} · `, link({view: route.view}, 'show all')] : [], name, html('span', 'soft', total(state)),
+    title(scope ? [`only ${scope} · `, link({view: route.view}, 'show all')] : [], name, html('span', 'soft', length),
       html('input', {id: 'filter', type: 'search', placeholder: 'Filter', 'aria-label': 'Filter', value: route.filter ?? ''})),
     problemList(concerning(state).filter(p => routeOf(p).view === route.view)),
-    html('section', 'card', content(state, route)),
+    html('section', 'card', ...content),
     html('div', 'heading', html('small', '', hint), html('span', 'badges',
       route.after && link({...route, after: ''}, 'First page', 'badge leader'),
       state.next && link({...route, after: JSON.stringify(state.next)}, 'Next page', 'badge leader'))),
@@ -152,17 +174,17 @@ const list = (name, total, content, hint) => (state, route) => {
 /** @type {Map<string, {tab: string, draw: Page}>} the pages by their views. A tab leads to the first that has it. */
 export const PAGES = new Map([
   ['', {tab: 'Overview', draw: overview}],
-  ['flow', {tab: 'Flow', draw: list('Flow', s => count(s.streams_total, 'connected stream'), s => flow(s.streams),
+  ['flow', {tab: 'Flow', draw: list('Flow of connected streams', s => s.streams_total, s => flow(s.streams),
     'Consumers have round corners. Lag and backlog count messages.')}],
-  ['streams', {tab: 'Streams', draw: list('Streams', s => whole(s.streams_total), (s, route) => table(STREAMS, s.streams, route))}],
-  ['consumers', {tab: 'Consumers', draw: list('Consumers', s => whole(s.consumers_total), (s, route) => table(CONSUMERS, s.consumers, route))}],
-  ['accounts', {tab: 'Accounts', draw: list('Accounts', s => whole(s.accounts_total), (s, route) => table(ACCOUNTS, s.accounts, route),
+  ['streams', {tab: 'Streams', draw: list('Streams', s => s.streams_total, (s, route) => table(STREAMS, s.streams, route))}],
+  ['consumers', {tab: 'Consumers', draw: list('Consumers', s => s.consumers_total, (s, route) => table(CONSUMERS, s.consumers, route))}],
+  ['accounts', {tab: 'Accounts', draw: list('Accounts', s => s.accounts_total, (s, route) => table(ACCOUNTS, s.accounts, route),
     'Storage counts each replica of a stream, unless the account has tiers.')}],
-  ['connections', {tab: 'Connections', draw: list('Connections', s => whole(s.connections_total),
+  ['connections', {tab: 'Connections', draw: list('Connections', s => s.connections_total,
     (s, route) => table(CONNECTIONS, s.connections, route))}],
-  ['leafs', {tab: 'Leaf links', draw: list('Leaf links', s => `${whole(s.connections_total)} connected`,
+  ['leafs', {tab: 'Leaf links', draw: list('Connected leaf links', s => s.connections_total,
     (s, route) => table(CONNECTIONS, s.connections, route))}],
-  ['sessions', {tab: 'MQTT sessions', draw: list('MQTT sessions', s => whole(s.sessions_total), (s, route) => table(SESSIONS, s.sessions, route),
+  ['sessions', {tab: 'MQTT sessions', draw: list('MQTT sessions', s => s.sessions_total, (s, route) => table(SESSIONS, s.sessions, route),
     'weir mqtt end CLIENT_ID, run as a user of the account, ends a session and drops its queue.')}],
   ['server', {tab: 'Overview', draw: server}],
   ['account', {tab: 'Accounts', draw: account}],

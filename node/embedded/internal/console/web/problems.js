@@ -20,11 +20,24 @@ export function routeOf({kind, server, account, stream, consumer, session}) {
 const about = p => p.streams ? `${count(p.streams, 'stream')}, such as ${p.about}` : p.about;
 
 /** @param {Problem} p */
-const problem = p => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
+export const isCatalogLeaderless = p => p.kind === 'no_leader' && !p.stream;
+
+/**
+ * The servers report a missing leader in the words of nats-server, which probes match. The page says what those words mean.
+ * @param {Problem} p
+ */
+function what(p) {
+  if (isCatalogLeaderless(p)) return 'the catalog of streams (the meta group) has no leader, so streams cannot be created, changed or deleted';
+  const stream = `${p.streams ? 'for example, ' : ''}stream ${p.stream}`;
+  return p.what.replace(/^group leader unknown(,?)/, (_, comma) => `${stream} has no leader${comma && ', because'}`);
+}
+
+/** @type {(p: Problem, above?: Problem) => Element} */
+const problem = (p, above) => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
   html('div', 'heading', link(routeOf(p), about(p)),
     html('small', {title: p.since ?? ''}, [p.urgent && 'urgent', p.since && `for ${timeFromNow(p.since)}`].filter(Boolean).join(' · '))),
-  html('p', 'sentence', p.what),
-  html('p', 'sentence soft', p.remedy),
+  html('p', 'sentence', what(p)),
+  html('p', 'sentence soft', p.remedy === above?.remedy ? 'The remedy is the same as above.' : p.remedy),
   p.command && commandLine(p.command));
 
 /**
@@ -33,11 +46,12 @@ const problem = p => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
  */
 export function problemList(problems) {
   /** @param {Problem} p */
-  const kindOf = p => p.kind ?? p.what;
-  return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap(kind => {
+  const kindOf = p => isCatalogLeaderless(p) ? 'catalog' : p.kind ?? p.what;
+  return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap((kind, i, kinds) => {
+    const above = problems.find(p => kindOf(p) === kinds[i - 1]);
     const [first, ...folded] = problems.filter(p => kindOf(p) === kind);
     const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(about).join(', ')}`);
-    return [problem(first), folded.length > 0 && html('details', '', summary, html('div', 'problems', ...folded.map(problem)))];
+    return [problem(first, above), folded.length > 0 && html('details', '', summary, html('div', 'problems', ...folded.map(p => problem(p))))];
   }));
 }
 

@@ -5,9 +5,11 @@
  *   self: string, cluster?: string, problems?: Problem[], more_problems?: number, concerning?: number[], activities?: string[],
  *   servers: Server[], streams?: Stream[], streams_total: number, consumers?: Consumer[], consumers_total: number,
  *   accounts?: Account[], accounts_total: number, connections?: Connection[], connections_total: number, sessions?: Session[],
- *   sessions_total: number, next?: object, detail?: Detail, plots?: Plot[]
+ *   sessions_total: number, next?: object, detail?: Detail, plots?: Plot[], availability: Availability
  * }} State
  */
+
+/** @typedef {{streams: number, unavailable: number, unreported: number}} Availability */
 
 /**
  * @typedef {{
@@ -19,7 +21,7 @@
 /**
  * @typedef {{
  *   name: string, release?: string, status: string, leads_catalog?: boolean, clients: number, mqtt_clients?: number, replicas: number,
- *   leaders: number, stored_bytes: number, free_bytes: number, memory_bytes: number, at_ms: number, started?: string
+ *   leaders: number, stored_bytes: number, free_bytes: number, memory_bytes: number, at_ms: number, started?: string, console?: string
  * }} Server
  */
 
@@ -46,7 +48,7 @@
 /**
  * @typedef {{
  *   account: string, account_id: string, stream: string, name: string, backlog: number, ack_pending: number, redelivered: number,
- *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string
+ *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string, unknown?: boolean
  * }} Consumer
  */
 

@@ -4,7 +4,8 @@
 /** @import {Route} from './route.js' */
 /** @import {Account, Connection, Consumer, Follower, Server, Session, Stream} from './state.js' */
 import {html} from './dom.js';
-import {badge, consumerTone, copyButton, gauge, link, note, serverStatus} from './draw.js';
+import {badge, consumerTone, copyButton, gauge, link, note, serverStatus, unknown} from './draw.js';
+import {consoleLink} from './outage.js';
 import {accountRoute, consumerRoute, serverRoute, streamRoute} from './route.js';
 import {bytes, duration, rate, timeFromNow, whole} from './text.js';
 
@@ -38,15 +39,16 @@ const ACCOUNT = {title: 'Account', kind: 'name', cell: row => link(accountRoute(
 /** @type {Column<Server>[]} */
 export const SERVERS = [
   {title: 'Server', kind: 'name', cell: s => link(serverRoute(s.name), s.name)},
-  {title: 'Status', cell: s => html('span', 'badges', serverStatus(s.status), s.leads_catalog && badge('', 'leads the catalog'))},
+  {title: 'Status', cell: s => html('span', 'badges', serverStatus(s.status), s.leads_catalog && badge('', 'leads the catalog'),
+    consoleLink(s, s.status === 'down' ? 'try its console' : 'open its console'))},
   {title: 'Release', cell: s => s.release},
   {title: 'Up for', kind: 'number', cell: s => s.started && timeFromNow(s.started)},
-  {title: 'Clients', kind: 'number', cell: s => s.at_ms > 0 && whole(s.clients) + (s.mqtt_clients ? ` (${whole(s.mqtt_clients)} MQTT)` : '')},
-  {title: 'Leaders', kind: 'number', cell: s => s.at_ms > 0 && whole(s.leaders)},
-  {title: 'Replicas', kind: 'number', cell: s => s.at_ms > 0 && whole(s.replicas)},
-  {title: 'Storage used', kind: 'number', cell: s => s.at_ms > 0 && bytes(s.stored_bytes)},
-  {title: 'Disk free', kind: 'number', cell: s => s.free_bytes >= 0 && bytes(s.free_bytes)},
-  {title: 'Memory', kind: 'number', cell: s => s.at_ms > 0 && bytes(s.memory_bytes)},
+  {title: 'Clients', kind: 'number', cell: s => s.at_ms > 0 ? whole(s.clients) + (s.mqtt_clients ? ` (${whole(s.mqtt_clients)} MQTT)` : '') : unknown()},
+  {title: 'Leaders', kind: 'number', cell: s => s.at_ms > 0 ? whole(s.leaders) : unknown()},
+  {title: 'Replicas', kind: 'number', cell: s => s.at_ms > 0 ? whole(s.replicas) : unknown()},
+  {title: 'Storage used', kind: 'number', cell: s => s.at_ms > 0 ? bytes(s.stored_bytes) : unknown()},
+  {title: 'Disk free', kind: 'number', cell: s => s.free_bytes >= 0 ? bytes(s.free_bytes) : unknown()},
+  {title: 'Memory', kind: 'number', cell: s => s.at_ms > 0 ? bytes(s.memory_bytes) : unknown()},
 ];
 
 /** @param {Stream} stream */
@@ -64,25 +66,25 @@ export function replicas({leader, followers = []}) {
 /** @type {Column<Stream>[]} */
 export const STREAMS = [
   {title: 'Stream', kind: 'name', order: 'name', cell: s => link(streamRoute(s.account_id, s.name), s.name, s.trouble ? 'troubled' : '')},
-  ACCOUNT,
-  {title: 'Messages', kind: 'number', order: 'messages', cell: s => s.leader && whole(s.messages)},
-  {title: 'Size', kind: 'number', order: 'bytes', cell: s => s.leader && bytes(s.bytes)},
-  {title: 'Stored', kind: 'number', order: 'rate', cell: s => s.leader && rate(s.rate)},
-  {title: 'Consumers', kind: 'number', order: 'consumers', cell: s => s.consumers > 0 && whole(s.consumers)},
-  {title: 'Behind origin', kind: 'number', order: 'copy_lag', cell: s => s.copy_lag ? whole(s.copy_lag) : ''},
   {title: 'Replicas', cell: replicas},
+  ACCOUNT,
+  {title: 'Messages', kind: 'number', order: 'messages', cell: s => s.leader ? whole(s.messages) : unknown()},
+  {title: 'Size', kind: 'number', order: 'bytes', cell: s => s.leader ? bytes(s.bytes) : unknown()},
+  {title: 'Stored', kind: 'number', order: 'rate', cell: s => s.leader ? rate(s.rate) : unknown()},
+  {title: 'Consumers', kind: 'number', order: 'consumers', cell: s => s.leader ? s.consumers > 0 && whole(s.consumers) : unknown()},
+  {title: 'Behind origin', kind: 'number', order: 'copy_lag', cell: s => s.copy_lag ? whole(s.copy_lag) : ''},
 ];
 
 /** @type {Column<Consumer>[]} */
 export const CONSUMERS = [
   {title: 'Consumer', kind: 'name', order: 'name', cell: c => link(consumerRoute(c.account_id, c.stream, c.name), c.name)},
-  {title: 'Status', cell: c => badge(consumerTone(c), c.reason ?? c.status ?? 'unknown')},
+  {title: 'Status', cell: c => badge(consumerTone(c), c.unknown ? 'stream unavailable' : c.reason ?? c.status ?? 'unknown')},
   {title: 'Stream', kind: 'name', cell: c => link(streamRoute(c.account_id, c.stream), c.stream, 'plain')},
   ACCOUNT,
-  {title: 'Delivered', kind: 'number', order: 'rate', cell: c => rate(c.rate)},
-  {title: 'Backlog', kind: 'number', order: 'backlog', cell: c => whole(c.backlog)},
-  {title: 'Unacknowledged', kind: 'number', order: 'ack_pending', cell: c => whole(c.ack_pending)},
-  {title: 'Redelivered', kind: 'number', order: 'redelivered', cell: c => whole(c.redelivered)},
+  {title: 'Delivered', kind: 'number', order: 'rate', cell: c => c.unknown ? unknown() : rate(c.rate)},
+  {title: 'Backlog', kind: 'number', order: 'backlog', cell: c => c.unknown ? unknown() : whole(c.backlog)},
+  {title: 'Unacknowledged', kind: 'number', order: 'ack_pending', cell: c => c.unknown ? unknown() : whole(c.ack_pending)},
+  {title: 'Redelivered', kind: 'number', order: 'redelivered', cell: c => c.unknown ? unknown() : whole(c.redelivered)},
 ];
 
 /**

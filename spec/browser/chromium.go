@@ -1,6 +1,6 @@
 //go:build unix
 
-package console
+package browser
 
 import (
 	"bufio"
@@ -12,10 +12,16 @@ import (
 	"time"
 )
 
+// The widths of windows, in pixels.
+const (
+	Phone   = 390
+	Desktop = 1280
+)
+
 type params = map[string]any
 
-// browser is one tab of Chromium, driven by the DevTools protocol over a pipe. It waits for events, never for a time.
-type browser struct {
+// Tab is one tab of Chromium, driven by the DevTools protocol over a pipe. It waits for events, never for a time.
+type Tab struct {
 	t        *testing.T
 	requests *os.File
 	answers  *bufio.Reader
@@ -31,19 +37,20 @@ type message struct {
 	Params, Result, Error json.RawMessage
 }
 
-func (b *browser) check(err error) {
+func (b *Tab) check(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatalf("chromium: %v", err)
 	}
 }
 
-func startBrowser(t *testing.T) *browser {
+// Start starts a browser that ends with the test. It skips the test if Chromium is not installed.
+func Start(t *testing.T) *Tab {
 	chromium, err := exec.LookPath("chromium")
 	if err != nil || testing.Short() {
 		t.Skip("starts chromium, which has to be on the PATH")
 	}
-	b := &browser{t: t}
+	b := &Tab{t: t}
 
 	// Not t.TempDir, which fails the test if a dying process of the browser still writes there.
 	profile, err := os.MkdirTemp("", "chromium")
@@ -85,7 +92,7 @@ func startBrowser(t *testing.T) *browser {
 }
 
 // receive reads a message. An exception, a dialog or a breach of the security policy ends the test.
-func (b *browser) receive() (m message) {
+func (b *Tab) receive() (m message) {
 	b.t.Helper()
 	text, err := b.answers.ReadBytes(0)
 	b.check(err)
@@ -104,7 +111,7 @@ func (b *browser) receive() (m message) {
 	return m
 }
 
-func (b *browser) call(method string, p params, result any) {
+func (b *Tab) call(method string, p params, result any) {
 	b.t.Helper()
 	b.lastID++
 	request := params{"id": b.lastID, "method": method, "params": p}
@@ -125,16 +132,18 @@ func (b *browser) call(method string, p params, result any) {
 	}
 }
 
-// open loads the tab's first document.
-func (b *browser) open(url string) {
+// Open loads a document, and waits for its frames.
+func (b *Tab) Open(url string) {
+	b.loaded = false
 	b.call("Page.navigate", params{"url": url}, nil)
 	for !b.loaded {
 		b.receive()
 	}
+	b.Run(`async () => { if (document.readyState !== 'complete') await new Promise(wake => addEventListener('load', wake)) }`)
 }
 
-// run calls a JavaScript function, which may be async, and returns the string that it returns.
-func (b *browser) run(function string, args ...string) string {
+// Run calls a JavaScript function, which may be async, and returns the string that it returns.
+func (b *Tab) Run(function string, args ...string) string {
 	b.t.Helper()
 	list, err := json.Marshal(append([]string{}, args...))
 	b.check(err)
@@ -150,13 +159,14 @@ func (b *browser) run(function string, args ...string) string {
 	return answer.Result.Value
 }
 
-// emulate sets the width of the window, and the colour scheme: "light" or "dark".
-func (b *browser) emulate(width int, scheme string) {
+// Emulate sets the width of the window, and the colour scheme: "light" or "dark".
+func (b *Tab) Emulate(width int, scheme string) {
 	b.call("Emulation.setDeviceMetricsOverride", params{"width": width, "height": 600, "deviceScaleFactor": 1, "mobile": false}, nil)
 	b.call("Emulation.setEmulatedMedia", params{"features": []params{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
-func (b *browser) photograph(file string) {
+// Photograph saves a picture of the whole page.
+func (b *Tab) Photograph(file string) {
 	var picture struct{ Data []byte }
 	b.call("Page.captureScreenshot", params{"captureBeyondViewport": true}, &picture)
 	b.check(os.WriteFile(file, picture.Data, 0o644))

@@ -1,0 +1,86 @@
+package console
+
+import (
+	"slices"
+
+	"weir/model/mqtt"
+	"weir/node/monitor"
+)
+
+// Availability counts the streams that clients cannot use, and those that a page cannot describe.
+type Availability struct {
+	// Streams counts all streams of the cluster, whatever the page shows.
+	Streams int `json:"streams"`
+	// Unavailable counts those without a leader. Merging the reports adds those whose leader has no majority.
+	Unavailable int `json:"unavailable"`
+	// Unreported counts the streams of this page that no leader has described. Their consumers and MQTT sessions are unknown.
+	Unreported int `json:"unreported"`
+}
+
+func (r *Stream) leaderless() bool { return r.Leader == "" && r.ledElsewhere == "" }
+
+func (r *Stream) unreported(s *selection) bool {
+	return r.leaderless() || slices.Contains(s.silent, r.ledElsewhere)
+}
+
+func (v *inventory) availability(s *selection) Availability {
+	name := s.Stream
+	if s.View == sessionsView {
+		name = mqtt.StreamName
+	}
+
+	a := Availability{Streams: len(v.streams)}
+	for i := range v.streams {
+		stream := &v.streams[i]
+		// A new stream has no leader either, but its first election is not listed as a problem.
+		if stream.leaderless() && v.troubles[object{account: stream.AccountID, stream: stream.Name}] != "" {
+			a.Unavailable++
+		}
+		if stream.unreported(s) && within(s.Account, stream.AccountID) && within(name, stream.Name) {
+			a.Unreported++
+		}
+	}
+	return a
+}
+
+// addAvailability joins the counts of all servers. The problems must have been merged.
+func (all *state) addAvailability(reports []*Report) {
+	a := &all.Availability
+	for _, r := range reports {
+		// Each server with JetStream has counted the whole catalog.
+		a.Streams = max(a.Streams, r.Availability.Streams)
+		a.Unavailable = max(a.Unavailable, r.Availability.Unavailable)
+		a.Unreported = max(a.Unreported, r.Availability.Unreported)
+	}
+
+	// The leader of an idle stream does not step down when it loses its majority, and only that leader lists the problem.
+	for _, p := range all.Problems {
+		if p.Kind == monitor.ProblemNoQuorum {
+			a.Unavailable += max(p.Streams, 1)
+		}
+	}
+	a.Unavailable = min(a.Unavailable, a.Streams)
+}
+
+// nameConsumers adds the consumers of a leaderless stream. The replica here may be behind, so it gives their names and no figures.
+func (v *inventory) nameConsumers(stream *Stream, replica *monitor.Stream) {
+	for i := range replica.Consumers {
+		v.unknownConsumers = append(v.unknownConsumers, Consumer{
+			Account: stream.Account, AccountID: stream.AccountID, Stream: stream.Name, Name: asJSON(replica.Consumers[i].Name),
+			Trouble: true, Unknown: true,
+		})
+	}
+}
+
+// addUnknownConsumers lists the consumers of leaderless streams, except where a leader has been elected since and has reported them.
+func (all *state) addUnknownConsumers(named []Consumer, s *selection) {
+	reported := map[object]bool{}
+	for _, c := range all.Consumers {
+		reported[object{account: c.AccountID, stream: c.Stream}] = true
+	}
+	named = slices.DeleteFunc(slices.Clone(named), func(c Consumer) bool { return reported[object{account: c.AccountID, stream: c.Stream}] })
+
+	rows, total, _ := page(named, s)
+	all.Consumers = append(all.Consumers, rows...)
+	all.ConsumersTotal += total
+}

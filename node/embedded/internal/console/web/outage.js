@@ -1,0 +1,90 @@
+// Says what is unavailable, what the page therefore cannot know, and where the other consoles are.
+
+/** @import {Child} from './dom.js' */
+/** @import {Route} from './route.js' */
+/** @import {Server, State} from './state.js' */
+import {html} from './dom.js';
+import {link} from './draw.js';
+import {isCatalogLeaderless} from './problems.js';
+import {count, whole} from './text.js';
+
+/** @param {Server[]} servers */
+const names = servers => new Intl.ListFormat('en').format(servers.map(s => s.name));
+
+/** @type {(part: number, all: number, noun: string) => string} */
+const share = (part, all, noun) => `${whole(part)} of ${count(all, noun)} ${part === 1 ? 'is' : 'are'}`;
+
+/** @param {State} state */
+export const absentServers = state => state.servers.filter(s => s.status === 'down' || s.status === 'silent');
+
+/**
+ * Links to the current page in the console of another server.
+ * @type {(server: Server, text: string) => Child}
+ */
+export function consoleLink(server, text) {
+  if (!server.console || !URL.canParse(server.console)) return false;
+  const url = new URL(server.console);
+  // That server shares a machine with this one, which the browser may know by another name.
+  if (['127.0.0.1', '[::1]'].includes(url.hostname)) url.hostname = location.hostname;
+  url.hash = location.hash;
+  return html('a', {href: url.href, class: 'badge leader'}, text);
+}
+
+/**
+ * Heads every page while a stream is unavailable or a server is down.
+ * @type {(state: State) => Child}
+ */
+export function outage(state) {
+  const {availability: {streams, unavailable, unreported}, servers, self, problems = []} = state;
+  const down = servers.filter(s => s.status === 'down');
+  const cause = down.length > 0 && `${share(down.length, servers.length, 'server')} down or unreachable from ${self}: ${names(down)}.`;
+  if (unavailable > 0) {
+    return html('section', 'notice outage wrong',
+      html('h2', '', `${share(unavailable, streams, 'stream')} unavailable`),
+      cause && html('p', '', html('b', '', cause)),
+      html('p', '', `Clients of ${self} cannot publish to ${unavailable === 1 ? 'this stream' : 'these streams'} or consume from `,
+        unavailable === 1 ? 'it. ' : 'them. ', link({view: 'streams'}, 'Show the streams')));
+  }
+
+  // A stream that has a leader can still refuse writes, for example on a full disk.
+  const allServed = streams > 0 && unreported === 0 && !problems.some(p => p.urgent && p.kind !== 'server_down');
+  return cause && html('section', 'notice outage warn',
+    allServed && html('h2', '', 'No stream is unavailable'),
+    html('p', '', html('b', '', cause)));
+}
+
+/**
+ * Heads the page while its own server does not answer. last is the state that it sent before.
+ * @type {(last: State | undefined, error: string) => Element}
+ */
+export function noAnswer(last, error) {
+  const links = (last?.servers ?? []).filter(s => s.status !== 'down').map(s => consoleLink(s, s.name)).filter(Boolean);
+  return html('section', 'notice outage wrong',
+    html('h2', '', `${last?.self ?? 'This server'} does not answer`),
+    html('p', '', `The present state is unknown, and everything below is old. The page keeps trying (${error}).`),
+    links.length > 0 && html('p', 'badges', 'Open the console of another server: ', ...links));
+}
+
+/**
+ * Says why the list of a view may lack rows, or returns '' if the list is complete.
+ * @type {(state: State, route: Route) => string}
+ */
+export function unknownRows(state, route) {
+  const {unreported} = state.availability;
+  const absent = absentServers(state).filter(s => !route.server || s.name === route.server);
+  const noCatalog = state.availability.streams === 0 && state.problems?.some(isCatalogLeaderless);
+  switch (route.view) {
+    case 'accounts':
+      return absent.length > 0 ? `The clients and rates of ${names(absent)} are unknown, and are not counted here.` : '';
+    case 'connections':
+    case 'leafs':
+      return absent.length > 0 ? `The connections of ${names(absent)} are unknown.` : '';
+    case 'sessions':
+      if (unreported > 0) return `The sessions of ${count(unreported, 'account')} are unknown, because no leader answers for their stream.`;
+      break;
+    case 'consumers':
+    case 'flow':
+      if (unreported > 0) return `No leader answers for ${count(unreported, 'stream')}, so the full list of consumers is unknown.`;
+  }
+  return noCatalog ? 'This list is unknown, because the catalog of streams has no leader.' : '';
+}
