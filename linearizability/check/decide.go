@@ -34,7 +34,8 @@ type Options struct {
 	// Steps and Bytes bound the work and the memory of the search. Both are counted and not measured, so that a verdict is the same on
 	// every machine.
 	Steps, Bytes int
-	// Picture asks for Result.HTML even if the history has no violation.
+	// Picture asks for Result.HTML even if the history has no violation. The picture of a NoOrder violation then does not repeat
+	// Result.HTML, but shows only the operation in question and the last writes before it.
 	Picture bool
 }
 
@@ -217,13 +218,16 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 		}
 		r.reject(at, fmt.Sprintf("no order of the operations explains (%s). In the order that gets furthest, the stream then has %s",
 			models.Describe(op), state.DescribeFor(op)))
+		if options.Picture && r.Violations[0].Class == NoOrder {
+			r.Violations[0].HTML = s.CloseUp(op, state)
+		}
 	}
 
 	showsViolation := len(r.Violations) > 0 && !s.Found
 	if showsViolation || options.Picture {
 		r.HTML = s.Picture()
 	}
-	if showsViolation {
+	if showsViolation && r.Violations[0].HTML == nil {
 		r.Violations[0].HTML = r.HTML
 	}
 }

@@ -62,6 +62,58 @@ func (s *Search) Picture() []byte {
 	return bytes.Replace(page.Bytes(), []byte("</body>"), []byte(scrollToStuck+"</body>"), 1)
 }
 
+// CloseUp returns Porcupine's web page of an operation that does not fit a state, and of the last writes that have led to that state.
+// Each operation has a row, and the one in question has the last.
+func (s *Search) CloseUp(stuck *history.Record, state *models.State) []byte {
+	drawn := append(s.lastWrites(state, stuck.Subject), stuck)
+	replay := porcupine.Model{
+		Init: func() any { return 0 },
+		Step: func(state, input, _ any) (bool, any) {
+			n := state.(int)
+			return input == n && n < len(drawn)-1, n + 1
+		},
+		DescribeOperation: func(input, _ any) string {
+			r := drawn[input.(int)]
+			if r.ID == 0 {
+				return models.Describe(r)
+			}
+			return fmt.Sprintf("client %d: %s", r.Client, models.Describe(r))
+		},
+	}
+	var ops []porcupine.Operation
+	for i, r := range drawn {
+		ops = append(ops, porcupine.Operation{ClientId: i, Input: i, Call: r.Call, Return: r.Return})
+	}
+
+	if stuck.ID == 0 {
+		// A part of the read-back may have no times, and comes after everything else.
+		ops[len(ops)-1].Call, ops[len(ops)-1].Return = history.Never-1, history.Never
+	}
+
+	_, info := porcupine.CheckOperationsVerbose(replay, ops, 0)
+	var page bytes.Buffer
+	_ = porcupine.Visualize(replay, info, &page) // Only the writer could fail.
+	return page.Bytes()
+}
+
+// lastWrites returns the last two writes before a state of the furthest order. If neither is on the subject, the last that is comes first.
+func (s *Search) lastWrites(state *models.State, subject string) (writes []*history.Record) {
+	reached, subjectShown := false, subject == ""
+	for f := s.furthest; f.parent != nil; f = f.parent {
+		r := s.Records[f.placed]
+		reached = reached || f.state == state
+		if !reached || r.ID == 0 || r.Reads() || r.Delivers() || r.Outcome == history.Rejected {
+			continue
+		}
+		if len(writes) < 2 || !subjectShown && r.Subject == subject {
+			writes = append(writes, r)
+			subjectShown = subjectShown || r.Subject == subject
+		}
+	}
+	slices.Reverse(writes)
+	return writes
+}
+
 // drawnOrder returns the last steps of the furthest order. It leaves out the read-back, which would fill the picture.
 func (s *Search) drawnOrder() (order []*frontier) {
 	limit := drawnBefore

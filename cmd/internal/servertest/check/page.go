@@ -18,7 +18,7 @@ var pageSource string
 // WriteHTML writes the report as a self-contained page for a reader who was not there: what was checked, when and how, the faults and the
 // violations on one timeline, and a picture of each example.
 func (r *Report) WriteHTML(w io.Writer) error {
-	page, err := template.New("page").Funcs(template.FuncMap{"bars": bars}).Parse(pageSource)
+	page, err := template.New("page").Funcs(template.FuncMap{"bars": bars, "drawnSteps": drawnSteps, "picture": picture}).Parse(pageSource)
 	if err != nil {
 		return err
 	}

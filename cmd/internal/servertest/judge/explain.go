@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"weir/linearizability/check"
 	"weir/linearizability/narrate"
 	"weir/linearizability/witness"
 )
@@ -34,6 +35,8 @@ type Example struct {
 	Sentence string
 	// Steps are the operations that prove it. The offending one is the last.
 	Steps []Step
+	// Picture is Porcupine's page of a violation that only its search has found. Such a violation has no Steps.
+	Picture []byte
 }
 
 // Step is one operation of a proof.
@@ -42,8 +45,8 @@ type Step struct {
 	Call, Return time.Time
 	// Who names the client and its server, What the request and its result.
 	Who, What string
-
-	label string // replaces the times of day, for an operation from a file
+	// Label, if set, replaces the times of day, as for an operation from a file.
+	Label string
 }
 
 // Explain groups the violations by class, and explains the clearest of each.
@@ -85,14 +88,18 @@ func (v *Verdict) Paragraphs() (texts []string) {
 
 func (v *Verdict) example(violation *Violation) Example {
 	if violation.proof == nil {
-		return Example{Sentence: "In stream " + violation.Detail() + "."}
+		e := Example{Sentence: "In stream " + violation.Detail() + "."}
+		if violation.Class == string(check.NoOrder) {
+			e.Picture = violation.HTML
+		}
+		return e
 	}
 
 	e := Example{Sentence: fmt.Sprintf("At %s %s.", v.timeOfDay(violation.At).Format(ClockLayout), violation.Detail())}
 	for _, op := range violation.proof {
 		step := Step{Call: v.timeOfDay(op.Call), Return: v.timeOfDay(op.Return), Who: narrate.Who(op), What: narrate.What(op)}
 		if v.base.IsZero() {
-			step.label = fmt.Sprintf("#%d from %d to %d", op.ID, op.Call, op.Return)
+			step.Label = fmt.Sprintf("#%d from %d to %d", op.ID, op.Call, op.Return)
 			e.Sentence = fmt.Sprintf("In operation #%d, %s.", op.ID, violation.Detail())
 			// The two messages may differ in nothing but their values.
 			if violation.Class == string(witness.Conflict) && op.Value != 0 {
@@ -121,8 +128,8 @@ func (g Explanation) String() string {
 
 // Interval formats the times of the step to the microsecond.
 func (s Step) Interval() string {
-	if s.label != "" {
-		return s.label
+	if s.Label != "" {
+		return s.Label
 	}
 	return s.Call.Format(ClockLayout+"000") + " to " + s.Return.Format(ClockLayout+"000")
 }
