@@ -74,6 +74,9 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 		out.Harm = b.harm(result)
 	}
 	out.Groups, out.States, out.Logs, out.Texts = r.groups, r.states, r.logs, r.texts.list
+	if out.Harm == nil {
+		out.Harm = b.loss(result)
+	}
 	out.renumberTerms()
 	return out
 }

@@ -12,12 +12,14 @@ import (
 	"weir/sim/verdict"
 )
 
-// Harm is the first wrong thing that a client saw in a failed run. Only a plan with RunsOn has one: other runs end when a rule is broken,
-// which is usually before.
+// Harm is the first wrong thing that a client saw in a failed run, or else the loss of an acknowledged message. Only a plan with RunsOn
+// has the former: other runs end when a rule is broken, which is usually before.
 type Harm struct {
 	// Class is a witness.Class, or Unserved.
 	Class    string `json:"class"`
 	Sentence string `json:"sentence"`
+	// Stream names the stream of a lost message.
+	Stream string `json:"stream,omitempty"`
 	// Steps are the operations that prove it. The wrong one is the last.
 	Steps []Step `json:"steps"`
 }
@@ -25,7 +27,7 @@ type Harm struct {
 // Unserved is the harm of a client that is no longer answered about a stream which has acknowledged its messages.
 const Unserved = "stream out of service"
 
-// Step is an operation of a client.
+// Step is an operation of a client, or a moment of a server.
 type Step struct {
 	Lane   int    `json:"lane"`
 	Call   int64  `json:"call"`

@@ -2,9 +2,11 @@ package recording
 
 import (
 	"testing"
+	"time"
 
 	"weir/sim"
 	"weir/sim/plan"
+	"weir/sim/question"
 	"weir/sim/trace"
 	"weir/spec/gate"
 )
@@ -57,5 +59,19 @@ func TestRecordingIsWhole(t *testing.T) {
 	}
 	if !led || len(r.Logs.Event) == 0 || len(r.Calls.Call) == 0 {
 		t.Errorf("a leader: %v, %d changes of logs, %d operations", led, len(r.Logs.Event), len(r.Calls.Call))
+	}
+}
+
+func TestTheLossOfAUsersPlanIsShownAtTheRestart(t *testing.T) {
+	q, err := question.Parse([]byte("servers: 1\nduration: 2s\nsync_interval: 1h\nfaults: [{at: 1s, power_cut: 1, for: 100ms}]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, _ := Run(q.Plan(0), sim.Options{})
+	if r.Harm == nil {
+		t.Fatalf("no loss is shown for %v", r.Findings)
+	}
+	if lost := r.Harm.Steps[1]; time.Duration(lost.Return-r.Zero).Truncate(100*time.Millisecond) != 1100*time.Millisecond {
+		t.Errorf("the plan began at %d, and the loss is %+v", r.Zero, lost)
 	}
 }

@@ -83,7 +83,9 @@ class Diagram {
       c.fillStyle = colours.fault;
       c.fillRect(from, top, to - from, LANE.faultStrip - 3);
 
-      const left = Math.max(from, LANE.label), row = freeFrom.findIndex(x => x <= left);
+      // A name that would cross the right edge begins before its bar.
+      const left = Math.max(Math.min(from, view.width - c.measureText(f.text).width - 10), LANE.label);
+      const row = freeFrom.findIndex(x => x <= left);
       if (row < 0) {
         this.unnamedFaults++;
         continue;
@@ -242,7 +244,10 @@ class Diagram {
   progress() {
     const c = this.context, { view, colours } = this, { run } = view;
     let most = 1;
-    for (let lane = 0; lane < run.servers; lane++) most = Math.max(most, run.states.get(run.key(lane, view.group))?.at(-1)?.applied ?? 0);
+    for (let lane = 0; lane < run.servers; lane++) {
+      // After a loss, the last state is not the furthest.
+      for (const s of run.states.get(run.key(lane, view.group)) ?? []) most = Math.max(most, s.applied);
+    }
     c.strokeStyle = colours.soft;
     c.lineWidth = 1;
     view.lanes.forEach((lane, i) => {
@@ -341,26 +346,46 @@ class Diagram {
     }
   }
 
-  // harm writes beside the operations of a proof what their clients were told. The wrong one is red.
+  // harm labels the steps of a proof, the wrong one in red. A run without a proof gets the name of its violation, where that was noticed.
   harm() {
-    const c = this.context, { view, colours } = this, steps = view.run.harm?.steps ?? [];
+    const { view, colours } = this, { run } = view, finding = run.findings.find(f => f.at);
+    this.callouts = [];
+    if (!run.harm && finding) {
+      const lane = view.lanes[run.lane.subarray(0, run.eventAt(finding.at) + 1).findLast(index => index >= 0)];
+      this.callout(`noticed here: ${finding.class.replaceAll("-", " ")}`, finding.at, lane?.y ?? view.lanesTop, colours.wrong, true);
+    }
+    run.harm?.steps.forEach((step, i, steps) => {
+      // The wrong one stands below its lane and the others above, so that those of one client do not cover each other. Above a server
+      // are the faults.
+      const lane = view.lanes[step.lane], wrong = i === steps.length - 1;
+      this.callout(`${i + 1}. ${step.text}`, step.return, lane.y, wrong ? colours.wrong : colours.ok, wrong || lane.server);
+    });
+  }
+
+  // callout points at a time in the lane at y, with a label that stays inside the diagram and clear of the earlier labels.
+  callout(text, time, y, colour, below) {
+    const c = this.context, { view } = this, x = view.x(time), lineHeight = 16, stem = 13;
+    if (x < LANE.label || x > view.width) return;
     c.font = "600 13px system-ui, sans-serif";
     c.textAlign = "left";
-    steps.forEach((step, i) => {
-      const lane = view.lanes[step.lane], x = view.x(step.return), wrong = i === steps.length - 1;
-      if (x < LANE.label || x > view.width) return;
-      // The wrong one stands below its lane and the others above, so that those of one client do not cover each other.
-      const text = `${i + 1}. ${step.text}`, width = c.measureText(text).width + 16, y = lane.y + (wrong ? 24 : -24);
-      const left = Math.max(Math.min(x - width / 2, view.width - width - 4), LANE.label + 4);
-      c.fillStyle = wrong ? colours.wrong : colours.ok;
-      c.fillRect(x - 1, Math.min(y, lane.y), 2, 24);
-      c.beginPath();
-      c.arc(x, lane.y, 6, 0, 7);
-      c.roundRect(left, y - 11, width, 22, 5);
-      c.fill();
-      c.fillStyle = "#fff";
-      c.fillText(text, left + 8, y + 0.5);
-    });
+    const lines = wrap(c, text, view.width - LANE.label - 24);
+    const width = Math.max(...lines.map(line => c.measureText(line).width)) + 16, height = lines.length * lineHeight + 6;
+    const left = Math.max(Math.min(x - width / 2, view.width - width - 4), LANE.label + 4);
+    let top = below ? Math.min(y + stem, view.height - height) : y - stem - height;
+    for (const other of this.callouts) {
+      const covers = left < other.left + other.width && other.left < left + width && top < other.top + other.height && other.top < top + height;
+      if (covers) top = below ? other.top + other.height + 4 : other.top - height - 4;
+    }
+    this.callouts.push({ text, left, top, width, height });
+
+    c.fillStyle = colour;
+    c.fillRect(x - 1, Math.min(top, y), 2, Math.abs(top - y));
+    c.beginPath();
+    c.arc(x, y, 6, 0, 7);
+    c.roundRect(left, top, width, height, 5);
+    c.fill();
+    c.fillStyle = "#fff";
+    lines.forEach((line, i) => c.fillText(line, left + 8, top + 11.5 + i * lineHeight));
     c.font = "12px system-ui, sans-serif";
   }
 
@@ -420,6 +445,17 @@ class Diagram {
     }
     return null;
   }
+}
+
+// wrap breaks a text into lines that fit a width.
+function wrap(c, text, width) {
+  const lines = [];
+  for (const word of text.split(" ")) {
+    const longer = `${lines.at(-1)} ${word}`;
+    if (lines.length && c.measureText(longer).width <= width) lines[lines.length - 1] = longer;
+    else lines.push(word);
+  }
+  return lines;
 }
 
 // firstState is the index of the state that a process began with.

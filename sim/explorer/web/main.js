@@ -38,9 +38,10 @@ class Page {
     this.seek(before.time);
   }
 
-  // firstGroup is the first stream, unless no client was harmed and a finding names another group.
+  // firstGroup is the first stream, unless another has lost a message, or no client was harmed and a finding names another group.
   firstGroup() {
     const { run } = this, text = run.findings.map(f => f.detail).join(" ");
+    if (run.harm?.stream) return run.groups.findIndex(g => g.name === run.harm.stream);
     const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || g.id > 1 && new RegExp(`\\b${g.name}\\b`).test(text));
     const stream = run.groups.findIndex(g => run.plan.streams?.length ? g.name === run.plan.streams[0].name : g.id > 1);
     return Math.max(named >= 0 && !run.harm ? named : stream, 0);
@@ -143,7 +144,9 @@ class Page {
   // showHarm shows all operations that prove a harm, and the faults that led to it.
   showHarm() {
     const { run, view } = this, { steps } = run.harm, seen = steps.at(-1).return;
-    const began = Math.min(...steps.map(s => s.call), ...run.faults.map(f => f.at)), edge = (seen - began) * 0.12;
+    // A message is lost by what happens after its publish, so the earlier faults of a long run stay out of the window.
+    const faults = run.harm.stream ? [] : run.faults;
+    const began = Math.min(...steps.map(s => s.call), ...faults.map(f => f.at)), edge = (seen - began) * 0.12;
     view.look(began - edge, seen + edge);
     view.choose(-1);
     this.detail();

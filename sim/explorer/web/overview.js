@@ -61,7 +61,8 @@ class Overview {
       }
     }
     c.fillStyle = colours.wrong;
-    for (const f of run.findings) if (f.at) c.fillRect(this.x(f.at) - 1, 4, 2, 56);
+    const wrongAt = run.harm ? [run.harm.steps.at(-1).return] : run.findings.map(f => f.at);
+    for (const at of wrongAt) if (at) c.fillRect(this.x(at) - 1, 4, 2, 56);
   }
 
   leads(states, life, y, row) {

@@ -44,7 +44,8 @@ function termNote({ run, group }, event) {
 function wrong(run) {
   const { class: name, text, meaning: sentence } = run.findings[0];
   const report = make("p", { class: "hint" }, text), meaning = sentence && make("p", {}, sentence);
-  if (!run.harm) return make("div", { class: "finding" }, make("strong", {}, name.replaceAll("-", " ")), meaning, report);
+  // The diagram labels one lost message, and the checker may know of more.
+  if (!run.harm || run.harm.stream) return make("div", { class: "finding" }, make("strong", {}, name.replaceAll("-", " ")), meaning, report);
   return make("details", { class: "finding" }, make("summary", {}, "What the simulator's checker reports"), meaning, report);
 }
 

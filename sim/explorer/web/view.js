@@ -23,7 +23,7 @@ class View {
     this.faultRows = Math.min(run.faults.length, FAULT_ROWS_MAX);
     this.lanesTop = LANE.axis + (this.faultRows ? LANE.faultStrip + this.faultRows * LANE.fault : 0) + 4;
     let y = this.lanesTop;
-    const harmed = new Set(run.harm?.steps.map(s => s.lane)); // these need room for what they were told
+    const harmed = new Set(run.harm?.steps.map(s => s.lane).filter(lane => lane >= run.servers)); // these need room for what they were told
     const wanted = run.servers * LANE.server + (clients - harmed.size) * LANE.client + harmed.size * LANE.harmed, wide = Math.min(Math.max((available - y - 10 - LANE.edge) / wanted, run.harm ? 0.8 : 1), 3);
     this.lanes = run.lanes.map((lane, i) => {
       const server = i < run.servers, height = Math.floor((server ? LANE.server : harmed.has(i) ? LANE.harmed : LANE.client) * wide);
@@ -35,7 +35,11 @@ class View {
     });
   }
 
-  resize(width) { this.width = width; }
+  resize(width) {
+    this.width = width;
+    LANE.label = width < 500 ? 100 : 144; // a phone needs the room for the lanes
+  }
+
   get span() { return this.to - this.from; }
   x(time) { return LANE.label + (time - this.from) / this.span * (this.width - LANE.label - LANE.edge); }
   timeAt(x) { return this.from + (x - LANE.label) / (this.width - LANE.label - LANE.edge) * this.span; }
