@@ -10,7 +10,7 @@ func appendUint(dst []byte, v uint64) []byte { return strconv.AppendUint(dst, v,
 
 const hexDigits = "0123456789abcdef"
 
-// appendQuoted appends s as a JSON string with the escapes of Go's encoder: control characters, quotes, backslashes,
+// appendQuoted appends s as a JSON string with the escapes of Go 1.26's encoder: control characters, quotes, backslashes,
 // the HTML characters < > &, invalid UTF-8 and the two JavaScript line separators.
 func appendQuoted(dst []byte, s string) []byte {
 	dst = append(dst, '"')

@@ -68,9 +68,9 @@ func (c *ConsumerConfig) LongList() (name string, list *[]string) {
 }
 
 // AppendJSON appends the JSON of v, which must be an API type: encoding those cannot fail. Map keys are sorted, so equal values produce
-// equal bytes. The times of configurations are written as they were declared; see Spelled.
+// equal bytes, with every version of Go. The times of configurations are written as they were declared; see Spelled.
 func AppendJSON(dst []byte, v any) []byte {
-	encoded, err := json.Marshal(Spelled(v))
+	encoded, err := marshal(Spelled(v))
 	assert.True(err == nil, "values of the API have a JSON form")
 	return append(dst, encoded...)
 }

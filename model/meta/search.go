@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/unicode15"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -265,8 +266,8 @@ func (s *search) suits(server *Server) bool {
 
 // HasTag compares tags as nats-server does, without regard to case and surrounding space.
 func (s *Server) HasTag(tag string) bool {
-	tag = strings.ToLower(strings.TrimSpace(tag))
-	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })
+	tag = unicode15.ToLower(strings.TrimSpace(tag))
+	return slices.ContainsFunc(s.Tags, func(t string) bool { return unicode15.ToLower(strings.TrimSpace(t)) == tag })
 }
 
 // distinctTags enforces unique_tag. It drops the candidates that have no zone, or share it with a kept replica or a better candidate.

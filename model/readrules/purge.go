@@ -1,9 +1,8 @@
 package readrules
 
 import (
-	"strconv"
-
 	"weir/model/header"
+	"weir/model/unicode15"
 )
 
 // A checked user may purge only what it may also publish to, and only the user's own server knows the rules for publishing. So that server
@@ -29,4 +28,4 @@ func GrantsPurge(hdr []byte, filter string) bool {
 }
 
 // purgeGrant quotes the filter, which comes from the client and must not end the line.
-func purgeGrant(filter string) string { return "purge " + strconv.Quote(filter) }
+func purgeGrant(filter string) string { return "purge " + unicode15.Quote(filter) }

@@ -58,6 +58,21 @@ var forbiddenNames = map[string]map[string]string{
 	},
 }
 
+// replicatedTrees compute what all servers must compute alike, even if different versions of Go have built them.
+var replicatedTrees = []string{"model/consumer", "model/meta", "model/mqtt", "model/readrules", "model/stream"}
+
+// changesWithGo maps the functions that replicatedTrees must not use to their replacement.
+var changesWithGo = map[string]string{
+	"encoding/json.Marshal": "jsapi.AppendJSON", "encoding/json.NewEncoder": "jsapi.AppendJSON",
+	"strconv.Quote": "model/unicode15", "strconv.AppendQuote": "model/unicode15",
+	"strings.ToLower": "model/unicode15", "strings.ToUpper": "model/unicode15", "strings.EqualFold": "model/unicode15",
+	"bytes.ToLower": "model/unicode15", "bytes.ToUpper": "model/unicode15", "bytes.EqualFold": "model/unicode15",
+}
+
+func isReplicated(dir string) bool {
+	return slices.ContainsFunc(replicatedTrees, func(tree string) bool { return strings.HasPrefix(dir+"/", tree+"/") })
+}
+
 // forbiddenMethods are methods whose result differs from run to run, by package path of the receiver.
 var forbiddenMethods = map[string][]string{
 	"reflect": {"MapRange", "MapKeys"},
@@ -122,6 +137,9 @@ func checkNames(r *report, s *source, n ast.Node) {
 		_, selected := s.info.Selections[n]
 		if fix, bad := forbiddenNames[from][n.Sel.Name]; bad && !selected {
 			r.add(s, n.Pos(), "forbidden-name", from+"."+n.Sel.Name+" outside the edges; "+fix)
+		}
+		if fix, bad := changesWithGo[from+"."+n.Sel.Name]; bad && !s.test && isReplicated(s.dir) {
+			r.add(s, n.Pos(), "forbidden-name", from+"."+n.Sel.Name+" depends on the version of Go; use "+fix)
 		}
 		if selected && slices.Contains(forbiddenMethods[from], n.Sel.Name) {
 			r.add(s, n.Pos(), "forbidden-name", from+" "+n.Sel.Name+" yields a random order; sort the keys")

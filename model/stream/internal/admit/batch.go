@@ -2,7 +2,6 @@ package admit
 
 import (
 	"strconv"
-	"strings"
 
 	"weir/model/header"
 	"weir/model/jsapi"
@@ -10,6 +9,7 @@ import (
 	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
+	"weir/model/unicode15"
 )
 
 // Batch accumulates the admitted messages of an atomic batch, so that later ones are checked as if these were stored. The zero value
@@ -215,7 +215,7 @@ func (c *Checker) checkMemberRollup(p *Message, before *Batch) *jsapi.Error {
 			return jsapi.CodeStreamRollupFailed.With("batch rollup all invalid")
 		}
 	default:
-		return jsapi.CodeStreamRollupFailed.With("rollup value invalid: " + strconv.Quote(strings.ToLower(string(rollup))))
+		return jsapi.CodeStreamRollupFailed.With("rollup value invalid: " + unicode15.Quote(unicode15.ToLower(string(rollup))))
 	}
 	return nil
 }

@@ -83,10 +83,7 @@ func (v Value) Add(u *Update) (Value, []byte, *jsapi.Error) {
 		hdr = header.Set(hdr, header.Incr, incr.String())
 	}
 	if len(sources) > 0 {
-		text, err := json.Marshal(sources)
-		if err != nil {
-			return Value{}, nil, jsapi.CodeMessageCounterBroken.Err()
-		}
+		text := jsapi.AppendJSON(nil, sources)
 		hdr = header.Set(hdr, header.CounterSources, string(text))
 	}
 	text := total.Add(total, incr).String()
