@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/transport/tcp"
 )
@@ -168,7 +169,8 @@ func curves(names []string) (ids []tls.CurveID, err error) {
 	return ids, nil
 }
 
-// certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
+// certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one. That unit ends in the year 2262,
+// which therefore stands for all later dates.
 func certificateExpiry(g *tcp.Guard) int64 {
 	if g == nil || len(g.Config.Certificates) == 0 || len(g.Config.Certificates[0].Certificate) == 0 {
 		return 0
@@ -177,7 +179,7 @@ func certificateExpiry(g *tcp.Guard) int64 {
 	if err != nil {
 		return 0 // it was parsed when it was loaded
 	}
-	return leaf.NotAfter.UnixNano()
+	return int64(jsapi.TimeFrom(leaf.NotAfter))
 }
 
 // clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"runtime/debug"
+	"runtime/metrics"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/prometheus/procfs"
@@ -90,6 +92,21 @@ func heldBytes(dir string) (total int64) {
 		return nil
 	})
 	return total
+}
+
+// OwnResidentBytes returns the resident memory of this process. On a system without /proc, it is an estimate by the Go runtime.
+func OwnResidentBytes() int64 {
+	if resident := ResidentBytes(os.Getpid()); resident > 0 {
+		return resident
+	}
+	return runtimeBytes()
+}
+
+// runtimeBytes returns the memory that the Go runtime has taken from the system and has not given back.
+func runtimeBytes() int64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return int64(samples[0].Value.Uint64() - samples[1].Value.Uint64())
 }
 
 // ResidentBytes returns the resident memory of a process, or 0 on a system without /proc.

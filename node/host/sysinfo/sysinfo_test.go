@@ -57,3 +57,9 @@ func TestMemoryLimitFollowsGOMEMLIMIT(t *testing.T) {
 		t.Errorf("the budget is %d, want 64 MiB", got)
 	}
 }
+
+func TestMemoryIsKnownWithoutProc(t *testing.T) {
+	if got := runtimeBytes(); got < 1<<20 {
+		t.Errorf("the process is said to use only %d bytes", got)
+	}
+}
