@@ -55,6 +55,14 @@ const (
 	retryPause = 250 * time.Millisecond
 )
 
+// lacksJetStream reports whether a request has failed because no JetStream serves the account.
+func lacksJetStream(err error) bool {
+	return errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) ||
+		errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount)
+}
+
+const noJetStream = "JetStream is off on this server, or for this account; start the server with -js, or log in to an account with JetStream"
+
 // session is the state that Run and Record share.
 type session struct {
 	options Options
@@ -63,6 +71,10 @@ type session struct {
 	log     *record.Log
 	report  Report
 	outMu   sync.Mutex
+	// down names the servers that were already offline before the check began.
+	down []string
+	// waitedInVain says that the servers have had recoveryMax once, and have not recovered.
+	waitedInVain bool
 }
 
 // server is one reachable server.
@@ -178,21 +190,4 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 	}
 	return ctx.Err() == nil
-}
-
-// readBack returns the messages of a stream from a sequence on. If the stream cannot be read, it marks the report as incomplete and
-// returns nil.
-func (s *session) readBack(name string, from uint64) (final *record.Final) {
-	s.say("reading stream %s back", name)
-
-	reader := record.Client{Log: s.log, JS: s.admin}
-	err := record.Persist(context.Background(), func(ctx context.Context) (err error) {
-		final, err = reader.ReadBack(ctx, name, from)
-		return err
-	})
-	if err != nil {
-		s.report.Incomplete = true
-		s.note("Stream %s was not checked for lost messages, because it cannot be read back: %v.", name, err)
-	}
-	return final
 }

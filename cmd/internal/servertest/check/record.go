@@ -25,8 +25,13 @@ func Record(ctx context.Context, o Options, listener net.Listener) (*Report, err
 	defer s.admin.Conn().Close()
 	s.log.Partial = true
 	// A limit may be lifted while the proxy runs, so the configurations at the end are not enough.
-	for info := range s.admin.ListStreams(ctx).Info() {
+	existing := s.admin.ListStreams(ctx)
+	for info := range existing.Info() {
 		s.log.Configure(&info.Config)
+		s.noteDownServers(info)
+	}
+	if lacksJetStream(existing.Err()) {
+		s.say(noJetStream)
 	}
 	proxy := &proxy.Proxy{TLS: o.TLS, Account: s.account(), Log: s.log, Say: s.say}
 	for _, server := range s.servers {

@@ -57,8 +57,9 @@ func (c *Client) ReadAll(ctx context.Context, streams ...string) (map[string]*Fi
 	return finals, nil
 }
 
-// ReadBack makes one attempt to read a stream from a sequence on. A stream that does not exist is empty.
-func (c *Client) ReadBack(ctx context.Context, name string, from uint64) (*Final, error) {
+// ReadBack makes one attempt to read a stream from a sequence on. A stream that does not exist is empty. All replicas must be current,
+// except those on the servers in down while these are offline.
+func (c *Client) ReadBack(ctx context.Context, name string, from uint64, down ...string) (*Final, error) {
 	stream, err := c.JS.Stream(ctx, name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		return &Final{}, nil
@@ -69,8 +70,8 @@ func (c *Client) ReadBack(ctx context.Context, name string, from uint64) (*Final
 
 	info := stream.CachedInfo()
 	c.Log.Configure(&info.Config)
-	if !current(info.Cluster) {
-		return nil, errors.New("its replicas do not become current")
+	if err := checkReplicas(info.Cluster, down); err != nil {
+		return nil, err
 	}
 	final := &Final{Final: history.Final{Last: info.State.LastSeq}, First: info.State.FirstSeq, Count: info.State.Msgs}
 
@@ -106,9 +107,25 @@ func (c *Client) ReadBack(ctx context.Context, name string, from uint64) (*Final
 	return final, nil
 }
 
-// current reports whether a stream has a leader and no replica lags behind.
-func current(c *jetstream.ClusterInfo) bool {
-	return c == nil || c.Leader != "" && !slices.ContainsFunc(c.Replicas, func(p *jetstream.PeerInfo) bool { return !p.Current })
+// checkReplicas returns an error if a stream has no leader, or if a replica lags behind. A read from that replica would look like a loss.
+func checkReplicas(c *jetstream.ClusterInfo, down []string) error {
+	if c == nil {
+		return nil
+	}
+	if c.Leader == "" {
+		return errors.New("it has no leader")
+	}
+
+	for _, p := range c.Replicas {
+		switch {
+		case p.Current:
+		case !p.Offline:
+			return fmt.Errorf("its replica on server %s is not current", p.Name)
+		case !slices.Contains(down, p.Name):
+			return fmt.Errorf("server %s, which has a replica, is down", p.Name)
+		}
+	}
+	return nil
 }
 
 // readJobs reads the messages of a work queue between two sequences. It gets them one by one, because a queue allows no second consumer.
