@@ -59,6 +59,8 @@ type Figure struct {
 	Value int64
 	// Time says that the value is in nanoseconds, Work that it counts successes, and Rare that it is worth showing only if it is not 0.
 	Time, Work, Rare bool
+	// AtLeast says that the end of the run has cut off a wait, so the value is only a lower bound.
+	AtLeast bool
 }
 
 // Moment is a line of a timeline, by the question's clock.

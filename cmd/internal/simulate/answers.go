@@ -73,11 +73,15 @@ func (a *answers) print(w io.Writer, q *question.Question, total *summary) {
 }
 
 func (a *answers) printFigures(w io.Writer, q *question.Question) {
+	width := 9
+	if a.hasLowerBounds() {
+		width += len(atLeast)
+	}
 	row := func(name, median, worst, seed string) {
 		if a.runs == 1 {
 			worst, seed = "", ""
 		}
-		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%-32s %9s %9s %11s", name, median, worst, seed), " "))
+		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%-32s %*s %*s %11s", name, width, median, width, worst, seed), " "))
 	}
 	if a.runs > 1 {
 		row("", "median", "worst", "worst seed")
@@ -91,7 +95,8 @@ func (a *answers) printFigures(w io.Writer, q *question.Question) {
 		fmt.Fprintln(w, strings.Join(heading, ", "))
 		for i, f := range figures {
 			if median, worst, seed := a.spreadOf(client, i); worst != 0 || !f.Rare {
-				row("  "+f.Name, figureText(f, median), figureText(f, worst), seed)
+				ofMedian, ofWorst := a.qualifiers(client, i, median)
+				row("  "+f.Name, ofMedian+figureText(f, median), ofWorst+figureText(f, worst), seed)
 			}
 		}
 	}
@@ -122,6 +127,40 @@ func (a *answers) spreadOf(client, figure int) (median, worst int64, seed string
 		seed = strconv.FormatUint(a.seeds[slices.Index(values, worst)], 10)
 	}
 	return median, worst, seed
+}
+
+// atLeast stands before a value that a longer run could raise.
+const atLeast = "at least "
+
+func (a *answers) hasLowerBounds() bool {
+	return slices.ContainsFunc(a.figures, func(run [][]question.Figure) bool {
+		return slices.ContainsFunc(slices.Concat(run...), func(f question.Figure) bool { return f.AtLeast })
+	})
+}
+
+// qualifiers returns atLeast or "" for the median of a figure, and for its worst value.
+func (a *answers) qualifiers(client, figure int, median int64) (ofMedian, ofWorst string) {
+	allAimed := !slices.Contains(a.aimed, false)
+	typical, exactUpToMedian := 0, 0
+	for i, run := range a.figures {
+		f := run[client][figure]
+		if f.AtLeast {
+			ofWorst = atLeast
+		}
+		if a.aimed[i] && !allAimed {
+			continue
+		}
+		typical++
+		if !f.AtLeast && f.Value <= median {
+			exactUpToMedian++
+		}
+	}
+
+	// If most runs are known not to exceed the median, no longer wait in the others could move it.
+	if exactUpToMedian > typical/2 {
+		return "", ofWorst
+	}
+	return ofWorst, ofWorst
 }
 
 func figureText(f question.Figure, value int64) string {

@@ -35,6 +35,8 @@ type group struct {
 	errors, givenUp, duplicates, oldReads int
 	// endedStalled says that the last request of a sender has failed, so nobody knows how long its stall would have lasted.
 	endedStalled bool
+	// stallCutOff says that a stall, of senders or of workers, might have gone on in a longer run.
+	stallCutOff bool
 }
 
 // client is one connection of a group.
@@ -47,6 +49,8 @@ type client struct {
 	lastError string
 	// puller is nil unless the client is a worker that runs.
 	puller puller
+	// deadConnection says that its server has lost power, and that the client has not noticed yet.
+	deadConnection bool
 }
 
 func (r *run) connect(g *group, n int) {
@@ -64,6 +68,7 @@ func (r *run) connect(g *group, n int) {
 
 	c.LibraryClient = r.ConnectLibrary(scenario.Library{Server: server, PingInterval: int64(g.PingInterval), Changed: func(connected bool) {
 		c.lastError = ""
+		c.deadConnection = false
 		if !r.done {
 			what := map[bool]string{true: "connects to", false: "loses its connection to"}[connected]
 			r.tell(max(r.now(), 0), c.name, "%s server %d", what, c.Server()+1).Routine = true
@@ -101,24 +106,6 @@ func (c *client) failed(cause string) {
 // noteCall records a request that ends now.
 func (c *client) noteCall(began time.Duration, what string, failed bool) {
 	c.r.answer.Calls = append(c.r.answer.Calls, question.Call{Client: c.name, What: what, From: began, To: c.r.now(), Failed: failed})
-}
-
-// noteStall records a wait that ends now. over is false if it ends only because the client stops.
-func (r *run) noteStall(g *group, who string, since time.Duration, over bool) {
-	stall := r.now() - since
-	g.stall = max(g.stall, stall)
-	if usual := r.q.SyncTime + r.q.Latency + r.q.ClientLatency; stall < 100*time.Millisecond+10*usual {
-		return
-	}
-
-	if over {
-		r.tell(r.now(), who, "goes on after a stall of %v", question.Rounded(stall)).Routine = stall < time.Second
-	} else {
-		r.tell(r.now(), who, "stops in a stall of %v", question.Rounded(stall))
-	}
-	if since < r.q.Duration && r.now() >= r.q.Duration || !over {
-		r.note("%s was still stalled at the end, so its stall may be longer than shown", r.q.ClientName(g.index))
-	}
 }
 
 // sender is a publisher, or a writer or reader of keys. It has one request at a time.
@@ -162,7 +149,7 @@ func (s *sender) attempt(op operation, retries int) {
 		r.calling--
 		s.noteCall(began, fmt.Sprintf("%s %d: %s", g.Kind, s.sent, cmp.Or(cause, "done")), cause != "")
 		if cause == "" {
-			r.noteStall(g, s.name, s.waitingSince, true)
+			r.noteStall(g, s.name, s.waitingSince)
 			g.latencies = append(g.latencies, r.now()-began)
 			s.latencies = [2]time.Duration{s.latencies[1], r.now() - began}
 			s.waitingSince, s.lastError = never, ""
@@ -208,9 +195,13 @@ func (s *sender) stop() {
 	}
 	if s.waitingSince != never {
 		s.g.endedStalled = true
-		s.r.noteStall(s.g, s.name, s.waitingSince, false)
+		remedy := raiseDuration
+		if s.sent == s.g.Messages && s.r.now()+s.g.RetryWait < s.r.q.Duration {
+			remedy = "raise messages or retries" // It had time left, but nothing to send.
+		}
+		s.r.noteOpenStall(s.g, s.name, s.waitingSince, remedy)
 		for _, g := range s.g.stream.consumers {
-			s.r.noteStarved(g)
+			s.r.noteStarved(g, remedy)
 		}
 	}
 	s.r.sending--

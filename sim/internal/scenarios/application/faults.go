@@ -234,6 +234,7 @@ func (r *run) strikeServer(f *question.Fault, server int, lasts time.Duration) {
 
 	switch f.Kind {
 	case question.PowerCut:
+		r.tellDeadConnections(server)
 		w.PowerOffSilently(server, lasts)
 	case question.Kill:
 		inject(plan.FaultCrash, memfs.KeepAll.String())

@@ -48,6 +48,12 @@ func span(name string, d time.Duration) question.Figure {
 	return question.Figure{Name: name, Value: int64(d), Time: true}
 }
 
+func (g *group) longestStall() question.Figure {
+	stall := span(question.LongestStall, g.stall)
+	stall.AtLeast = g.stallCutOff
+	return stall
+}
+
 func (g *group) requestFigures(successes string) []question.Figure {
 	usual := time.Duration(0)
 	if len(g.latencies) > 0 {
@@ -56,7 +62,7 @@ func (g *group) requestFigures(successes string) []question.Figure {
 	}
 	return []question.Figure{
 		{Name: successes, Value: int64(len(g.latencies)), Work: true},
-		span(question.UsualLatency, usual), span(question.LongestStall, g.stall), count(question.Errors, g.errors),
+		span(question.UsualLatency, usual), g.longestStall(), count(question.Errors, g.errors),
 	}
 }
 
@@ -158,9 +164,11 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 	if unfinished {
 		r.note("%s had not finished %v after the end, so its figures are incomplete", name, drainTime)
 	}
+	slowest := span(question.SlowestMessage, c.slowest)
+	slowest.AtLeast = waiting > 0
 	return []question.Figure{
 		{Name: question.Received, Value: int64(len(c.jobs)), Work: true},
-		span(question.SlowestMessage, c.slowest), span(question.LongestStall, g.stall), count(question.Errors, g.errors),
+		slowest, g.longestStall(), count(question.Errors, g.errors),
 		count(question.Duplicates, g.duplicates), count(question.Lost, lost+skipped),
 		rare(question.OutOfOrder, c.overtaken), rare(question.MissedByLimit, removed), rare(question.MissedByMaxDeliver, exhausted),
 		rare(question.StillWaiting, waiting),

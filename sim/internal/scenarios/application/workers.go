@@ -189,7 +189,7 @@ func (w *worker) noteDelivery(m *message, reply []byte) arrival {
 	needed := c.needs(m)
 	if needed {
 		if c.busy == 0 || w.g.Work == 0 {
-			r.noteStall(w.g, r.q.ClientName(w.g.index), max(c.idleSince, min(c.wantedSince, m.due)), true)
+			r.noteStall(w.g, r.q.ClientName(w.g.index), max(c.idleSince, min(c.wantedSince, m.due)))
 		}
 		c.jobs[m], c.wantedSince, c.idleSince = taken, never, r.now()
 		c.slowest = max(c.slowest, r.now()-m.sent)
@@ -237,9 +237,9 @@ func (w *worker) answer(a arrival) {
 }
 
 // noteStarved records a stall of workers that no new message has ended.
-func (r *run) noteStarved(g *group) {
+func (r *run) noteStarved(g *group, remedy string) {
 	if c := g.consumer; c.busy == 0 && c.wantedSince != never {
-		r.noteStall(g, r.q.ClientName(g.index), max(c.idleSince, c.wantedSince), false)
+		r.noteOpenStall(g, r.q.ClientName(g.index), max(c.idleSince, c.wantedSince), remedy)
 		c.wantedSince = never
 	}
 }
@@ -250,6 +250,7 @@ func (r *run) noteStillWaiting(g *group, m *message) {
 	c.slowest = max(c.slowest, end-m.sent)
 	if c.busy == 0 {
 		g.stall = max(g.stall, end-max(c.idleSince, m.due))
+		r.noteCutOff(g, raiseDuration)
 	}
 }
 
