@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -29,17 +30,19 @@ func canStopCommand() *cobra.Command {
 		signal             string
 	)
 	c := &cobra.Command{
-		Use:   "can-stop [URL]",
+		Use:   "can-stop [ADDRESS]",
 		Short: "Tell whether a server can stop without any stream losing its majority",
-		Long: "Asks the server whose monitoring port is at URL (default http://127.0.0.1:8222) whether every stream, and the catalog (the meta\n" +
-			"group), would keep a majority of current replicas without it. If not, lists the groups that need the server, and exits with 1.",
+		Long: "Asks the server whose monitoring port is at ADDRESS whether every stream, and the catalog (the meta\n" +
+			"group), would keep a majority of current replicas without it. If not, lists the groups that need the server, and exits with 1.\n\n" +
+			monitoringAddressHelp,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			base := "http://127.0.0.1:8222"
-			if len(args) > 0 {
-				base = strings.TrimSuffix(args[0], "/")
+			address, err := monitoringURL(args, "stopz")
+			if err != nil {
+				return err
 			}
-			doc, err := awaitCanStop(c.Context(), fmt.Sprintf("%s/stopz?ignore-unreplicated=%t", base, ignoreUnreplicated), wait)
+			address.RawQuery = fmt.Sprintf("ignore-unreplicated=%t", ignoreUnreplicated)
+			doc, err := awaitCanStop(c.Context(), address, wait)
 			if err != nil {
 				return err
 			}
@@ -60,19 +63,19 @@ func canStopCommand() *cobra.Command {
 }
 
 // awaitCanStop asks until the server may stop or the time is over, and returns the last answer.
-func awaitCanStop(ctx context.Context, url string, wait time.Duration) (*monitor.Stopz, error) {
+func awaitCanStop(ctx context.Context, u *url.URL, wait time.Duration) (*monitor.Stopz, error) {
 	for end := time.Now().Add(wait); ; time.Sleep(stopzPoll) {
-		doc, err := getStopz(ctx, url)
+		doc, err := getStopz(ctx, u)
 		if err == nil && doc.CanStop || time.Now().After(end) {
 			return doc, err
 		}
 	}
 }
 
-func getStopz(ctx context.Context, url string) (*monitor.Stopz, error) {
+func getStopz(ctx context.Context, u *url.URL) (*monitor.Stopz, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopzTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -82,11 +85,11 @@ func getStopz(ctx context.Context, url string) (*monitor.Stopz, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusServiceUnavailable {
-		return nil, fmt.Errorf("%s answers %s; is it the monitoring port of a Weir server that has /stopz?", url, response.Status)
+		return nil, fmt.Errorf("%s answers %s; is it the monitoring port of a Weir server that has /stopz?", u.Redacted(), response.Status)
 	}
 	doc := new(monitor.Stopz)
 	if err := json.NewDecoder(response.Body).Decode(doc); err != nil {
-		return nil, fmt.Errorf("answer of %s: %w", url, err)
+		return nil, fmt.Errorf("answer of %s: %w", u.Redacted(), err)
 	}
 	return doc, nil
 }

@@ -122,7 +122,7 @@ func (o *checkFlags) validate() error {
 	unknown := func(w string) bool { return !slices.Contains(check.Workloads, w) }
 	switch {
 	case len(o.Servers) == 0:
-		return errors.New("--server is missing: say which server to check, such as nats://localhost:4222")
+		return missingServer(os.Getenv("NATS_URL"))
 	case o.Load.Clients < 1 || o.Load.Keys < 1 || o.Load.Rate < 1:
 		return errors.New("--clients, --keys and --rate must be at least 1")
 	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
@@ -197,6 +197,10 @@ func (o *checkFlags) loadConnection() (err error) {
 	}
 	if len(o.Servers) == 0 && o.server.Server != "" {
 		o.Servers = strings.Split(o.server.Server, ",")
+	}
+	// The client library does the same for the other commands, which give it the list in one string.
+	for i, address := range o.Servers {
+		o.Servers[i] = strings.TrimSuffix(strings.TrimSpace(address), "/")
 	}
 
 	options, err := o.server.Options()

@@ -20,7 +20,8 @@ func clusterCommand() *cobra.Command {
 		Short: "Run a local cluster for development",
 		Long: "Starts one process per server, each with its configuration file and data in a subdirectory of --dir,\n" +
 			"shows their logs, and says how to connect. Ctrl-C shuts them down gracefully. A killed server is not restarted;\n" +
-			"the command that restarts it is printed.",
+			"the command that restarts it is printed. The routine lines of a server's start are shown only if you pass flags\n" +
+			"to the servers, as in `weir cluster -- -D`.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			self, err := os.Executable()
 			if err != nil {

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,16 +20,16 @@ func healthCommand() *cobra.Command {
 		timeout  time.Duration
 	)
 	c := &cobra.Command{
-		Use:   "health [URL]",
+		Use:   "health [ADDRESS]",
 		Short: "Tell whether a server is healthy",
-		Long: "Asks /healthz of the server whose monitoring port is at URL (default http://127.0.0.1:8222), and exits with 0 if it is healthy.\n" +
+		Long: "Asks /healthz of the server whose monitoring port is at ADDRESS, and exits with 0 if it is healthy.\n" +
 			"Otherwise prints the reason and exits with 1. A query is passed on, as in http://127.0.0.1:8222/healthz?js-server-only=true.\n" +
-			"It is the health check for a container without a shell.",
+			"It is the health check for a container without a shell.\n\n" + monitoringAddressHelp,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			address := "http://127.0.0.1:8222"
-			if len(args) > 0 {
-				address = args[0]
+			address, err := monitoringURL(args, "healthz")
+			if err != nil {
+				return err
 			}
 			ctx, cancel := context.WithTimeout(c.Context(), timeout)
 			defer cancel()
@@ -46,15 +45,8 @@ func healthCommand() *cobra.Command {
 	return c
 }
 
-// askHealth returns nil if the server with this monitoring port says that it is healthy.
-func askHealth(ctx context.Context, address string, insecure bool) error {
-	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
-		return errors.New("give the URL of the server's monitoring port, such as http://127.0.0.1:8222")
-	}
-	if !strings.HasSuffix(u.Path, "/healthz") {
-		u = u.JoinPath("healthz")
-	}
+// askHealth returns nil if the server with this URL of /healthz says that it is healthy.
+func askHealth(ctx context.Context, u *url.URL, insecure bool) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return err
@@ -91,5 +83,8 @@ func explainSilence(err error) error {
 	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "dial" {
 		return fmt.Errorf("%w; the server is not running, is still starting, or has no monitoring port (-m 8222) at this address", err)
 	}
-	return err
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return err
+	}
+	return fmt.Errorf("%w; is this the server's monitoring port (-m 8222), and not its port for clients?", err)
 }

@@ -195,7 +195,8 @@ func (c *productionCluster) start(servers ...int) {
 		c.launch(i, c.install(i))
 	}
 	for _, i := range servers {
-		awaitCondition(c.t, func(ctx context.Context) error { return askHealth(ctx, c.servers[i].http, false) })
+		address := must(monitoringURL([]string{c.servers[i].http}, "healthz"))(c.t)
+		awaitCondition(c.t, func(ctx context.Context) error { return askHealth(ctx, address, false) })
 	}
 }
 

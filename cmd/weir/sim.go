@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"strconv"
@@ -35,6 +36,28 @@ func tuneForSimulation() []byte {
 // seedsOfPlan is the default of --seeds with --plan.
 const seedsOfPlan = 100
 
+// insteadOfFlagWithPlan says what replaces a flag that --plan excludes.
+var insteadOfFlagWithPlan = map[string]string{
+	"nodes":    "set `servers` in the plan instead",
+	"duration": "set `duration` in the plan instead",
+	"replay":   "choose a run of the plan with --seed",
+}
+
+// suggestSimFlag refuses all arguments, and names the flag that takes a file or a seed.
+func suggestSimFlag(_ *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+
+	flag := "--plan"
+	if _, err := strconv.ParseUint(args[0], 10, 64); err == nil {
+		flag = "--seed"
+	} else if filepath.Ext(args[0]) == ".json" {
+		flag = "--replay"
+	}
+	return fmt.Errorf("%q needs a flag, as in `weir sim %s %s`", args[0], flag, args[0])
+}
+
 func simCommand() *cobra.Command {
 	o := &simulate.Options{}
 	var swarm string
@@ -59,7 +82,7 @@ func simCommand() *cobra.Command {
 			"  weir sim --nodes 3 --seed 17 --html run.html    # run one seed, and write a page that shows it\n" +
 			"  weir sim --plan orders.yaml                     # run your own plan with 100 different timings\n" +
 			"  weir sim --plant skips-fsync --shrink           # catch a planted bug, and print a small counterexample",
-		Args: cobra.NoArgs,
+		Args: suggestSimFlag,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if swarm != "on" && swarm != "off" {
 				return fmt.Errorf("--swarm is on or off, not %q", swarm)

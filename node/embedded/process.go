@@ -111,6 +111,8 @@ func (p *process) start(ctx context.Context) (err error) {
 	}
 	if p.JetStream.Enabled {
 		announceJetStream(p.log, p.settings)
+	} else {
+		p.log.Info("JetStream is off, so this server stores no streams; turn it on with -js, or with a jetstream block in the configuration")
 	}
 	if foreign != nil {
 		if err := p.adopt(ctx, foreign, &options); err != nil {

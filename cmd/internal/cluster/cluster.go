@@ -101,7 +101,14 @@ func configure(o Options, out *log.Logger) (*testbed.Cluster, error) {
 	cluster, err := testbed.New(testbed.Options{
 		Nodes: o.Nodes, Dir: o.Dir, Persistent: true, Addresses: addresses, Command: o.Command, Flags: o.Args,
 		Name: "local", AlwaysClustered: true,
-		Output: func(s *testbed.Server) io.WriteCloser { return &prefixer{name: s.Name, out: out} },
+		Output: func(s *testbed.Server) io.WriteCloser {
+			p := &prefixer{name: s.Name, out: out}
+			// Whoever passes flags to the servers wants to see their effect.
+			if len(o.Args) == 0 {
+				p.quietUntil = time.Now().Add(startMax)
+			}
+			return p
+		},
 	})
 	if err != nil {
 		return nil, err
@@ -169,13 +176,21 @@ type prefixer struct {
 	name    string
 	out     *log.Logger
 	partial string // the beginning of a line
+	// quietUntil is the end of the server's start, whose routine lines are left out. A slow start shows its progress from then on.
+	quietUntil time.Time
 }
 
 func (p *prefixer) Write(data []byte) (int, error) {
 	lines := strings.Split(p.partial+string(data), "\n")
 	p.partial = lines[len(lines)-1]
 	for _, line := range lines[:len(lines)-1] {
-		p.out.Printf("%s | %s", p.name, line)
+		if strings.HasSuffix(line, "Server is ready") {
+			p.quietUntil = time.Time{}
+		}
+		routine := strings.Contains(line, " [INF] ") && time.Now().Before(p.quietUntil)
+		if !routine {
+			p.out.Printf("%s | %s", p.name, line)
+		}
 	}
 	return len(data), nil
 }

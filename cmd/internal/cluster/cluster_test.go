@@ -3,9 +3,12 @@
 package cluster
 
 import (
+	"fmt"
+	"log"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/conf"
 
@@ -53,5 +56,14 @@ func TestNumberOfServersIsBounded(t *testing.T) {
 		if err := Run(Options{Nodes: n, Dir: t.TempDir()}); err == nil {
 			t.Errorf("%d servers are taken", n)
 		}
+	}
+}
+
+func TestOnlyTheRoutineLinesOfAStartAreLeftOut(t *testing.T) {
+	var out strings.Builder
+	p := &prefixer{name: "n1", out: log.New(&out, "", 0), quietUntil: time.Now().Add(time.Hour)}
+	fmt.Fprint(p, "1 [INF] Starting\n2 [WRN] No TLS\n3 [INF] Server is ready\n4 [INF] New leader\n")
+	if want := "n1 | 2 [WRN] No TLS\nn1 | 3 [INF] Server is ready\nn1 | 4 [INF] New leader\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
 	}
 }
