@@ -26,7 +26,12 @@ func monitoringURL(args []string, endpoint string) (*url.URL, error) {
 	}
 
 	// The parser's own error could quote a password.
-	invalid := errors.New("give the URL of the server's monitoring port, such as http://127.0.0.1:8222, or its HOST:PORT")
+	shown := address
+	if at := strings.LastIndexByte(address, '@'); at >= 0 {
+		shown = "..." + address[at:]
+	}
+	invalid := fmt.Errorf("give the URL of the server's monitoring port, such as http://127.0.0.1:8222, or its HOST:PORT, instead of %q", shown)
+
 	hasScheme := strings.Contains(address, "://")
 	if !hasScheme {
 		address = "http://" + address
