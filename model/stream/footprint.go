@@ -25,7 +25,10 @@ func (m *Machine) EstimateMemory() (index, consumers int64) {
 		perSubject += 2 * int64(max(len(m.index.Subject(oldest))-typicalSubjectBytes, 0))
 	}
 
-	index = int64(state.Msgs)*perMessage + int64(state.NumSubjects)*perSubject + int64(m.window.Len())*messageIDBytes
+	index = int64(state.Msgs)*perMessage + int64(state.NumSubjects)*perSubject + m.EstimateMessageIDs()
 	consumers = int64(state.Consumers)*consumerStateBytes + int64(m.consumers.AckPending())*ackPendingBytes
 	return index, consumers
 }
+
+// EstimateMessageIDs returns about how many bytes the duplicate window takes.
+func (m *Machine) EstimateMessageIDs() int64 { return int64(m.window.Len()) * messageIDBytes }

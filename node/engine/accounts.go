@@ -78,8 +78,22 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	if e.config.takesTurns() {
 		e.accounts.Share()
 	}
+	e.forgetFormerTenants(all)
 	e.putAccounts(all)
 	e.broker.Reshare(shared)
+}
+
+// forgetFormerTenants keeps a new account from seeing the users and subscriptions of a removed one that had the same name.
+func (e *Engine) forgetFormerTenants(all []Account) {
+	added := map[string]bool{}
+	for _, c := range all {
+		if e.removed[c.Name] || e.accounts.Account(c.Name) == nil {
+			added[c.Name] = true
+		}
+	}
+	if len(added) > 0 {
+		e.collector.ForgetClosed(added)
+	}
 }
 
 // UpdateAccounts is like SetAccounts, but leaves alone the accounts that it is not given, and also applies the limits. shared must include

@@ -18,6 +18,11 @@ func (s *Service) FillConsumerInfo(stream ident.Group, consumer uint64, info *js
 	info.PriorityGroups = info.Config.GroupStates(s.deliveries.pin(stream, consumer))
 }
 
+// WaitingPullBytes estimates the memory of the pull requests that wait here for the consumers of a stream.
+func (s *Service) WaitingPullBytes(stream ident.Group) int64 {
+	return s.deliveries.dispatcher.WaitingBytes(stream)
+}
+
 // APIStats counts the API requests of an account; "" stands for all accounts.
 func (s *Service) APIStats(account string) jsapi.APIStats {
 	if account == "" {

@@ -23,7 +23,7 @@ func (k ProblemKind) Remedy() string {
 			"server. The stream then gets its replicas automatically. Or lower its number of replicas. See weir help maintenance."
 	case ProblemMemoryShort:
 		return "Raise the container's memory limit or GOMEMLIMIT and restart, move streams or clients to other servers, or remove " +
-			"messages and consumers."
+			"messages, consumers and unused MQTT sessions. A shorter duplicate_window holds fewer message IDs."
 	case ProblemZoneShared:
 		return "Make sure that enough zones have a server with room for the stream, and then run weir rebalance, which moves the replicas " +
 			"apart. See weir help maintenance."

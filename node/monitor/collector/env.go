@@ -56,6 +56,8 @@ type Streams interface {
 	// FillStreamInfo adds the progress of mirrors and sources; FillConsumerInfo adds the delivery state.
 	FillStreamInfo(group ident.Group, info *jsapi.StreamInfo)
 	FillConsumerInfo(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo)
+	// WaitingPullBytes estimates the memory of the pull requests that wait here for the consumers of a stream.
+	WaitingPullBytes(group ident.Group) int64
 	// APIStats counts the requests to the API of an account; "" stands for all accounts.
 	APIStats(account string) jsapi.APIStats
 	// RefusedCreations returns the latest requests for streams and consumers that a limit has refused.
@@ -134,6 +136,8 @@ type Group struct {
 	Durable bool
 	// Orphan says that the stream's account is not configured or has no JetStream.
 	Orphan bool
+	// AccountRemoved says that the stream's account was removed while the server ran, which does not stop the stream.
+	AccountRemoved bool
 	// Damaged stops the group on this server. ReadFailed affects some messages, SaveFailed the last checkpoint. Contradicted is a digest
 	// mismatch without a majority.
 	Damaged, ReadFailed, SaveFailed, Contradicted error

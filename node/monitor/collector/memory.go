@@ -8,6 +8,7 @@ import (
 
 	"weir/node/broker/session"
 	"weir/node/monitor"
+	"weir/spec/ident"
 )
 
 const (
@@ -33,10 +34,17 @@ func (s *subsystems) Buffers() []monitor.MemoryPart {
 	}
 }
 
+// WaitingPullBytes implements Env.
+func (s *subsystems) WaitingPullBytes(group ident.Group) int64 {
+	return s.Service.WaitingPullBytes(group)
+}
+
 // resident estimates the memory of a stream that no budget can shrink.
 type resident struct {
 	account, stream            string
 	index, consumers, messages int64
+	// unlimited is no part of bytes, except that index includes the message IDs.
+	unlimited unlimited
 }
 
 func (r resident) bytes() int64 { return r.index + r.consumers + r.messages }
@@ -49,8 +57,12 @@ func (r resident) String() string {
 	case r.consumers:
 		most = "consumers"
 	}
-	tenths := (10*r.bytes() + 1<<19) >> 20
-	return fmt.Sprintf("%s > %s (%d.%d MiB, mostly %s)", r.account, r.stream, tenths/10, tenths%10, most)
+	return fmt.Sprintf("%s > %s (%s, mostly %s)", r.account, r.stream, mebibytes(r.bytes()), most)
+}
+
+func mebibytes(bytes int64) string {
+	tenths := (10*bytes + 1<<19) >> 20
+	return fmt.Sprintf("%d.%d MiB", tenths/10, tenths%10)
 }
 
 // residents returns the streams with a replica here, and their sum.
@@ -62,6 +74,10 @@ func (v *survey) residents() (all []resident, sum resident) {
 		if g := v.env.Group(entry.Group); g != nil && g.runs() {
 			r := resident{account: entry.Account, stream: entry.Name}
 			r.index, r.consumers = g.Stream.EstimateMemory()
+			r.unlimited = unlimited{messageIDs: g.Stream.EstimateMessageIDs(), pulls: v.env.WaitingPullBytes(entry.Group)}
+			if sessions := g.Stream.MQTT(); sessions != nil {
+				r.unlimited.sessions = int64(sessions.StateBytes())
+			}
 			if !g.Durable {
 				r.messages = int64(g.Stream.State().Bytes)
 			}

@@ -91,6 +91,9 @@ func (v *Collector) shortage(bytes int64, streams []resident) string {
 	if len(streams) == 0 {
 		return text
 	}
+	if account := largestUnlimited(streams); account != "" {
+		text += "; the account with the most memory that its limits do not bound: " + account
+	}
 	return text + "; the largest streams, as estimated from their counts: " + largestStreams(streams)
 }
 

@@ -93,6 +93,7 @@ func (d *diagnosis) checkStream(g *Group) {
 		return
 	}
 
+	d.checkAccount(g)
 	d.checkStorage(g)
 	if g.Leads && !g.Entry.Config.Restoring() {
 		d.checkStreamLimits(g)
@@ -102,6 +103,19 @@ func (d *diagnosis) checkStream(g *Group) {
 		d.checkQueue(g)
 		d.checkConsumers(g) // last, because the engine may run meanwhile
 	}
+}
+
+// checkAccount reports a stream whose account has been removed. That must not fail /healthz, which would hit all servers at once.
+func (d *diagnosis) checkAccount(g *Group) {
+	if !g.AccountRemoved {
+		return
+	}
+	d.add(monitor.Problem{
+		Kind: monitor.ProblemUnknownAccount, Account: g.Entry.Account, Stream: g.Entry.Name, Server: d.env.Self().Server.Name,
+		What: "the account of this stream was removed, but the stream still runs, and a new account of the same name would get its data",
+		Remedy: "Add the account again or, if it is gone permanently, delete its streams with a request to $JS.API.ACCOUNT.PURGE." +
+			g.Entry.Account + " in the system account. Do so before you restart this server, which would then fail /healthz.",
+	})
 }
 
 // checkImport reports a stream that an import hides. Unlike a restore, that never times out.

@@ -32,6 +32,8 @@ type Deps struct {
 	SystemAccount, ClusterName string
 	// NoSystemAccount is that of engine.Config.
 	NoSystemAccount bool
+	// AccountRemoved reports whether an account has been removed, but is not released yet.
+	AccountRemoved func(name string) bool
 
 	Step     *step.Context
 	Accounts *multiraft.Accounts
@@ -170,6 +172,7 @@ func (s *subsystems) Group(id ident.Group) *Group {
 	}
 	if g.Stream != nil && g.Account != nil {
 		shown.ServerRoom, shown.AccountRoom = s.Groups.Room(g)
+		shown.AccountRemoved = s.AccountRemoved(g.Account.Name())
 		shown.Refusals = g.Refusals()
 		shown.MirrorDiverged = g.Stream.Config().Mirror != nil && s.Service.MirrorDiverged(id)
 		shown.DropsSinceRestart = g.DropsSinceRestart()

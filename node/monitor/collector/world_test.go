@@ -153,6 +153,8 @@ func (w *world) Dependable(server ident.Server, _ ident.Group) bool { return w.C
 
 func (w *world) RefusedCreations() limits.Episode { return limits.Episode{} }
 
+func (w *world) WaitingPullBytes(ident.Group) int64 { return 0 }
+
 func (w *world) ListFallbacks() []monitor.LimitCount { return nil }
 
 func (w *world) Stopped() []*meta.Stream { return nil }
