@@ -101,6 +101,9 @@ func (r *AuthResult) Decide() {
 	r.decided = true
 }
 
+// Admits reports whether the client has been accepted, by Decide or by the response to a callout.
+func (r *AuthResult) Admits() bool { return r.ok && r.request == nil }
+
 // By reports whether r was made by a for the same credentials and connection properties.
 func (r *AuthResult) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
 	return r != nil && r.decided && r.by == a && r.connect == a.credentials(c, p) && r.proof.ConnType == p.ConnType && r.proof.Nonce == p.Nonce &&

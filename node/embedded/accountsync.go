@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -30,33 +29,32 @@ const (
 // packSubject is where servers ask each other for all accounts.
 const packSubject = "$SYS.REQ.CLAIMS.PACK"
 
-// syncAccounts keeps this server's accounts in sync with the cluster until shutdown.
-func (p *process) syncAccounts(end <-chan struct{}) {
+// keepInSync repeats a comparison with the other servers until end is closed.
+func (p *process) keepInSync(compare func() (answered bool), end <-chan struct{}) {
 	interval := func() time.Duration {
 		return cmp.Or(time.Duration(p.current.Load().Trust.IntervalNanos), syncEachDefault)
 	}
 	wait := min(syncFirst, interval())
-	for {
-		select {
-		case <-end:
-			return
-		case <-time.After(wait):
-		}
-		packed, answered := p.askForAccounts()
-		if answered {
+	for pause(wait, end) {
+		if answered := compare(); answered {
 			wait = interval()
-		}
-		if err := p.mergeAccounts(packed); err != nil {
-			p.log.Error("Resolver: accounts of other servers: " + err.Error())
 		}
 	}
 }
 
-// askForAccounts returns the accounts of other servers as "key|JWT", unless they equal this server's.
-func (p *process) askForAccounts() (packed []string, answered bool) {
-	now := p.current.Load()
-	sum := accountsSum(now.listedTrust())
-	request := event.Request{Account: now.SystemAccount, Subject: packSubject, Body: sum[:]}
+// syncAccounts takes over the accounts that this server has missed. It reports whether another server has answered.
+func (p *process) syncAccounts() (answered bool) {
+	sum := accountsSum(p.current.Load().listedTrust())
+	packed, answered := p.gatherLists(packSubject, sum[:])
+	if err := p.mergeAccounts(packed); err != nil {
+		p.log.Error("Resolver: accounts of other servers: " + err.Error())
+	}
+	return answered
+}
+
+// gatherLists asks the other servers for a list, and returns the entries of the lists that do not have the given sum.
+func (p *process) gatherLists(subject string, sum []byte) (packed []string, answered bool) {
+	request := event.Request{Account: p.current.Load().SystemAccount, Subject: subject, Body: sum}
 	p.host.Gather(request, syncWithin, func(answer []byte) bool {
 		answered = true
 		if len(answer) > 0 { // an empty answer ends one server's list
@@ -74,7 +72,7 @@ func accountsSum(t *auth.TrustConfig) [sha256.Size]byte {
 	return sha256.Sum256([]byte(strings.Join(texts, "\n")))
 }
 
-// mergeAccounts stores and activates the accounts that are new or newer than the local version.
+// mergeAccounts stores and activates the accounts, given as "key|JWT", that are new or newer than the local version.
 func (p *process) mergeAccounts(packed []string) error {
 	if findsOnly(&p.Config) {
 		packed = slices.DeleteFunc(packed, func(entry string) bool {
@@ -107,6 +105,8 @@ func (p *process) merge(packed []string, fetched bool) error {
 		case changed[key] != nil && !resolver.Supersedes(a, changed[key], false): // several servers may send different versions
 		case now.isNews(a, fetched):
 			changed[key] = a
+		case fetched && now.accounts.Get(key) == nil:
+			p.log.Warn(fmt.Sprintf("Resolver: account %s stays deleted, although another server still has it; %s", key, undoDeletion))
 		}
 	}
 	if len(changed) > 0 {
@@ -120,15 +120,8 @@ func (s *settings) isNews(a *auth.Account, winsTie bool) bool {
 	if known := s.accounts.Get(a.Claims.Subject); known != nil {
 		return resolver.Supersedes(a, known, winsTie)
 	}
-	if s.Trust.Dir == "" {
-		return true
-	}
-	text, err := resolver.Deleted(s.Trust.Dir, a.Claims.Subject)
-	if err != nil {
-		return errors.Is(err, os.ErrNotExist)
-	}
-	deleted, err := auth.DecodeAccount(text)
-	return err != nil || a.Claims.IssuedAt > deleted.Claims.IssuedAt
+	// A copy leaves it to its source whether the account comes back.
+	return findsOnly(&s.Config) || !s.deletions.Bars(a)
 }
 
 // hasNeighbours reports whether other servers may share the system account with this one.

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
-
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/config"
@@ -107,6 +104,9 @@ func (p *process) answerClaims(r event.Claims) {
 	case "UPDATE":
 		account, message, err = p.pushAccount(tokens, strings.TrimSpace(string(r.Body)))
 		value = claimsStatus{Account: account, Code: 200, Message: message}
+	case "DELETIONS":
+		p.answerDeletions(&r)
+		return
 	case "MERGE":
 		err = p.merge([]string{string(r.Body)}, false)
 	case "DELETE":
@@ -185,7 +185,7 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 		// An old JWT is no secret, and may grant what has been revoked since.
 		return account, "", errors.New("jwt update resulted in error - jwt is older than the stored jwt, it must be re-issued")
 	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):
-		return account, "jwt updated", nil
+		return now.concludePush(a)
 	}
 	// The other resolvers only hear of what has been accepted elsewhere, and must not miss the revocations in it.
 	if err := checkMappings(a); err != nil && t.Dir != "" && t.URL == "" {
@@ -194,51 +194,22 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 	if err := p.updateAccounts(resolver.Accounts{account: a}, nil); err != nil {
 		return account, "", fmt.Errorf("jwt update resulted in error - %w", err)
 	}
-	return account, "jwt updated", nil
+	return now.concludePush(a)
+}
+
+// concludePush undoes the deletions of a pushed JWT that is stored, and returns the results of pushAccount.
+func (s *settings) concludePush(a *auth.Account) (account, message string, err error) {
+	s.deletions.Undo(a)
+	if err := s.deletions.Save(); err != nil {
+		return a.Claims.Subject, "", fmt.Errorf("jwt update resulted in error - %w", err)
+	}
+	return a.Claims.Subject, "jwt updated", nil
 }
 
 // checkMappings returns an error if an account has a subject mapping that cannot be applied.
 func checkMappings(a *auth.Account) error {
 	_, err := exports.NewMappings(exports.FromJWT(a, nil, 0).Mappings, "")
 	return err
-}
-
-// deleteAccounts removes the accounts that an operator names in a request that it has signed.
-func (p *process) deleteAccounts(text string) (message string, err error) {
-	now := p.current.Load()
-	request, err := jwt.DecodeGeneric(text)
-	if err != nil {
-		return "", fmt.Errorf("delete accounts request failed - %w", err)
-	}
-	refused := func(why string) (string, error) {
-		return "", fmt.Errorf("delete accounts request by %s failed - %s", request.Subject, why)
-	}
-	list, ok := request.Data["accounts"].([]any)
-	switch {
-	case !now.Trust.AllowDelete && !now.Trust.Cache: // a cache must follow the servers that have deleted the account
-		return refused("delete must be enabled in server config")
-	case request.Subject != request.Issuer:
-		return refused("not self signed")
-	case !slices.Contains(now.trust.Keys, request.Issuer):
-		return refused("not trusted")
-	case !ok:
-		return refused("malformed request")
-	}
-	var keys []string
-	for _, entry := range list {
-		key, ok := entry.(string)
-		if !ok || !nkeys.IsValidPublicAccountKey(key) {
-			return refused("malformed request")
-		}
-		if key == now.SystemAccount {
-			return refused("not allowed to delete system account")
-		}
-		keys = append(keys, key)
-	}
-	if err := p.updateAccounts(nil, keys); err != nil {
-		return refused(err.Error())
-	}
-	return fmt.Sprintf("deleted %d accounts", len(list)), nil
 }
 
 // updateAccounts stores and activates accounts, and deletes others. What could be stored takes effect even after an error. The caller holds

@@ -40,10 +40,24 @@ type lookups struct {
 	running map[string]chan struct{}
 	// found holds fetched accounts that are not active yet, as "key|JWT".
 	found []string
+	// failing says for copies of accounts since when their lookups have failed.
+	failing map[string]time.Time
+	// refreshes are under way, or wait for one of the refreshSlots.
+	refreshes    map[string]*refresh
+	refreshSlots chan struct{}
+	// grace is refreshGrace, except in tests.
+	grace time.Duration
+}
+
+func newLookups() *lookups {
+	return &lookups{
+		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, failing: map[string]time.Time{},
+		refreshes: map[string]*refresh{}, refreshSlots: make(chan struct{}, refreshesMax), grace: refreshGrace,
+	}
 }
 
 // begin reports whether the caller must look the account up and then call end. If a lookup is already running, begin waits for it.
-func (l *lookups) begin(account string, due func(asked time.Time) bool) bool {
+func (l *lookups) begin(now *settings, account string) bool {
 	l.mu.Lock()
 	if running := l.running[account]; running != nil {
 		l.mu.Unlock()
@@ -51,14 +65,11 @@ func (l *lookups) begin(account string, due func(asked time.Time) bool) bool {
 		return false
 	}
 	defer l.mu.Unlock()
-	if !due(l.asked[account]) {
+	if !l.due(now, account) {
 		return false
 	}
-	if l.asked == nil || len(l.asked) >= lookupsMissing {
+	if len(l.asked) >= lookupsMissing {
 		l.asked = map[string]time.Time{}
-	}
-	if l.running == nil {
-		l.running = map[string]chan struct{}{}
 	}
 	l.asked[account] = time.Now()
 	l.running[account] = make(chan struct{})
@@ -115,25 +126,16 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 	}
 }
 
-// findAccount looks up and activates an unknown account. Accounts found concurrently share one update.
+// findAccount looks up and activates an account, if that is due. Accounts found concurrently share one update.
 func (p *process) findAccount(account string, look func(*settings, string) (string, error)) {
 	now := p.current.Load()
-	if !p.lookups.begin(account, func(asked time.Time) bool { return lookupDue(now, account, asked) }) {
+	if !p.lookups.begin(now, account) {
 		return
 	}
 	defer p.lookups.end(account)
 	text, err := look(now, account)
 	if err != nil {
-		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
-		if errors.Is(err, resolver.ErrUnknown) && now.accounts.Get(account) != nil && account != now.SystemAccount {
-			p.forgetAccount(account)
-		}
-
-		// Logins go on with an earlier copy of the account.
-		undecided := now.accounts.Get(account) == nil && !errors.Is(err, resolver.ErrUnknown) && !errors.Is(err, errNoServerKnows)
-		if undecided {
-			p.host.NoteRefusal(collector.ResolverFailed, account)
-		}
+		p.lookupFailed(now, account, err)
 		return
 	}
 	p.lookups.mu.Lock()
@@ -145,11 +147,47 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 	found := p.lookups.found
 	p.lookups.found = nil
 	p.lookups.mu.Unlock()
-	if len(found) == 0 {
-		return // a concurrent lookup has already activated it
+	if len(found) == 0 || p.stopped {
+		return // a concurrent lookup has already activated it, or nothing may be written any more
 	}
-	if err := p.merge(found, true); err != nil {
+
+	err = p.merge(found, true)
+	if err != nil {
 		p.log.Error("Resolver: " + err.Error())
+	}
+	for _, entry := range found {
+		key, _, _ := strings.Cut(entry, "|")
+		if changed := p.lookups.setFailing(key, err != nil && now.hasCopy(key)); changed && err == nil {
+			p.log.Info(fmt.Sprintf("Resolver: account %s is up to date again", key))
+		}
+	}
+}
+
+// hasCopy reports whether the server has a JWT of an account that only a lookup keeps up to date.
+func (s *settings) hasCopy(account string) bool {
+	return findsOnly(&s.Config) && s.accounts.Get(account) != nil
+}
+
+// lookupFailed handles a lookup that has returned no JWT.
+func (p *process) lookupFailed(now *settings, account string, err error) {
+	if p.isStopped() {
+		return
+	}
+	known, dropped := now.accounts.Get(account) != nil, errors.Is(err, resolver.ErrUnknown)
+	retried := now.hasCopy(account) && !dropped
+	changed := p.lookups.setFailing(account, retried)
+	switch {
+	case !retried:
+		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
+	case changed:
+		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v; its stored JWT, which may lack revocations, applies until a retry succeeds", account, err))
+	}
+
+	switch {
+	case known && dropped && account != now.SystemAccount:
+		p.forgetAccount(account)
+	case !known && !dropped && !errors.Is(err, errNoServerKnows):
+		p.host.NoteRefusal(collector.ResolverFailed, account)
 	}
 }
 
@@ -157,6 +195,9 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 func (p *process) forgetAccount(account string) {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
+	if p.stopped {
+		return
+	}
 	if err := p.updateAccounts(nil, []string{account}); err != nil {
 		p.log.Error("Resolver: " + err.Error())
 	}
@@ -216,12 +257,12 @@ func (p *process) findRemoteAccounts(find func(account string), end <-chan struc
 	}
 }
 
-// lookupDue reports whether an account needs a lookup, given the time of the last one (zero: never).
-func lookupDue(now *settings, account string, asked time.Time) bool {
-	known := now.accounts.Get(account)
+// due reports whether an account needs a lookup. mu is held.
+func (l *lookups) due(now *settings, account string) bool {
+	known, asked := now.accounts.Get(account), l.asked[account]
 	since := time.Since(asked)
 	switch t := &now.Trust; {
-	case known == nil, known.Claims.Expires != 0 && known.Claims.Expires <= time.Now().Unix():
+	case known == nil, expiresWithin(known, renewalLead), !l.failing[account].IsZero():
 		return since >= lookupAgain
 	case t.URL != "":
 		return asked.IsZero() // it may have changed since the server ran before

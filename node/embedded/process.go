@@ -36,7 +36,7 @@ type process struct {
 	reloading sync.Mutex
 	// stopped is set, with reloading held, when the shutdown begins. A later reload would dial remotes and write files again.
 	stopped  bool
-	lookups  lookups
+	lookups  *lookups
 	given    *Options
 	self     identity
 	log      *slog.Logger
@@ -53,7 +53,7 @@ type process struct {
 // newProcess returns a server that has not started.
 func newProcess(s *settings, o *Options) *process {
 	queue := logqueue.For(o.Logger.Handler())
-	p := &process{settings: s, given: o, log: slog.New(queue), logQueue: queue, started: time.Now()}
+	p := &process{lookups: newLookups(), settings: s, given: o, log: slog.New(queue), logQueue: queue, started: time.Now()}
 	p.current.Store(s)
 	return p
 }
@@ -227,6 +227,7 @@ func (p *process) options() (host.Options, error) {
 		Log:           p.log,
 		Claims:        p.answerClaims,
 		FindAccount:   p.accountFinder(),
+		KnowsAccount:  p.knowsAccount,
 		Callout:       p.calloutServer(),
 		Trace:         traceOptions(&p.Log),
 	}

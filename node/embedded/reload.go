@@ -40,6 +40,9 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
+	if err := checkEmptyFiles(was, next); err != nil {
+		return err
+	}
 	removed := removedAccounts(was, next)
 	change, err := p.change(next, difference.Users || len(removed) > 0 || admissionDiffers(was, next))
 	if err != nil {

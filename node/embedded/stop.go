@@ -46,7 +46,13 @@ func (p *process) run(stop, duck <-chan struct{}) error {
 		background.Go(func() { p.expireActivations(end) })
 	}
 	if resolves(&p.Config) && (p.hasNeighbours() && !findsOnly(&p.Config) || p.replicates()) {
-		background.Go(func() { p.syncAccounts(end) })
+		background.Go(func() { p.keepInSync(p.syncAccounts, end) })
+	}
+	if resolves(&p.Config) && p.hasNeighbours() {
+		background.Go(func() { p.keepInSync(p.syncDeletions, end) })
+	}
+	if findsOnly(&p.Config) {
+		background.Go(func() { p.refreshAccounts(end) })
 	}
 	if find := p.accountFinder(); find != nil {
 		background.Go(func() { p.findRemoteAccounts(find, end) })

@@ -88,18 +88,20 @@ func Holds(dir, account, text string) bool {
 }
 
 // Store replaces the file of an account.
-func Store(dir, account, text string) error {
+func Store(dir, account, text string) error { return replaceFile(dir, account, jwtSuffix, text) }
+
+func replaceFile(dir, name, suffix, text string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, "."+account)
+	f, err := os.CreateTemp(dir, "."+name)
 	if err != nil {
 		return err
 	}
 	_, err = f.WriteString(text)
 	err = errors.Join(err, f.Sync(), f.Close())
 	if err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, account+jwtSuffix))
+		err = os.Rename(f.Name(), filepath.Join(dir, name+suffix))
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))

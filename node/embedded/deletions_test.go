@@ -1,0 +1,135 @@
+//go:build unix
+
+package embedded
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+
+	"weir/spec/gate"
+)
+
+// tenancy is an account, its JWT, and an operator's request to delete it.
+type tenancy struct {
+	*realm
+	account          *account
+	signed, deletion string
+}
+
+func newTenancy() *tenancy {
+	r, a := newRealm(), newAccount()
+	request := jwt.NewGenericClaims(r.signer.public)
+	request.Data["accounts"] = []string{a.public}
+	return &tenancy{realm: r, account: a, signed: issuedAt(a.claims, r.signer, time.Unix(100, 0)), deletion: issuedAt(request, r.signer, time.Unix(200, 0))}
+}
+
+func (c *tenancy) deleteAt(s *testServer) {
+	s.t.Helper()
+	if response := c.request(s, "$SYS.REQ.CLAIMS.DELETE", c.deletion); !strings.Contains(response, "deleted 1") {
+		s.t.Fatal(response)
+	}
+}
+
+func (c *tenancy) expect(when string, want bool, servers ...*testServer) {
+	for i, s := range servers {
+		s.t.Helper()
+		if got := s.admits(c.account.user(c.account.key, nil)); got != want {
+			s.t.Fatalf("%s, server %d admits the user: %t", when, i, got)
+		}
+	}
+}
+
+// compare gives each of two servers the deletions and the accounts of the other.
+func (c *tenancy) compare(a, b *testServer) {
+	for _, pair := range [][2]*testServer{{a, b}, {b, a}} {
+		from, to := pair[0], pair[1].weir
+		if record := c.request(from, deletionsSubject, ""); record != "" {
+			must(0, to.mergeDeletions([]string{record}))
+		}
+		packed := from.weir.lookUp("PACK", nil, nil)
+		must(0, to.mergeAccounts(packed[:len(packed)-1]))
+	}
+}
+
+var hardResolver = strings.Replace(fullResolver, "}", ", hard_delete: true }", 1)
+
+func TestPreloadedAccountStaysDeletedUntilItIsPushedOrSignedAgain(t *testing.T) {
+	for _, resolver := range []string{fullResolver, hardResolver, `{ type: cache, dir: "@DIR@/jwt", timeout: "1ms" }`} {
+		c := newTenancy()
+		text := c.config(resolver, c.signed)
+		s := newTestServer(t, true).start(text)
+		expectLasting := func(after string, want bool) {
+			s.reload(text)
+			c.expect(resolver+": after "+after+" and a reload", want, s)
+			s.stop()
+			c.expect(resolver+": after "+after+" and a restart", want, s.start(text))
+		}
+
+		c.deleteAt(s)
+		expectLasting("the deletion", false)
+		c.push(s, c.signed)
+		expectLasting("a push", true)
+		c.deleteAt(s)
+		expectLasting("the same deletion", false)
+		text = c.config(resolver, c.signer.signs(c.account.claims))
+		expectLasting("a new JWT", true)
+		c.deleteAt(s)
+		expectLasting("a deletion that is older than the JWT", false)
+	}
+}
+
+func TestAbsentServerLearnsOfADeletionAndOfItsUndoing(t *testing.T) {
+	for _, resolver := range []string{fullResolver, hardResolver} {
+		c := newTenancy()
+		present, absent := newTestServer(t, true).start(c.config(resolver)), newTestServer(t, true).start(c.config(resolver))
+		for range 2 {
+			c.push(present, c.signed)
+			c.compare(absent, present)
+			c.expect("after the push", true, present, absent)
+
+			c.deleteAt(present)
+			c.compare(absent, present)
+			c.expect("after the deletion", false, present, absent)
+		}
+	}
+}
+
+func TestMissedDeletionIsCheckedLikeARequest(t *testing.T) {
+	c := newTenancy()
+	source := newTestServer(t, true).start(c.config(fullResolver, c.signed))
+	c.deleteAt(source)
+	record, stranger := c.request(source, deletionsSubject, ""), newRealm()
+
+	for name, text := range map[string]string{
+		"without allow_delete":   c.config(`{ type: full, dir: "@DIR@/jwt" }`, c.signed),
+		"with a later JWT":       c.config(fullResolver, c.signer.signs(c.account.claims)),
+		"under another operator": stranger.config(fullResolver, issuedAt(c.account.claims, stranger.signer, time.Unix(100, 0))),
+	} {
+		s := newTestServer(t, true).start(text)
+		if err := s.weir.mergeDeletions([]string{record}); (err != nil) != (name == "under another operator") {
+			t.Errorf("%s: %v", name, err)
+		}
+		c.expect(name, true, s)
+	}
+}
+
+func TestRunningServerAsksForDeletions(t *testing.T) {
+	gate.Only(t, "waits for a comparison")
+
+	c := newTenancy()
+	source := newTestServer(t, true).start(c.config(fullResolver, c.signed))
+	c.deleteAt(source)
+	record := c.request(source, deletionsSubject, "")
+
+	const resolver = `{ type: full, dir: "@DIR@/jwt", allow_delete: true, interval: "10ms" }`
+	s := newTestServer(t, true).start(c.config(resolver, c.signed) + `cluster { name: c, listen: "127.0.0.1:-1" }`)
+	client, peer := s.logIn(c.account.user(c.account.key, nil)), s.connect(c.admin.option())
+	must(peer.Subscribe(deletionsSubject, func(m *nats.Msg) { _ = m.Respond([]byte(record)) })) // the test may be over
+	must(0, peer.FlushTimeout(patience))
+	s.runInBackground()
+	client.expectError(t, "Account Authentication Expired")
+}
