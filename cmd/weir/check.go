@@ -62,6 +62,7 @@ func checkCommand() *cobra.Command {
 		Example: checkExamples,
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			o.AllReplicas = o.failUndecided
 			if o.proxy != "" && !c.Flags().Changed("duration") {
 				o.Duration = 0
 			}
@@ -95,7 +96,8 @@ func checkCommand() *cobra.Command {
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
 	f.StringVar(&o.save, "save", "", "write the histories to this `file`")
 	f.StringVar(&o.history, "history", "", "check the histories in this `file`, without a server; see weir help histories")
-	f.BoolVar(&o.failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided, not searched, or checked only in part")
+	f.BoolVar(&o.failUndecided, "fail-undecided", false,
+		"exit with 2 if a history is undecided, not searched, or checked only in part, or if a replica stays down")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")

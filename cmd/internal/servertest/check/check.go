@@ -44,6 +44,8 @@ type Options struct {
 	Faults Faults
 	// Out receives progress lines.
 	Out io.Writer
+	// AllReplicas makes the check wait even for a server that was down at its start, and be incomplete without that server.
+	AllReplicas bool
 }
 
 // Bounds of a check.

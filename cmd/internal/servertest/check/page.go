@@ -24,8 +24,23 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	}
 	return page.Execute(w, map[string]any{
 		"Report": r, "Summary": strings.Split(r.summary(), "\n"), "Timeline": r.timeline(), "Clock": judge.ClockLayout,
-		"Lasted": r.Ended.Sub(r.Began).Round(time.Second),
+		"Lasted": r.Ended.Sub(r.Began).Round(time.Second), "Headline": r.headline(),
 	})
+}
+
+// headline is the verdict at the top of the page, with its CSS class.
+type headline struct{ Class, Text string }
+
+func (r *Report) headline() headline {
+	switch {
+	case len(r.Violations) > 0:
+		return headline{Class: "failed", Text: "The check has failed. " + r.listViolations()}
+	case r.Incomplete:
+		return headline{Class: "partial", Text: "The check is incomplete."}
+	case r.partlyDecided() || len(r.Notes) > 0:
+		return headline{Class: "partial", Text: "The check has passed, with the reservations below."}
+	}
+	return headline{Class: "passed", Text: "The check has passed."}
 }
 
 // row is a line of the timeline: the faults of one server, or the violations of one class.
@@ -75,6 +90,14 @@ func (r *Report) timeline() []row {
 type bar struct {
 	judge.Step
 	Left, Width int
+}
+
+// Interval adds the unit to the times of an operation from a file, whose label begins with the operation's number.
+func (b bar) Interval() string {
+	if strings.HasPrefix(b.Label, "#") {
+		return b.Label + " ns"
+	}
+	return b.Step.Interval()
 }
 
 // bars spaces the calls and returns of a proof evenly. Only their order matters, and to scale a gap of microseconds would be invisible.

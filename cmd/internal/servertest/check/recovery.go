@@ -20,7 +20,7 @@ const (
 // noteDownServers records which servers of a stream are offline before the check begins. No fault of the check has stopped them, so there is
 // no reason to expect them back.
 func (s *session) noteDownServers(info *jetstream.StreamInfo) {
-	if info.Cluster == nil {
+	if info.Cluster == nil || s.options.AllReplicas {
 		return
 	}
 	for _, p := range info.Cluster.Replicas {

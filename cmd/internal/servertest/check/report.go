@@ -68,21 +68,29 @@ func (r *Report) summary() string {
 		}
 	}
 	lines = append(lines, r.Notes...)
-	var classes []string
-	for _, group := range r.Violations {
-		classes = append(classes, fmt.Sprintf("%s (%d)", group.Class, group.Count))
-	}
-	if len(classes) > 0 {
-		lines = append(lines, "Violations: "+strings.Join(classes, ", ")+".")
+	if len(r.Violations) > 0 {
+		lines = append(lines, r.listViolations())
 	} else if !r.Incomplete {
 		lines = append(lines, "No violation was found.")
 	}
 	return strings.Join(lines, "\n")
 }
 
+func (r *Report) listViolations() string {
+	var classes []string
+	for _, group := range r.Violations {
+		classes = append(classes, fmt.Sprintf("%s (%d)", group.Class, group.Count))
+	}
+	return "Violations: " + strings.Join(classes, ", ") + "."
+}
+
+func (r *Report) partlyDecided() bool {
+	return len(r.verdict.Undecided()) > 0 || len(r.verdict.Unchecked()) > 0
+}
+
 // RequireDecisions makes the check incomplete if a history is undecided, was not searched, or was checked only in part.
 func (r *Report) RequireDecisions() {
-	if len(r.verdict.Undecided()) > 0 || len(r.verdict.Unchecked()) > 0 {
+	if r.partlyDecided() {
 		r.Incomplete = true
 		r.Notes = append(r.Notes, "The check is incomplete, because --fail-undecided demands a full verdict on every history.")
 	}

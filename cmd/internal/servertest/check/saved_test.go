@@ -50,6 +50,13 @@ func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
 		if !strings.Contains(page.String(), "#4 get-last price") {
 			t.Error("the page lacks Porcupine's picture")
 		}
+		top, _, _ := strings.Cut(page.String(), "operations succeeded")
+		if want := []string{"The check has passed", "The check has failed"}[violations]; !strings.Contains(top, want) {
+			t.Errorf("the page does not begin with %q", want)
+		}
+		if violations > 0 && !strings.Contains(page.String(), "#4 from 50 to 60 ns") {
+			t.Error("the times have no unit")
+		}
 	}
 
 	miscounted := right + `{"kind":"info","stream":"PRICES","id":5,"call":90,"return":95,"outcome":"ok","last_seq":2,"messages":0}`
