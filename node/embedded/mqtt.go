@@ -5,7 +5,6 @@ import (
 	"net"
 	"strconv"
 
-	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/node/event"
 	"weir/node/host"
@@ -98,7 +97,7 @@ func shownMQTT(s *settings, h *host.Host) monitor.MQTT {
 		shown.TLSMap = m.TLS.VerifyAndMap
 		shown.TLSTimeout = monitor.Seconds(m.TLS.TimeoutNanos)
 		shown.Pinned = m.TLS.Pinned
-		shown.CertificateEnd = new(jsapi.Time(certificateExpiry(s.mqttGuard())))
+		shown.CertificateEnd = certificateExpiry(s.mqttGuard())
 	}
 	return shown
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/transport/tcp"
 )
@@ -169,17 +168,16 @@ func curves(names []string) (ids []tls.CurveID, err error) {
 	return ids, nil
 }
 
-// certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one. That unit ends in the year 2262,
-// which therefore stands for all later dates.
-func certificateExpiry(g *tcp.Guard) int64 {
+// certificateExpiry is when the certificate of a guard expires, or the zero time without one.
+func certificateExpiry(g *tcp.Guard) time.Time {
 	if g == nil || len(g.Config.Certificates) == 0 || len(g.Config.Certificates[0].Certificate) == 0 {
-		return 0
+		return time.Time{}
 	}
 	leaf, err := x509.ParseCertificate(g.Config.Certificates[0].Certificate[0])
 	if err != nil {
-		return 0 // it was parsed when it was loaded
+		return time.Time{} // it was parsed when it was loaded
 	}
-	return int64(jsapi.TimeFrom(leaf.NotAfter))
+	return leaf.NotAfter.UTC()
 }
 
 // clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -27,7 +28,7 @@ func (f fixed) Server() Server {
 		TLSTimeoutNanos: 2e9,
 	}
 	if f.clustered {
-		s.TLSRequired, s.TLSVerify, s.CertificateEndNanos = true, true, start
+		s.TLSRequired, s.TLSVerify, s.CertificateEnd = true, true, time.Unix(0, start).UTC()
 		s.Cluster = ClusterOptions{Name: "C1", Host: "0.0.0.0", Port: 6222, URLs: []string{"n2:6222", "n3:6222"}, AuthTimeoutNanos: 2e9, TLSTimeoutNanos: 2e9, TLS: true}
 		s.Routes = []Route{
 			{ID: 5, RemoteID: "NTWO", RemoteName: "n2", IP: "10.0.0.2", Port: 6222, Solicited: true, Configured: true, StartNanos: start,

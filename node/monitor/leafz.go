@@ -54,7 +54,7 @@ type LeafOptions struct {
 	TLSVerify      bool         `json:"tls_verify,omitempty"`
 	Remotes        []LeafRemote `json:"remotes,omitempty"`
 	WriteDeadline  int64        `json:"write_deadline,omitempty"`
-	CertificateEnd jsapi.Time   `json:"tls_cert_not_after,omitempty"`
+	CertificateEnd time.Time    `json:"tls_cert_not_after,omitzero"`
 }
 
 // LeafRemote is a remote as /varz shows it, without credentials.

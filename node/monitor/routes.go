@@ -53,8 +53,8 @@ type ClusterOptions struct {
 	AuthTimeoutNanos, TLSTimeoutNanos int64
 	// TLS reports that routes use mutual TLS.
 	TLS bool
-	// CertificateEnd is the expiry of the certificate for routes, or 0.
-	CertificateEnd jsapi.Time
+	// CertificateEnd is the expiry of the certificate for routes, or the zero time.
+	CertificateEnd time.Time
 	// WriteDeadlineNanos bounds a write; 0 means the deadline of clients.
 	WriteDeadlineNanos int64
 }
@@ -140,7 +140,7 @@ type varzCluster struct {
 	TLSVerify      bool        `json:"tls_verify,omitempty"`
 	PoolSize       int         `json:"pool_size,omitempty"`
 	WriteDeadline  int64       `json:"write_deadline,omitempty"`
-	CertificateEnd jsapi.Time  `json:"tls_cert_not_after,omitempty"`
+	CertificateEnd time.Time   `json:"tls_cert_not_after,omitzero"`
 }
 
 // poolSize is the number of connections between two servers.

@@ -201,6 +201,7 @@ func TestChromiumShowsAnOutage(t *testing.T) {
 		{"flow", "list of consumers is unknown"},
 		{"connections", "The connections of n1 are unknown"},
 		{"server?server=n1", "Published by clientsunknown"},
+		{"server?server=n3", "Mean time of a syncno syncs"},
 	} {
 		b.Run(setAddress, page.address)
 		if text := b.Run(readPage); !strings.Contains(text, page.shows) || strings.Contains(text, "There are none") {

@@ -91,14 +91,14 @@ func (s *server) Server() monitor.Server {
 }
 
 func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
-	if want.Streams {
+	if want.Streams || want.Usage {
 		s.snapshots++
 	}
 	c, snapshot := s.cluster, s.rest
 	snapshot.NowNanos = int64(now)
 	snapshot.Tenants = []monitor.Tenant{{Name: c.account, Connections: 1, Published: s.published}}
 	for _, name := range c.names {
-		if member := c.servers[name]; want.Usage {
+		if member := c.servers[name]; want.Usage || want.Versions {
 			snapshot.Versions.Servers = append(snapshot.Versions.Servers, monitor.ServerVersions{Name: name, Offline: member.down, Release: member.release})
 		}
 	}

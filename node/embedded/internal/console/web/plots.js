@@ -14,7 +14,8 @@ const SPANS_IN_MINUTES = [3, 15, 60];
 const COLOURS = 6;
 const READINGS = 60;
 
-/** @type {Record<string, {title: string, format: Format, axis: Format, worst?: boolean}>} */
+// idle replaces a value of 0 where that means that there was nothing to measure.
+/** @type {Record<string, {title: string, format: Format, axis: Format, worst?: boolean, idle?: string}>} */
 const MEASURES = {
   published: {title: 'Published by clients', format: rate, axis: brief},
   sent: {title: 'Sent to clients, with replies', format: rate, axis: brief},
@@ -26,7 +27,7 @@ const MEASURES = {
   ack_pending: {title: 'Unacknowledged', format: whole, axis: brief},
   bytes: {title: 'Size of messages', format: bytes, axis: bytes},
   memory: {title: 'Memory', format: bytes, axis: bytes},
-  sync: {title: 'Mean time of a sync', format: duration, axis: duration, worst: true},
+  sync: {title: 'Mean time of a sync', format: duration, axis: duration, worst: true, idle: 'no syncs'},
 };
 
 /**
@@ -64,9 +65,9 @@ function curve(values, width, top) {
  * @type {(measure: string, lines: Plot[], minutes: number, colourOf: (server: string) => string, partial: boolean) => Element}
  */
 function plot(measure, lines, minutes, colourOf, partial) {
-  const {title, format, axis, worst} = MEASURES[measure];
+  const {title, format, axis, worst, idle} = MEASURES[measure];
   /** @type {Format} */
-  const reading = value => value < 0 ? 'unknown' : format(value);
+  const reading = value => value < 0 ? 'unknown' : value === 0 && idle ? idle : format(value);
   const width = minutes * VALUES_PER_MINUTE;
   const top = axisEnd(Math.max(...lines.flatMap(line => line.values.slice(-width))), format === bytes);
 
@@ -84,7 +85,8 @@ function plot(measure, lines, minutes, colourOf, partial) {
   const newest = lines.map(line => line.values.at(-1) ?? 0).filter(value => value >= 0);
   const now = worst ? Math.max(...newest) : newest.reduce((sum, value) => sum + value, 0);
   const qualifier = (partial || lines.length > 1) && `${worst ? 'slowest' : 'total'} ${partial ? 'known ' : ''}`;
-  const headline = newest.length > 0 ? [html('small', '', qualifier), format(now)] : ['unknown'];
+  const figure = now === 0 && idle ? [partial ? `${idle} reported` : idle] : [html('small', '', qualifier), format(now)];
+  const headline = newest.length > 0 ? figure : ['unknown'];
   const grid = [0, 50, 100].map(y => svg('line', {x2: width, y1: y, y2: y}));
   return html('figure', 'plot',
     html('figcaption', '', title, html('b', '', ...headline)),
