@@ -48,7 +48,7 @@ func TestChromiumLabelsAMessageWhereItWasLost(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const want = "1.6; 1. the publish of message 1 is acknowledged; 2. message 1 is lost: server 1 restarts and leads without it"
+	const want = "1.6; 1. the publish of message 1 is acknowledged; 2. message 1 is lost: server 1 restarts after a power cut and leads without it"
 	b := browser.Start(t)
 	for _, width := range []int{browser.Phone, browser.Desktop} {
 		b.Emulate(width, "light")

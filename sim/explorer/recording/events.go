@@ -193,13 +193,16 @@ func (b *builder) role(r *trace.Record) string {
 	return fmt.Sprintf("does not lead %s, term %s", name, term)
 }
 
+// losesPower begins the text of a crash that is a power cut.
+const losesPower = "loses power"
+
 // crashText says how a server ended and what its disk has kept.
 func crashText(kept memfs.Strategy) string {
 	switch kept {
 	case memfs.KeepAll:
 		return "is killed; its disk keeps everything written"
 	case memfs.LoseAll:
-		return "loses power; its disk keeps only what was synced"
+		return losesPower + "; its disk keeps only what was synced"
 	}
-	return "loses power; its disk keeps a part of what was not synced (" + kept.String() + ")"
+	return losesPower + "; its disk keeps a part of what was not synced (" + kept.String() + ")"
 }

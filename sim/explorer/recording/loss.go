@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"weir/linearizability/check"
 	"weir/linearizability/history"
@@ -43,10 +44,8 @@ func (b *builder) loss(result *sim.Result) *Harm {
 	lost := Step{Lane: states.Lane[stored], Call: r.End, Return: r.End}
 	if successor := r.leadingWithout(stored); successor != None {
 		lost = r.stepAt(successor, "")
-		how = r.Lanes[lost.Lane].Name + " becomes the leader without it"
-		if r.restarted(lost.Lane, states.Event[stored], states.Event[successor]) {
-			how = r.Lanes[lost.Lane].Name + " restarts and leads without it"
-		}
+		way := r.wayToLead(lost.Lane, states.Event[stored], states.Event[successor])
+		how = fmt.Sprintf("%s %s without it", r.Lanes[lost.Lane].Name, way)
 	}
 	lost.Text = fmt.Sprintf("message %d is lost: %s", seq, how)
 	return &Harm{
@@ -121,14 +120,19 @@ func (r *Recording) entryAt(state int, index uint64) (entry logEntry, compacted 
 	return logEntry{}, false
 }
 
-// restarted reports whether a server has started between two events.
-func (r *Recording) restarted(lane, after, until int) bool {
+// wayToLead says how a server has come to lead between two events.
+func (r *Recording) wayToLead(lane, after, until int) string {
+	way := "becomes the leader"
 	for i := after + 1; i <= until && i < len(r.Events.Code); i++ {
-		if r.Events.Lane[i] == lane && trace.Code(r.Events.Code[i]) == trace.Boot {
-			return true
+		switch code := trace.Code(r.Events.Code[i]); {
+		case r.Events.Lane[i] != lane:
+		case code == trace.Crash && strings.HasPrefix(r.Texts[r.Events.Text[i]], losesPower):
+			return "restarts after a power cut and leads"
+		case code == trace.Boot:
+			way = "restarts and leads"
 		}
 	}
-	return false
+	return way
 }
 
 func (r *Recording) stepAt(state int, text string) Step {
