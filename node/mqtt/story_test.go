@@ -36,6 +36,7 @@ import (
 //	NAME unsub FILTER... | puback ID | pubrec ID | pubrel ID | pubcomp ID | ping | disconnect [reason=] | drop
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
+//	stall-next SERVER  its disk completes one more batch of operations, and then stalls
 //	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
 //	permit       a reload undoes that; "limit N" also sets max_queued
 //	damage SERVER  the checkpoint of the stream that was created after that of the sessions becomes unreadable
@@ -269,6 +270,8 @@ func (s *story) runOnCluster(words []string) bool {
 		target.damageSecondStream()
 	case "stall", "unstall":
 		target.stalled = words[0] == "stall"
+	case "stall-next":
+		target.onDisk = func([]event.Completion) { target.stalled, target.onDisk = true, nil }
 	case "isolate", "rejoin":
 		for _, other := range s.servers {
 			if other != target && words[0] == "isolate" {
