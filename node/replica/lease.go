@@ -22,27 +22,37 @@ import (
 //
 // Leases are optional, because unlike ReadIndex rounds they rely on clocks. They assume that:
 //
-//   - the rates of the servers' monotonic clocks differ by less than a tenth, and the clocks keep running during a suspend;
+//   - the rates of the servers' monotonic clocks differ by less than a tenth;
+//   - when a suspended machine resumes, one of its two clocks shows the time that has passed;
 //   - all servers of the cluster have leases enabled, so that all keep the promise.
 //
-// Steps of the wall clock do not matter.
+// Neither clock suffices alone: the wall clock can be set back, and Linux stops the monotonic clock during a suspend. So a lease lasts only
+// while both clocks say so. A step of the wall clock can end a lease early, which costs the next read one round.
 
 // lease is the lease state of one replica.
 type lease struct {
-	until       int64  // monotonic time at which the lease expires
-	revokedTerm uint64 // term in which no lease may be used
-	uptimeTicks int    // ticks since the replica started; stops counting after an election timeout
+	until       event.Time // when the lease expires, by each clock of this machine
+	revokedTerm uint64     // term in which no lease may be used
+	uptimeTicks int        // ticks since the replica started; stops counting after an election timeout
 }
 
 // revoke gives up the lease for the rest of the term.
 func (l *lease) revoke(term uint64) {
 	l.revokedTerm = term
-	l.until = 0
+	l.until = event.Time{}
+}
+
+// expired reports whether either clock has passed the end of a lease with that duration.
+func (l *lease) expired(now event.Time, durationNanos int64) bool {
+	// A wall clock that shows a time before the start of the lease has been set back, and could hide a suspend.
+	setBack := now.Wall < l.until.Wall-durationNanos
+	return now.Mono >= l.until.Mono || now.Wall >= l.until.Wall || setBack
 }
 
 func (l *lease) tick(electionTicks int) { l.uptimeTicks = min(l.uptimeTicks, electionTicks) + 1 }
 
-// Leased reports whether the replica may answer reads without a round.
+// Leased reports whether the replica may answer reads without a round. now must be read from this machine's clocks. The cluster time
+// would not do, because it ignores a leap of the local wall clock, which is the only sign of a suspend.
 func (q *Reads) Leased(now event.Time) bool {
 	if q.config.LeaseNanos <= 0 {
 		return false
@@ -50,7 +60,7 @@ func (q *Reads) Leased(now event.Time) bool {
 
 	s := q.status
 	serving := s.broken == nil && s.leader && s.serving
-	valid := q.lease.revokedTerm != s.term && now.Mono < q.lease.until
+	valid := q.lease.revokedTerm != s.term && !q.lease.expired(now, q.config.LeaseNanos)
 	if !serving || !valid {
 		return false
 	}
@@ -72,7 +82,7 @@ func (q *Reads) answerByLease(now event.Time) bool {
 // delayed for any time. Only the start of the newest round is known, so the answers to older rounds extend nothing.
 func (q *Reads) extendLease(round uint64) {
 	if q.config.LeaseNanos > 0 && q.status.leader && round == q.round {
-		q.lease.until = q.roundStart.Mono + q.config.LeaseNanos
+		q.lease.until = event.Time{Mono: q.roundStart.Mono + q.config.LeaseNanos, Wall: q.roundStart.Wall + q.config.LeaseNanos}
 	}
 }
 

@@ -102,8 +102,13 @@ func (w *leaseWorld) lead(h *leaseHost, id uint64) *Replica {
 
 // read reports whether a read at a time is answered, and how many messages it took.
 func (w *leaseWorld) read(h *leaseHost, r *Replica, mono int64) (answered bool, messages int) {
+	return w.readAt(h, r, event.Time{Mono: mono})
+}
+
+// readAt is read with both clocks.
+func (w *leaseWorld) readAt(h *leaseHost, r *Replica, now event.Time) (answered bool, messages int) {
 	r.Reads.Read(func(ok bool) { answered = ok })
-	r.Flush(event.Time{Mono: mono}, h)
+	r.Flush(now, h)
 	messages = len(w.sent)
 	w.carry(h)
 	return answered, messages
@@ -124,6 +129,33 @@ func TestLeaseSavesRoundsUntilItEnds(t *testing.T) {
 	w.lost[1] = true
 	if answered, _ := w.read(h, r, 3300); answered {
 		t.Fatal("a leader that reaches nobody answers behind its lease")
+	}
+}
+
+func TestLeaseEndsByEitherClock(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		mono, wall int64 // how far each clock moves after the start of the lease
+		round      bool
+	}{
+		{name: "both clocks within the lease", mono: 699, wall: 699},
+		{name: "a small step back", mono: 500, wall: 100},
+		{name: "a suspend, or a step ahead", mono: 1, wall: 700, round: true},
+		{name: "a step back", mono: 1, wall: -1, round: true},
+		{name: "a pause that a step back hides", mono: 700, wall: 1, round: true},
+	} {
+		w, h := newLeaseWorld(t)
+		r := w.lead(h, 1)
+		start := event.Time{Mono: 1000, Wall: 1e18}
+		w.readAt(h, r, start)
+
+		now := event.Time{Mono: start.Mono + test.mono, Wall: start.Wall + test.wall}
+		if answered, messages := w.readAt(h, r, now); !answered || messages > 0 != test.round {
+			t.Errorf("%s: answered %v with %d messages, a round is needed: %v", test.name, answered, messages, test.round)
+		}
+		if answered, messages := w.readAt(h, r, now); !answered || messages > 0 {
+			t.Errorf("%s: the next read is answered %v with %d messages, want it answered by the lease", test.name, answered, messages)
+		}
 	}
 }
 

@@ -168,7 +168,8 @@ const (
 	FaultClock = plan.FaultClock
 	// FaultReset cuts the connection of client N (-1: all).
 	FaultReset = plan.FaultReset
-	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards.
+	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards. With On "machine" the whole machine is
+	// suspended, so that its monotonic clock stops too.
 	FaultPause = plan.FaultPause
 	// FaultSuspend is a FaultPause of the next server that leads the group Leads (0: any) while that has uncommitted entries. Nothing
 	// happens if there is none within a second.
@@ -788,7 +789,7 @@ type Options = plan.Options
 //	// Via returns how the plan's streams reach external origins: ViaAccount, ViaDomain, or "" if they have none.
 //	func (p *Plan) Via() string
 //
-//	// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start.
+//	// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start. A suspend counts as a step.
 //	func (p *Plan) WrongClocks() bool
 type Plan = plan.Plan
 

@@ -14,9 +14,9 @@ type clock machine
 // million is the scale of the drift.
 const million = 1_000_000
 
-// mono is the node's monotonic clock: nanoseconds since its start, at the rate of its drift.
+// mono is the node's monotonic clock: nanoseconds since its start, at the rate of its drift. It does not count a suspend.
 func (m *machine) mono() int64 {
-	elapsed := m.w.now - m.bootAt
+	elapsed := m.w.now - m.bootAt - m.sleep.total(m.w.now)
 	rate := m.w.plan.Drift(m.Index)
 	return 1 + elapsed + elapsed/million*rate + elapsed%million*rate/million
 }
@@ -45,7 +45,7 @@ func (c *clock) Wake(at int64) {
 	}
 	scale := million + m.w.plan.Drift(m.Index)
 	ticks := max(at-1, 0)
-	when := m.bootAt + ticks/scale*million + (ticks%scale*million+scale-1)/scale
+	when := m.bootAt + m.sleep.total(m.w.now) + ticks/scale*million + (ticks%scale*million+scale-1)/scale
 	when = max(when, m.w.now)
 	if when == m.wakeAt {
 		return

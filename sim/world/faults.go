@@ -158,7 +158,7 @@ func (m *machine) beginFault(i int) bool {
 	case plan.FaultReset:
 		m.w.reset(int(f.N))
 	case plan.FaultPause:
-		m.Paused = m.Node != nil
+		m.pause(f)
 		return true
 	}
 	return false
@@ -266,6 +266,7 @@ func (m *machine) endFault(i int) {
 // resume continues a paused node. Timers fire first, then all held events arrive in a burst.
 func (m *machine) resume() {
 	m.Paused, m.resumedAt = false, m.w.now
+	m.continueClock()
 	held := m.held
 	m.held = nil
 	slices.SortStableFunc(held, func(a, b sched.Event) int { return rank(a.Kind) - rank(b.Kind) })

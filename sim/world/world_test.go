@@ -112,6 +112,23 @@ func TestPausedNodeGetsEverythingAfterwards(t *testing.T) {
 	}
 }
 
+func TestSuspendOfAMachineStopsOnlyItsMonotonicClock(t *testing.T) {
+	p := plan.Healthy(1, 3)
+	p.Faults = []plan.Fault{{AtMillis: 100, DurMillis: 500, Kind: plan.FaultPause, On: plan.WholeMachine}}
+	w := New(p, &trace.Trace{})
+	w.Start(&notingClients{})
+	w.RunUntil(2_000_000_000, never)
+
+	m := w.machines[0]
+	missed := 1 + w.now - m.bootAt - m.time().Mono
+	if behind := Epoch + w.now - m.time().Wall; behind != 0 || missed != 500_000_000 {
+		t.Errorf("of a suspend of 500 ms, the monotonic clock has missed %d ns, and the wall clock %d ns", missed, behind)
+	}
+	if at := m.wakeAt; at < w.now {
+		t.Errorf("at %d, the timer for %d has not fired", w.now, at)
+	}
+}
+
 func TestASuspensionWaitsForALeaderWithWorkInFlight(t *testing.T) {
 	p := plan.Healthy(1, 3)
 	p.Faults = []plan.Fault{{AtMillis: 5_000, DurMillis: 300, Kind: plan.FaultSuspend, Leads: 1}}

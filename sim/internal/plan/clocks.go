@@ -31,6 +31,20 @@ type Clocks struct {
 // extreme says how far any clock has been behind the true time, and ahead of it, up to a time.
 type extreme struct{ at, behind, ahead int64 }
 
+// clockSteps returns the steps of wall clocks in a plan. A suspend counts as a step back by its duration: the resumed server takes the leap
+// of its wall clock for an error, so its time is behind until it has compared clocks with the other servers.
+func clockSteps(p *Plan) (steps []Fault) {
+	for _, f := range p.Faults {
+		if SuspendsMachine(&f) {
+			f = Fault{AtMillis: f.AtMillis, Kind: FaultClock, N: -f.DurMillis, Nodes: f.Nodes, Leads: f.Leads}
+		}
+		if f.Kind == FaultClock {
+			steps = append(steps, f)
+		}
+	}
+	return steps
+}
+
 // extremesOf follows the wall clock of each server through a plan.
 func extremesOf(p *Plan) []extreme {
 	lowest := make([]int64, p.Machines())
@@ -38,7 +52,7 @@ func extremesOf(p *Plan) []extreme {
 	highest := slices.Clone(lowest)
 	joins := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultJoin })
 
-	steps := slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool { return f.Kind != FaultClock })
+	steps := clockSteps(p)
 	slices.SortStableFunc(steps, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 
 	var all []extreme
@@ -78,7 +92,7 @@ func ClocksOf(p *Plan) Clocks {
 	c.JumpAhead = c.Jump && (c.clustered || slices.ContainsFunc(p.Faults, stepsAhead))
 	if c.Jump {
 		c.stepped = steppedNanos(p)
-		c.errors = slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool { return f.Kind != FaultClock })
+		c.errors = clockSteps(p)
 		for _, offset := range p.Cluster.ClocksMillis {
 			c.errors = append(c.errors, Fault{N: offset})
 		}
@@ -162,8 +176,8 @@ func steppedNanos(p *Plan) int64 {
 	for _, offset := range p.Cluster.ClocksMillis {
 		millis += max(offset, -offset)
 	}
-	for _, f := range p.Faults {
-		if f.Kind == FaultClock && (f.N < 0 || p.Machines() > 1) {
+	for _, f := range clockSteps(p) {
+		if f.N < 0 || p.Machines() > 1 {
 			millis += max(f.N, -f.N)
 		}
 	}

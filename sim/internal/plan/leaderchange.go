@@ -70,14 +70,17 @@ func (g *generator) useLeases() {
 const pauseMillisMax = 3_500
 
 // strandLeader partitions and pauses a leader until the others have elected a new one. On resuming, it briefly believes that it still
-// leads. back steps its wall clock back by the time that it missed.
+// leads. back steps its wall clock back by the time that it missed. Otherwise a leader with a lease is suspended with its machine, so
+// that in either case only one of its clocks shows that the lease has ended.
 func (g *generator) strandLeader(r *keyed.Rand, o *leaderChange, back bool) (end int64) {
 	leads := uint64(firstGroup + o.stream)
 	still := min(o.term*int64(r.Between(3, 6)), pauseMillisMax)
 	after := 2 * o.term
-	g.Faults = append(g.Faults,
-		Fault{AtMillis: o.at, Kind: FaultPause, DurMillis: still, Leads: leads},
-		Fault{AtMillis: o.at, Kind: FaultPartition, DurMillis: still + after, Leads: leads, Hold: r.Chance(500)})
+	pause := Fault{AtMillis: o.at, Kind: FaultPause, DurMillis: still, Leads: leads}
+	if g.Cluster.ReadLease && !back {
+		pause.On = WholeMachine
+	}
+	g.Faults = append(g.Faults, pause, Fault{AtMillis: o.at, Kind: FaultPartition, DurMillis: still + after, Leads: leads, Hold: r.Chance(500)})
 	if back {
 		g.Faults = append(g.Faults, Fault{AtMillis: o.at, Kind: FaultClock, N: -still - int64(r.Below(2000)), Leads: leads})
 	}

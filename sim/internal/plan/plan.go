@@ -338,7 +338,8 @@ const (
 	FaultClock = "clock"
 	// FaultReset cuts the connection of client N (-1: all).
 	FaultReset = "reset"
-	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards.
+	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards. With On "machine" the whole machine is
+	// suspended, so that its monotonic clock stops too.
 	FaultPause = "pause"
 	// FaultSuspend is a FaultPause of the next server that leads the group Leads (0: any) while that has uncommitted entries. Nothing
 	// happens if there is none within a second.
@@ -380,6 +381,9 @@ const (
 	FaultSessions = "sessions"
 )
 
+// WholeMachine is the On of a FaultPause that stops the monotonic clock too.
+const WholeMachine = "machine"
+
 // SuspendWaitMillis is how long a FaultSuspend waits for its target.
 const SuspendWaitMillis = 1_000
 
@@ -420,6 +424,9 @@ func (f *Fault) Between() bool {
 	}
 	return false
 }
+
+// SuspendsMachine reports whether the fault stops the monotonic clock of its targets.
+func SuspendsMachine(f *Fault) bool { return f.Kind == FaultPause && f.On == WholeMachine }
 
 // Damages reports whether the fault destroys or corrupts durable data.
 func (f *Fault) Damages() bool {
