@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"weir/model/jsapi"
+	"weir/model/rights"
+	"weir/node/broker/subs"
 	"weir/node/internal/violations"
 	"weir/spec/ident"
 )
@@ -16,8 +19,41 @@ func (g *guard) Withheld(rule violations.Rule, subject []byte) {
 	g.broker.step.Withheld(rule, g.name, subject)
 }
 
-// permits is an exports.Permits.
-func (b *Broker) permits(client ident.Conn, to []byte) bool {
-	c := b.clients[client]
-	return c != nil && c.session.MayPublish(to)
+func (g *guard) Unmet(claim subs.Claim) *rights.Need { return g.broker.services.Unmet(g.routes, claim) }
+
+func (g *guard) UnmetByExporter(exporter *subs.Table, from ident.Conn, claim subs.Claim) *rights.Need {
+	claim.Sender = g.broker.senderOf(from)
+	return g.broker.services.UnmetByExporter(g.routes, exporter, claim)
+}
+
+func (g *guard) hasCatalog() bool {
+	return g.broker.handlers.Catalog != nil && g.broker.config.Sessions.Info.JetStream
+}
+
+func (g *guard) Capturer(to []byte) *jsapi.StreamConfig {
+	if !g.hasCatalog() {
+		return nil
+	}
+	return g.broker.handlers.Catalog.Capturer(g.name, (*Account)(g).StreamOf(to), to)
+}
+
+func (g *guard) TakesAck(ack jsapi.AckReply) bool {
+	inScope := ack.Domain == "" || ack.Domain+"."+ack.AccountHash+"." == jsapi.ReplyScope(g.broker.config.Sessions.Info.Domain, g.name)
+	return inScope && g.hasCatalog() && g.broker.handlers.Catalog.HasStream(g.name, ack.Stream)
+}
+
+func (g *guard) DomainAPI() string {
+	info := &g.broker.config.Sessions.Info
+	if g.routes.DomainPrefix != "" || !info.JetStream || !g.jetStream || info.Domain == "" {
+		return g.routes.DomainPrefix
+	}
+	return "$JS." + info.Domain + ".API." // an import shares the prefix
+}
+
+// senderOf is an exports.Senders.
+func (b *Broker) senderOf(client ident.Conn) subs.Sender {
+	if c := b.clients[client]; c != nil {
+		return c.session.Sender()
+	}
+	return nil
 }

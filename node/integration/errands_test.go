@@ -216,7 +216,7 @@ func TestRepliesLeadPastNoPermissions(t *testing.T) {
 		refused   bool
 	}{
 		{nil, "$JS.API.STREAM.DELETE.S", true}, {nil, "S", true}, {nil, "plain", false},
-		{&auth.DefaultResponses, "$JS.API.STREAM.DELETE.S", true}, {&auth.DefaultResponses, "plain", true},
+		{&auth.DefaultResponses, "$JS.API.STREAM.DELETE.S", true}, {&auth.DefaultResponses, "plain", false},
 		{&auth.DefaultResponses, "_INBOX.of.another", false}, {&auth.DefaultResponses, "own", false}, {&auth.DefaultResponses, "passed", false},
 	} {
 		permissions, err := auth.NewPermissions(auth.PermissionsConfig{

@@ -143,6 +143,9 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "four", Password: "four", Account: "A", Limits: &auth.Limits{Connections: 4, Subscriptions: -1, PayloadBytes: -1}},
 		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited}, demoted,
 		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
+		{Name: "agent", Password: "agent", Account: "A", Permissions: permissions(auth.PermissionsConfig{
+			Publish: auth.Rules{Allow: []string{"ask"}}, Responses: &auth.DefaultResponses,
+		})},
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,
 		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
 		{Name: "visitor", Password: "visitor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.secret.>"}}})},

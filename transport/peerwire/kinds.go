@@ -23,7 +23,7 @@ const (
 	// captures it.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
-	// MsgFlags, Origin; with Queues also Hops and Token.
+	// MsgFlags, Origin; with Queues also Hops and Token. Queue is empty, or the mark of a requester (defined by node/broker).
 	Msg Kind = 6
 	// Publish forwards a message to the leader of a stream: Group, Token, Conn, Account, Subject, MsgSubject, Reply, Header, Payload.
 	// Index is the newest term of the group that the sender knows, or 0.

@@ -8,7 +8,6 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/subs"
-	"weir/spec/ident"
 )
 
 // A consumer writes into its stream under its dead-letter subject, so an importer may name only a subject to which it can publish. Only the
@@ -30,9 +29,11 @@ func (s *Services) markDeadLetter(request *subs.Message) []byte {
 	if onlyPassesOn(owner, request.Subject) {
 		return request.Header // the next import decides
 	}
-	permitted := decoded && s.canPublish(request.From, s.chain, owner, to)
-	if bytes.HasPrefix(to, []byte("$KV.")) && string(api) != "$JS.API." {
-		permitted = permitted || s.canPublish(request.From, s.chain, owner, slices.Concat(api, to)) // a put through the domain
+	sender := s.senders(request.From)
+	r := s.currentReach(sender)
+	permitted := sender != nil && decoded && r.covers(to)
+	if sender != nil && bytes.HasPrefix(to, []byte("$KV.")) && string(api) != "$JS.API." {
+		permitted = permitted || r.covers(slices.Concat(api, to)) // a put through the domain
 	}
 	if permitted {
 		return request.Header
@@ -69,61 +70,4 @@ func deadLetterSubject(body []byte) (to []byte, decoded bool) {
 		return nil, false
 	}
 	return []byte(request.Config.DeadLetterSubject()), true
-}
-
-// canPublish reports whether the client at the start of the current chain can cause messages on a subject of an account.
-// They may pass through the accounts that have the imports in via.
-func (s *Services) canPublish(client ident.Conn, via []*service, account *subs.Table, to []byte) bool {
-	origin := s.chain[0].importer
-	permitted := func(to []byte) bool { return s.permits(client, to) }
-	if account == origin && permitted(to) {
-		return true
-	}
-	// A stream import carries only what is published in the exporting account itself.
-	isOwner := len(via) == len(s.chain)
-	if isOwner && slices.ContainsFunc(account.ExportedAs(origin, to), permitted) {
-		return true
-	}
-
-	for i, passed := range via {
-		for _, v := range s.imports[passed.importer] {
-			if v.Routes != account {
-				continue
-			}
-			for _, sent := range append(v.Mappings.sourcesOf(to), to) {
-				isImported := subject.Subset(sent, v.names.There())
-				if isImported && s.spend() && s.canPublish(client, via[:i], v.importer, v.names.AppendHere(nil, sent)) {
-					return true
-				}
-			}
-		}
-	}
-	return false
-}
-
-// spend counts a step of a search like a crossing of the current request, and reports whether that is within the bound.
-func (s *Services) spend() bool {
-	s.crossings++
-	return s.crossings <= CrossingsMax
-}
-
-// sourcesOf returns subjects that the mappings can turn into a subject. It finds at most one for each destination. The receiver may be nil.
-func (m *Mappings) sourcesOf(to []byte) (sources [][]byte) {
-	if m == nil {
-		return nil
-	}
-	isWanted := func(mapped []byte) bool { return bytes.Equal(mapped, to) }
-	for _, mapping := range m.list {
-		for _, s := range mapping.destinations {
-			if s.to == nil || !subject.Subset(to, s.pattern) {
-				continue
-			}
-			// A function such as partition may give another subject, and a more specific mapping may take the source.
-			source := s.to.GuessSource(to)
-			if slices.ContainsFunc(m.destinations(source), isWanted) {
-				sources = append(sources, source)
-			}
-		}
-	}
-	return sources
 }

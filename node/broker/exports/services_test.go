@@ -29,7 +29,7 @@ func (s *stage) Describe(client ident.Conn, share bool) []byte {
 func newStage(t *testing.T, e Export) *stage {
 	s := &stage{t: t, random: rand.NewPCG(1, 2)}
 	s.asks, s.serves = subs.NewTable(s.random), subs.NewTable(s.random)
-	s.services = NewServices(&s.step, s.random, s.Describe, func(ident.Conn, []byte) bool { return true })
+	s.services = NewServices(&s.step, s.random, s.Describe, func(ident.Conn) subs.Sender { return nil })
 	names, err := subject.NewRenaming("help.*", "ask.$1")
 	if err != nil {
 		t.Fatal(err)

@@ -239,7 +239,6 @@ func TestALeafNodeAsksForNoMoreThanItMay(t *testing.T) {
 	}
 	for name, got := range map[string]string{
 		"a deliver subject": publish("$JS.HUB.API.CONSUMER.CREATE.S", "", "", `{"config":{"deliver_subject":"danger"}}`),
-		"a schedule":        publish("s", "", "NATS/1.0\r\nNats-Schedule-Target: danger\r\n\r\n", ""),
 		"a reply":           publish("s", "danger", "", ""),
 	} {
 		if got != "" {

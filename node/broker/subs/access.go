@@ -5,9 +5,11 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rights"
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/internal/violations"
+	"weir/spec/ident"
 )
 
 // Permissions are checked by the publisher's server, against the publisher's account. That check cannot see what a subject means in
@@ -19,13 +21,46 @@ type Guard interface {
 	AliasesRequest(to []byte) bool
 	// Withheld tells the operator that a rule has removed a message on the subject, or a part of that message.
 	Withheld(rule violations.Rule, subject []byte)
+
+	// Unmet returns a right that a message of the account needs, here or behind service imports, and that its sender lacks; or nil.
+	Unmet(claim Claim) *rights.Need
+	// UnmetByExporter is Unmet for a message that a stream import brings from a connection of another account, or from 0.
+	UnmetByExporter(exporter *Table, from ident.Conn, claim Claim) *rights.Need
+	// Capturer returns the configuration of the account's stream that captures a subject, or nil if this server knows none.
+	Capturer(to []byte) *jsapi.StreamConfig
+	// TakesAck reports whether an ack names a stream of the account that this server knows.
+	TakesAck(ack jsapi.AckReply) bool
+	// DomainAPI returns the prefix of the API subjects that name this server's domain, or "".
+	DomainAPI() string
+}
+
+// Sender has the permissions of a connection.
+type Sender interface {
+	// MayPublish reports whether they allow a subject that is mapped already, or all of a pattern.
+	MayPublish(to []byte) bool
+	// MaySubscribe reports whether they allow a subscription without a queue group.
+	MaySubscribe(to []byte) bool
+}
+
+// Claim is a message whose header fields or ack may need rights; see package rights.
+type Claim struct {
+	// Sender is nil if it has no permissions. Origin is its Link.Origin if it is a leaf connection.
+	Sender Sender
+	Origin string
+	// The rest is as in Message. Only a stream import sets Shown, which is Message.Subject.
+	To, Shown, Reply, Header, Payload []byte
 }
 
 // ownerless is the Guard of a table that belongs to no account.
 type ownerless struct{}
 
-func (ownerless) AliasesRequest([]byte) bool       { return false }
-func (ownerless) Withheld(violations.Rule, []byte) {}
+func (ownerless) AliasesRequest([]byte) bool                             { return false }
+func (ownerless) Withheld(violations.Rule, []byte)                       {}
+func (ownerless) Unmet(Claim) *rights.Need                               { return nil }
+func (ownerless) UnmetByExporter(*Table, ident.Conn, Claim) *rights.Need { return nil }
+func (ownerless) Capturer([]byte) *jsapi.StreamConfig                    { return nil }
+func (ownerless) TakesAck(jsapi.AckReply) bool                           { return false }
+func (ownerless) DomainAPI() string                                      { return "" }
 
 // LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject; see jsapi.IsRequest.
 func (t *Table) LeadsToRequest(to []byte) bool {
@@ -44,6 +79,19 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	}
 	t.Guard.Withheld(violations.ReplyIsRequest, reply)
 	return nil
+}
+
+// admitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
+// because its publisher may have meant the fields for a stream of its own account, and need not know of the importer.
+func (t *Table) admitHeader(exporter *Table, m *Message) []byte {
+	if !rights.MayNeed(m.Subject, nil, m.Header, nil) {
+		return m.Header
+	}
+	if t.Guard.UnmetByExporter(exporter, m.From, Claim{To: m.To, Shown: m.Subject, Header: m.Header}) == nil {
+		return m.Header
+	}
+	t.Guard.Withheld(violations.FieldsExceedImport, m.To)
+	return rights.WithoutNeeds(m.Header)
 }
 
 // MayLeave reports whether a message on the subject to may be sent over a route or a leaf connection. This server never executes what it

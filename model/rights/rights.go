@@ -1,0 +1,174 @@
+// Package rights says which right a header field or an ack needs, beyond the right to publish to the subject of its message.
+//
+// Permissions and exports name only subjects. But a field can make a stream remove, write or read other subjects, and an ack can pull.
+// The tables in this package turn such a message into needs. Package node/broker/exports decides whether a sender meets them.
+package rights
+
+import (
+	"bytes"
+	"strconv"
+
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/subject"
+)
+
+// Right is something that a sender may be allowed to do.
+type Right uint8
+
+// The rights.
+const (
+	// None is for what affects only the message itself, or what servers do not take from a client.
+	None Right = iota
+	// Answer is the right to have something sent to a subject. No stream is involved, so sessions check it for every message.
+	Answer
+	// Write is the right to have a stream store messages under a subject, and Read the right to have it copy the last one.
+	Write
+	Read
+	// Cancel is the right to end the schedule on a subject.
+	Cancel
+	// Remove is the right to remove the messages that match a pattern.
+	Remove
+	// Pull is the right to pull from the consumer that an ack subject names.
+	Pull
+)
+
+// Everything is the subject of the need to remove all messages of a stream.
+const Everything = ">"
+
+// Violation precedes Need.Rule in the answer to a refused request.
+const Violation = "Permissions Violation: "
+
+// Need is a right that one message needs.
+type Need struct {
+	// Cause is the name of the field or of the ack.
+	Cause string
+	Right Right
+	// Subject is what the right must cover. It may alias the message.
+	Subject []byte
+}
+
+// AppendNeeds appends what a message needs if a stream acts on it. It allocates only to grow dst.
+func AppendNeeds(dst []Need, to, reply, hdr, payload []byte) []Need {
+	// An ack without a reply subject gets nothing delivered.
+	if len(reply) > 0 && jsapi.IsAck(to) && isAckWithNeed(payload) {
+		ack := &acks[jsapi.ParseAckBody(payload).Kind]
+		dst = append(dst, Need{Cause: ack.name, Right: ack.right, Subject: to})
+	}
+	if len(hdr) == 0 {
+		return dst
+	}
+
+	for i := range streamFields {
+		f := &streamFields[i]
+		if !header.Has(hdr, f.trigger) {
+			continue
+		}
+		for _, effect := range f.effects {
+			value := header.Get(hdr, effect.name)
+			if len(value) == 0 {
+				continue
+			}
+			if affected := effect.subject(value, to, hdr); affected != nil {
+				dst = append(dst, Need{Cause: effect.name, Right: effect.right, Subject: affected})
+			}
+		}
+	}
+	return dst
+}
+
+// MayNeed reports whether a message has a need, or could have one if an import renamed its subject to an ack subject.
+func MayNeed(to, reply, hdr, payload []byte) bool {
+	if len(reply) > 0 && isAckWithNeed(payload) {
+		return true
+	}
+	if len(hdr) == 0 {
+		return false
+	}
+	var room [5]Need
+	return len(AppendNeeds(room[:0], to, nil, hdr, nil)) > 0
+}
+
+func isAckWithNeed(payload []byte) bool {
+	if len(payload) == 0 || payload[0] != '+' && payload[0] != '-' {
+		return false
+	}
+	for i := range acks {
+		if acks[i].right != None && bytes.HasPrefix(payload, []byte(acks[i].name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// Concerns reports whether a stream acts on the field that has the need. Other streams refuse the message by themselves.
+func (n *Need) Concerns(stream *jsapi.StreamConfig) bool {
+	switch {
+	case n.Right == Pull:
+		return false
+	case n.Cause == header.Rollup:
+		return stream.AllowRollup && !stream.DenyPurge
+	}
+	return stream.AllowMsgSchedules
+}
+
+// Rule returns the rule that a sender without the right has broken, and the remedy. It is one line.
+func (n *Need) Rule() string {
+	const remedy = "; grant that by permissions and imports, or "
+	quoted := strconv.Quote(string(n.Subject[:min(len(n.Subject), 128)]))
+	var required string
+	switch {
+	case n.Right == Pull:
+		return n.Cause + " needs the right to publish to the consumer's CONSUMER.MSG.NEXT subject" + remedy + "send +ACK"
+	case n.Right == Write:
+		required = "publish to " + quoted
+	case n.Right == Read:
+		required = "read " + quoted
+	case string(n.Subject) == Everything:
+		required = "purge the stream or to publish to all its subjects"
+	default:
+		required = "purge the stream or to publish to all of " + quoted
+	}
+	return n.Cause + " needs the right to " + required + remedy + "leave the header field out"
+}
+
+// WithoutNeeds returns a header without the fields that can need a right from a stream.
+func WithoutNeeds(hdr []byte) []byte {
+	names := []string{header.ScheduleNext} // a stream refuses it without header.Scheduler
+	for _, f := range streamFields {
+		names = append(names, f.trigger)
+	}
+	return header.Without(hdr, names...)
+}
+
+var everything = []byte(Everything)
+
+func named(value, _, _ []byte) []byte {
+	if !subject.ValidLiteral(value) {
+		return nil // streams refuse it
+	}
+	return value
+}
+
+// replaced returns the subject of the message if it has a wildcard, because a stream then takes it for a filter.
+func replaced(_, to, _ []byte) []byte {
+	if !subject.HasWildcard(to) {
+		return nil
+	}
+	return to
+}
+
+func rolledUp(value, to, hdr []byte) []byte {
+	if header.EqualFold(value, header.RollupAll) {
+		return everything
+	}
+	return replaced(value, to, hdr)
+}
+
+// cancelled returns nil for the message of a repeating schedule, whose header a worker may pass on.
+func cancelled(value, to, hdr []byte) []byte {
+	if string(header.Get(hdr, header.ScheduleNext)) != header.ScheduleNextPurge {
+		return nil
+	}
+	return named(value, to, hdr)
+}

@@ -1,0 +1,253 @@
+package exports
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+	"weir/model/rights"
+	"weir/model/subject"
+	"weir/node/broker/subs"
+)
+
+// A header field or an ack may do only what its sender could also ask for by name; package rights says what that is. This file finds the
+// stream that would act on a message, and looks for such a request within the sender's reach. It has three callers:
+//
+//   - The session of a user with permissions asks before it routes a message, for every account that service imports lead to. Later would
+//     be too late for MQTT, whose messages can be routed when the client has gone.
+//   - The first service import asks for its account as a whole. That covers users without permissions, and what streams and consumers send.
+//   - A stream import asks before it gives a message to a stream of the importer.
+
+const localAPI = "$JS.API."
+
+// Unmet returns a need of a message that its sender does not meet, in the sender's account or behind its service imports, or nil.
+func (s *Services) Unmet(account *subs.Table, claim subs.Claim) *rights.Need {
+	search := needSearch{Claim: claim}
+	return search.run(reach{services: s, account: account, sender: claim.Sender}, claim.To)
+}
+
+// UnmetByExporter is Unmet for a message that a stream import gives to a stream of the importer.
+func (s *Services) UnmetByExporter(importer, exporter *subs.Table, claim subs.Claim) *rights.Need {
+	r := reach{services: s, via: []*subs.Table{exporter}, account: importer, sender: claim.Sender}
+	stream := importer.Guard.Capturer(claim.To)
+	for _, n := range rights.AppendNeeds(nil, claim.Shown, nil, claim.Header, nil) {
+		if stream != nil && n.Concerns(stream) && !r.meets(&n, &target{name: stream.Name, subjects: stream.Subjects}) {
+			return &n
+		}
+	}
+	return nil
+}
+
+// unmetByImporter is Unmet for the account whose request is crossing an import.
+func (s *Services) unmetByImporter(request *subs.Message) *rights.Need {
+	searchedAlready := len(s.chain) > 1
+	if searchedAlready || !rights.MayNeed(request.Subject, request.Reply, request.Header, request.Payload) {
+		return nil
+	}
+	claim := subs.Claim{Reply: request.Reply, Header: request.Header, Payload: request.Payload}
+	search := needSearch{Claim: claim, chain: slices.Clip(s.chain), crossings: s.crossings}
+	return search.run(s.currentReach(nil), request.Subject)
+}
+
+// needSearch follows a message to the streams and consumers that would act on it.
+type needSearch struct {
+	subs.Claim
+	// chain and crossings are as in Services.
+	chain     []*service
+	crossings int
+	// An ack subject does not say where its consumer is. mayPullSomewhere is set if the sender may pull in one of the places to which the
+	// ack leads. doubtful is an unmet need in a place that may have no such stream.
+	mayPullSomewhere bool
+	doubtful         *rights.Need
+}
+
+// run is routed for the start of a search.
+func (q *needSearch) run(r reach, to []byte) *rights.Need {
+	if unmet := q.routed(r, to); unmet != nil || q.mayPullSomewhere {
+		return unmet
+	}
+	return q.doubtful
+}
+
+// routed returns an unmet need of the message when it is routed to a subject in the account of r, or nil.
+func (q *needSearch) routed(r reach, to []byte) *rights.Need {
+	if unmet := q.imported(r, to); unmet != nil {
+		return unmet
+	}
+	if own := r.account.Guard.DomainAPI(); own != "" && bytes.HasPrefix(to, []byte(own)) {
+		to, _ = jsapi.AppendLocal(nil, to)
+		if unmet := q.imported(r, to); unmet != nil {
+			return unmet
+		}
+	}
+
+	s := r.services
+	s.needs = rights.AppendNeeds(s.needs[:0], to, q.Reply, q.Header, q.Payload)
+	for i := range s.needs {
+		n := &s.needs[i]
+		if n.Right == rights.Pull && !q.mayPull(&r, n) || n.Right != rights.Pull && !r.allows(n, to, q.Origin) {
+			return new(*n)
+		}
+	}
+	return nil
+}
+
+// imported is routed for the accounts from which that of r imports the subject.
+func (q *needSearch) imported(r reach, to []byte) *rights.Need {
+	for _, v := range r.services.importsOf(r.account, to) {
+		q.crossings++
+		if q.crossings > CrossingsMax || slices.Contains(q.chain, v) {
+			continue // as the message does in Services.enter
+		}
+
+		there := v.names.AppendThere(nil, to)
+		q.chain = append(q.chain, v)
+		next := r
+		next.via, next.account = append(slices.Clip(r.via), r.account), v.Routes
+		for _, mapped := range append(v.Mappings.destinations(there), there) {
+			if unmet := q.routed(next, mapped); unmet != nil {
+				return unmet
+			}
+		}
+		q.chain = q.chain[:len(q.chain)-1]
+	}
+	return nil
+}
+
+// target is what this server knows of a stream that would act on a message.
+type target struct {
+	// name is "*", and subjects is empty, if they are unknown.
+	name     string
+	subjects []string
+	// elsewhere is set if the stream is not in this server's catalog. api is then the prefix of its domain, if the message names that.
+	elsewhere bool
+	api       string
+}
+
+// allows reports whether the sender meets the need of a header field in each stream of the account that may capture the subject.
+func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
+	stream := r.account.Guard.Capturer(to)
+	if stream != nil && n.Concerns(stream) && !r.meets(n, &target{name: stream.Name, subjects: stream.Subjects}) {
+		return false
+	}
+
+	announced, leads := r.account.LeadsElsewhere(to, origin)
+	if !leads || announced == 0 && bytes.HasPrefix(to, []byte("_INBOX")) {
+		return true
+	}
+	far := bucketOf(to)
+	switch {
+	case announced != 0:
+		far.subjects = r.account.AnnouncedSubjects(announced)
+		return r.meets(n, &far)
+	case far.subjects != nil && stream == nil:
+		return r.meets(n, &far)
+	}
+
+	// Nothing tells a stream from a subscriber here, nor which rights would cover all of that stream. So a user is held only to the
+	// subjects that the message names. The server that has the stream checks the rights of the link or import.
+	switch {
+	case r.sender == nil, string(n.Subject) == rights.Everything:
+		return true
+	case n.Right == rights.Read:
+		return r.sender.MaySubscribe(n.Subject)
+	}
+	return r.permits(n.Subject) || r.meets(n, &far)
+}
+
+// bucketOf returns the target for a subject of a stream elsewhere. Only the subjects of buckets show the name and extent of their stream.
+func bucketOf(to []byte) target {
+	t := target{name: "*", elsewhere: true}
+	if local, hasDomain := jsapi.AppendLocal(nil, to); hasDomain && bytes.HasSuffix(to, local) {
+		t.api, to = string(to[:len(to)-len(local)]), local
+	}
+	kind, rest, _ := strings.Cut(string(to), ".")
+	switch bucket, _, _ := strings.Cut(rest, "."); {
+	case bucket == "":
+	case kind == "$KV":
+		t.name, t.subjects = "KV_"+bucket, []string{"$KV." + bucket + ".>"}
+	case kind == "$O":
+		t.name, t.subjects = "OBJ_"+bucket, []string{"$O." + bucket + ".C.>", "$O." + bucket + ".M.>"}
+	}
+	return t
+}
+
+// mayPull reports false if the account has the stream that an ack names, and the sender may not pull from the consumer.
+func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
+	ack, valid := jsapi.ParseAckReply(string(n.Subject))
+	if !valid {
+		return true
+	}
+	t := target{elsewhere: !r.account.Guard.TakesAck(ack)}
+	if t.elsewhere {
+		if _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); !leads {
+			return true
+		}
+	}
+
+	if r.mayCall(&t, "CONSUMER.MSG.NEXT."+ack.Stream+"."+ack.Consumer) {
+		q.mayPullSomewhere = true
+		return true
+	}
+	q.doubtful = new(*n)
+	return t.elsewhere
+}
+
+// meets reports whether the sender has the right that a header field needs in a stream.
+func (r *reach) meets(n *rights.Need, t *target) bool {
+	switch {
+	case n.Right == rights.Read:
+		return r.mayRead(t, n.Subject)
+	case r.mayWrite(t, n.Subject):
+		return true
+	case n.Right == rights.Write:
+		// An account that manages the stream may name any target, but the permissions of its users still hold.
+		account := *r
+		account.sender = nil
+		return r.permits(n.Subject) && account.mayCall(t, "STREAM.PURGE."+t.name)
+	}
+
+	forbidden := func(pattern string) bool { return !r.mayWrite(t, []byte(pattern)) }
+	writesAll := len(t.subjects) > 0 && !slices.ContainsFunc(t.subjects, forbidden)
+	return writesAll || r.mayCall(t, "STREAM.PURGE."+t.name)
+}
+
+// mayWrite reports whether the sender may publish to a subject or pattern of a stream, directly or as a put through a domain.
+func (r *reach) mayWrite(t *target, to []byte) bool {
+	if !bytes.HasPrefix(to, []byte("$KV.")) {
+		return r.covers(to)
+	}
+	if t.api != "" {
+		return r.covers(append([]byte(t.api), to...))
+	}
+	own := r.account.Guard.DomainAPI()
+	return r.covers(to) || own != "" && r.covers(append([]byte(own), to...))
+}
+
+// mayRead reports whether the user may subscribe to a subject of a stream, and the user's account has that subject or imports it somehow.
+func (r *reach) mayRead(t *target, source []byte) bool {
+	if r.sender != nil && !r.sender.MaySubscribe(source) {
+		return false
+	}
+	account := *r
+	account.sender = nil
+	if account.mayWrite(t, source) || r.via[0].Imports(r.account, source) {
+		return true
+	}
+	gets := []string{"STREAM.MSG.GET." + t.name, "DIRECT.GET." + t.name, "DIRECT.GET." + t.name + "." + string(source)}
+	return slices.ContainsFunc(gets, func(get string) bool { return account.mayCall(t, get) })
+}
+
+// mayCall reports whether the sender may make a call of the API that serves a stream, under any of its prefixes.
+func (r *reach) mayCall(t *target, call string) bool {
+	covers := func(to string) bool { return r.covers([]byte(to)) }
+	switch {
+	case t.api != "":
+		return covers(t.api + call)
+	case t.elsewhere:
+		return subject.Valid(call) && slices.ContainsFunc(r.account.CallsElsewhere(call), covers)
+	}
+	own := r.account.Guard.DomainAPI()
+	return covers(localAPI+call) || own != "" && covers(own+call)
+}
