@@ -218,12 +218,12 @@ var (
 func (o options) properties(ofWill bool) (ps mqttwire.Properties) {
 	for _, p := range o.pairs {
 		switch key, value := p[0], p[1]; {
-		case ofWill != (key == "delay"):
+		case ofWill != (key == "delay" || key == "willprop"):
 		case numberProperties[key] != 0:
 			ps = ps.AppendInt(numberProperties[key], uint32(number(value)))
 		case textProperties[key] != 0:
 			ps = ps.AppendBytes(textProperties[key], data(value))
-		case key == "prop":
+		case key == "prop", key == "willprop":
 			name, value, _ := strings.Cut(value, ":")
 			ps = ps.AppendUser(data(name), data(value))
 		}

@@ -43,6 +43,8 @@ type response struct {
 	asked []byte
 	// withdrawn says that no import permits that request any more; see EndWithdrawn.
 	withdrawn bool
+	// pullsByAck says that the request is +NXT, if it leads to an ack subject.
+	pullsByAck bool
 	// measured is the latency measurement until the first response; nil if the request is not sampled.
 	measured *measurement
 	element  *list.Element // of service.open

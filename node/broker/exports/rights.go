@@ -50,6 +50,14 @@ func (s *Services) unmetByImporter(request *subs.Message) *rights.Need {
 	return search.run(s.currentReach(nil), request.Subject)
 }
 
+var ackNext = []byte("+NXT")
+
+// mayPullByAck reports whether the importer's present imports would let it send +NXT to a subject of the exporter.
+func (v *service) mayPullByAck(to, reply []byte) bool {
+	search := needSearch{Claim: subs.Claim{Reply: reply, Payload: ackNext}}
+	return search.run(reach{services: v.owner, via: []*subs.Table{v.importer}, account: v.Routes}, to) == nil
+}
+
 // needSearch follows a message to the streams and consumers that would act on it.
 type needSearch struct {
 	subs.Claim

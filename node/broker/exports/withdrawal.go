@@ -45,11 +45,13 @@ func (v *service) endWithdrawn() (count int) {
 
 		asked = v.names.AppendThere(asked[:0], r.asked)
 		withdrawn := !slices.ContainsFunc(permitted, func(pattern string) bool { return subject.Matches(asked, pattern) })
+		lostPull := r.pullsByAck && !v.mayPullByAck(asked, r.reply)
+		withdrawn = withdrawn || lostPull
 		if withdrawn && !r.withdrawn {
 			count++
 		}
 		r.withdrawn = withdrawn
-		if withdrawn && isPull(asked) {
+		if withdrawn && isPull(asked) || lostPull {
 			// It would get messages that are published after the withdrawal, and a threshold can be hours.
 			v.forget(r)
 		}

@@ -11,8 +11,8 @@ import (
 // importedAPI is the prefix under which the partner reaches the part of the shop's API that it imports.
 const importedAPI = "shop.API."
 
-// usersOf returns the users of a file. With a partner it adds the owners of both accounts; without one, all users are in the global account.
-func usersOf(file [users]grant, withPartner bool) (logins []auth.User) {
+// usersOf returns the users of a file. With a partner it adds the owners and the agents; without one, all users are in the global account.
+func usersOf(file [users]grant, p powers, withPartner bool) (logins []auth.User) {
 	for user, g := range file {
 		if g.removed {
 			continue
@@ -31,8 +31,48 @@ func usersOf(file [users]grant, withPartner bool) (logins []auth.User) {
 		for a := range accounts {
 			logins = append(logins, login(a.String(), a.String(), auth.PermissionsConfig{}))
 		}
+		logins = append(logins, p.logins()...)
 	}
 	return logins
+}
+
+// subjects returns those to which the agents may publish.
+func (p powers) subjects() []string {
+	granted := []string{counter, enquiry, ledgerAcks}
+	if p.allKeys {
+		granted = append(granted, allKeys)
+	} else {
+		granted = append(granted, ownKeys, shortKeys) // the latter lets the token ">" pass
+	}
+	if p.purge {
+		granted = append(granted, ledgerPurge)
+	}
+	if p.pull {
+		granted = append(granted, ledgerPull)
+	}
+	return granted
+}
+
+// logins returns the users of the ledger and the counter.
+func (p powers) logins() []auth.User {
+	return []auth.User{
+		login(courier, partner.String(), auth.PermissionsConfig{}),
+		login(cashier, shop.String(), auth.PermissionsConfig{Responses: &auth.DefaultResponses}),
+		login(teller, shop.String(), auth.PermissionsConfig{
+			Publish: auth.Rules{Allow: p.subjects()}, Subscribe: auth.Rules{Allow: append(p.subjects(), "_INBOX.>")}, Responses: &auth.DefaultResponses,
+		}),
+	}
+}
+
+// sharing returns the exports and imports of the shop's vault, ledger and counter.
+func (p powers) sharing() []exports.Account {
+	shared := sharing(shop.String())
+	owner, other := exports.Find(shared, shop.String()), exports.Find(shared, partner.String())
+	for _, subject := range p.subjects() {
+		owner.Exports = append(owner.Exports, exports.Export{Kind: exports.Service, Subject: subject, Responses: exports.Streamed})
+		other.Imports = append(other.Imports, exports.Import{Kind: exports.Service, Account: owner.Name, Subject: subject})
+	}
+	return shared
 }
 
 func (g grant) rules() (c auth.PermissionsConfig) {
@@ -47,10 +87,10 @@ func (g grant) rules() (c auth.PermissionsConfig) {
 	return c
 }
 
-// login returns a user. Without deny rules it has no permissions at all, so that the server takes its paths for unrestricted clients.
+// login returns a user. Without rules it has no permissions at all, so that the server takes its paths for unrestricted clients.
 func login(name, account string, rules auth.PermissionsConfig) auth.User {
 	user := auth.User{Name: name, Password: name, Account: account}
-	if rules.Publish.Deny != nil || rules.Subscribe.Deny != nil {
+	if rules.Publish.Deny != nil || rules.Subscribe.Deny != nil || rules.Responses != nil {
 		var err error
 		user.Permissions, err = auth.NewPermissions(rules)
 		assert.True(err == nil, "the permissions are valid")

@@ -18,6 +18,7 @@ type record struct {
 	subscriptions []*subscription
 	pings         []ping
 	refusals      []refusal
+	outcomes      []outcome
 	// stored are the messages that the owner of each account has found in its stream.
 	stored [accounts][]arrival
 }
@@ -26,6 +27,7 @@ type record struct {
 type load struct {
 	at     int64
 	grants [users]grant
+	powers powers
 }
 
 // act is something that a user has sent to a server.
@@ -78,6 +80,11 @@ type arrival struct {
 
 // holds reports whether a rule held for a user at some moment, and at all moments, from an act until a time.
 func (r *record) holds(a act, until int64, test rule) (sometimes, always bool) {
+	return r.loaded(a, until, func(l *load) bool { return test(l.grants[a.user]) })
+}
+
+// loaded is holds for any property of the configuration.
+func (r *record) loaded(a act, until int64, test func(*load) bool) (sometimes, always bool) {
 	loads := r.loads[a.server]
 	always = true
 	for i, l := range loads {
@@ -85,7 +92,7 @@ func (r *record) holds(a act, until int64, test rule) (sometimes, always bool) {
 		if l.at > until || replaced {
 			continue
 		}
-		ok := test(l.grants[a.user])
+		ok := test(&loads[i])
 		sometimes, always = sometimes || ok, always && ok
 	}
 	return sometimes, always
@@ -137,6 +144,15 @@ func (r *record) judge(wrong reporter) {
 	for _, f := range r.refusals {
 		if !r.explains(f) {
 			wrong(f.until, "reload-denies", "node %d refused %s something that is allowed: %s", f.server, userName(f.user), f.text)
+		}
+	}
+	for _, o := range r.outcomes {
+		sometimes, always := r.loaded(o.act, o.until, func(l *load) bool { return o.allowed(l.powers) })
+		if o.permitted && !sometimes {
+			wrong(o.until, "reload-permits", "node %d has allowed %s, without the right to do so", o.server, o.what)
+		}
+		if !o.permitted && always {
+			wrong(o.until, "reload-denies", "node %d has not allowed %s, in spite of the right to do so", o.server, o.what)
 		}
 	}
 

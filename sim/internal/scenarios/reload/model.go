@@ -58,3 +58,15 @@ func (s *subscription) receives(subject int, in account) rule {
 	}
 	return sees(subject, in)
 }
+
+// powers are what the configuration lets the agents do in the ledger, beyond using their own keys and sending acks.
+type powers struct{ purge, allKeys, pull bool }
+
+func anyPowers(powers) bool { return true }
+
+// removes is the rule for removing the messages of other keys.
+func (p powers) removes() bool { return p.purge || p.allKeys }
+
+func (p powers) usesAllKeys() bool { return p.allKeys }
+
+func (p powers) pulls() bool { return p.pull }

@@ -7,7 +7,8 @@
 //   - A server reports a violation of permissions only for what is forbidden.
 //
 // Most runs have two accounts. The same rules then hold for what streams store and consumers deliver (streams.go), and no user can borrow
-// the rights of another by naming a subject (vault.go and linked.go).
+// the rights of another by naming a subject (vault.go and linked.go), by a header field or an ack (ledger.go), or by answering its own
+// request (counter.go).
 package reload
 
 import (
@@ -17,6 +18,7 @@ import (
 	"strings"
 
 	"weir/node"
+	"weir/node/broker/exports"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
 	"weir/spec/assert"
@@ -66,6 +68,7 @@ type run struct {
 	record
 	// file is the configuration that all servers share. Each reads it when it starts or is reloaded.
 	file    [users]grant
+	powers  powers
 	clients [users]scenario.Client
 	// flushedAt is when each user has sent the last PING that was answered.
 	flushedAt [users]int64
@@ -85,11 +88,11 @@ func firstFile(e *scenario.Env) (file [users]grant) {
 // prepare has the servers begin with all users. A reload at the start of the scenario would miss one that is paused.
 func prepare(e *scenario.Env) {
 	e.World.Configure(func(_ int, c *node.Config) {
-		c.Engine.Auth = e.World.Authenticator(usersOf(firstFile(e), hasPartner(e))...)
+		c.Engine.Auth = e.World.Authenticator(usersOf(firstFile(e), powers{}, hasPartner(e))...)
 		if hasPartner(e) {
 			addAccount(&c.Engine, shop.String())
 			addAccount(&c.Engine, partner.String())
-			c.Engine.Shared = append(c.Engine.Shared, sharing(shop.String())...)
+			c.Engine.Shared = append(c.Engine.Shared, powers{}.sharing()...)
 		}
 	})
 }
@@ -114,12 +117,17 @@ func start(e *scenario.Env) scenario.Running {
 }
 
 func (s *run) story() {
+	var agents *ledger
 	if hasPartner(s.Env) {
 		s.World.ExpectViolations(deletion, openKey)
 		s.createStreams()
+		agents = s.openLedger()
 	}
 	for r := range s.PacedSteps() {
 		s.step(r)
+		if agents != nil {
+			agents.step(r)
+		}
 	}
 
 	// Users who stayed removed would dial for the rest of the run.
@@ -134,8 +142,12 @@ func (s *run) story() {
 
 // configure gives a server the users of the file.
 func (s *run) configure(server int, c *node.Config) {
-	c.Engine.Auth = s.World.Authenticator(usersOf(s.file, hasPartner(s.Env))...)
-	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file})
+	c.Engine.Auth = s.World.Authenticator(usersOf(s.file, s.powers, hasPartner(s.Env))...)
+	if hasPartner(s.Env) {
+		isOwn := func(a exports.Account) bool { return a.Name == shop.String() || a.Name == partner.String() }
+		c.Engine.Shared = append(slices.DeleteFunc(c.Engine.Shared, isOwn), s.powers.sharing()...)
+	}
+	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file, powers: s.powers})
 }
 
 func (s *run) reloadAll() {
@@ -171,7 +183,7 @@ func (s *run) step(r *keyed.Rand) {
 	}
 }
 
-// edit changes one user in the file. The servers are reloaded before the next step, each at another time.
+// edit changes one user in the file.
 func (s *run) edit(r *keyed.Rand) {
 	g := grant{removed: r.Chance(100)}
 	for subject := range subjects {
@@ -181,7 +193,11 @@ func (s *run) edit(r *keyed.Rand) {
 		g.account = partner
 	}
 	s.file[r.Below(users)] = g
+	s.reloadSoon(r)
+}
 
+// reloadSoon reloads the servers before the next step, each at another time.
+func (s *run) reloadSoon(r *keyed.Rand) {
 	for server := range s.World.Machines() {
 		delay := int64(r.Below(int(s.EveryMillis)+1)) * 1_000_000
 		s.At(s.World.Now()+delay, func() { s.World.Reload(server) })
