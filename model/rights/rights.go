@@ -57,21 +57,14 @@ func AppendNeeds(dst []Need, to, reply, hdr, payload []byte) []Need {
 		ack := &acks[jsapi.ParseAckBody(payload).Kind]
 		dst = append(dst, Need{Cause: ack.name, Right: ack.right, Subject: to})
 	}
-	if len(hdr) == 0 {
-		return dst
-	}
 
+	triggered := triggeredRows(hdr)
 	for i := range streamFields {
-		f := &streamFields[i]
-		if !header.Has(hdr, f.trigger) {
+		if !triggered[i] {
 			continue
 		}
-		for _, effect := range f.effects {
-			value := header.Get(hdr, effect.name)
-			if len(value) == 0 {
-				continue
-			}
-			if affected := effect.subject(value, to, hdr); affected != nil {
+		for _, effect := range streamFields[i].effects {
+			if affected := effect.affected(to, hdr); affected != nil {
 				dst = append(dst, Need{Cause: effect.name, Right: effect.right, Subject: affected})
 			}
 		}
@@ -84,11 +77,45 @@ func MayNeed(to, reply, hdr, payload []byte) bool {
 	if len(reply) > 0 && isAckWithNeed(payload) {
 		return true
 	}
-	if len(hdr) == 0 {
-		return false
+	for i, triggered := range triggeredRows(hdr) {
+		if !triggered {
+			continue
+		}
+		for _, effect := range streamFields[i].effects {
+			if effect.affected(to, hdr) != nil {
+				return true
+			}
+		}
 	}
-	var room [5]Need
-	return len(AppendNeeds(room[:0], to, nil, hdr, nil)) > 0
+	return false
+}
+
+// triggeredRows says which rows of streamFields have their trigger in a header. One pass is faster than a search for each name.
+func triggeredRows(hdr []byte) (triggered [len(streamFields)]bool) {
+	const blankLine = len("\r\n")
+	for len(hdr) > blankLine {
+		end := bytes.IndexByte(hdr, '\n')
+		if end < 0 {
+			break
+		}
+		hdr = hdr[end+1:]
+		for i := range streamFields {
+			name := streamFields[i].trigger
+			if len(hdr) > len(name) && hdr[len(name)] == ':' && string(hdr[:len(name)]) == name {
+				triggered[i] = true
+			}
+		}
+	}
+	return triggered
+}
+
+// affected returns what the right must cover for a message that has the trigger, or nil.
+func (e *effect) affected(to, hdr []byte) []byte {
+	value := header.Get(hdr, e.name)
+	if len(value) == 0 {
+		return nil
+	}
+	return e.subject(value, to, hdr)
 }
 
 func isAckWithNeed(payload []byte) bool {
