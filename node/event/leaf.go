@@ -51,6 +51,8 @@ type LeafOrder struct {
 	URLs []string
 	// BackoffNanos delays the next attempt to dial, after a failure that an immediate retry would repeat.
 	BackoffNanos int64
+	// Replaced says that the remote has closed the connection in favour of another one from a server of the same name.
+	Replaced bool
 	// Warning, unless empty, is a line for the log.
 	Warning string
 }

@@ -104,7 +104,7 @@ func (h *Host) addConnection(sock *net.TCPConn, way auth.ConnType) (*connection,
 	h.nextID++
 	id := h.nextID
 	c, err := h.newConnection(id, sock)
-	if err != nil || h.ending {
+	if err != nil || h.phase().ShuttingDown() {
 		// The client sees a closed connection; nothing was promised to it.
 		_ = sock.Close()
 		return nil, event.Input{}

@@ -90,7 +90,7 @@ func (c *connection) route(ops []wire.Op) (done int) {
 		ops = ops[:h.takeRoutingTurn(ident.Conn(c.ID()), len(ops))]
 	}
 	from := h.node.Engine().Broker().FastPathSession(ident.Conn(c.ID()))
-	if from == nil || h.ended {
+	if from == nil || h.phase().Draining() {
 		h.mu.RUnlock()
 		return 0
 	}

@@ -13,7 +13,7 @@ import (
 // neither TLS nor the PROXY protocol. It fails once the server accepts no more clients.
 func (h *Host) InProcessConn() (net.Conn, error) {
 	h.mu.Lock()
-	if h.closing.Load() {
+	if h.Closing() {
 		h.mu.Unlock()
 		return nil, errors.New("the server accepts no more clients")
 	}

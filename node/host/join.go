@@ -78,7 +78,7 @@ func (h *Host) stepJoined(conn *tcp.Conn, in *event.Input) {
 
 	h.mu.Lock()
 	h.joining.close(s)
-	if h.ended {
+	if h.phase().Draining() {
 		h.mu.Unlock()
 		h.joining.finish(s)
 		return

@@ -81,7 +81,7 @@ func (h *Host) serveRemote(ctx context.Context, link *remotes.Link) {
 	h.nextID++
 	id := h.nextID
 	c, err := h.newConnection(id, link.TCP)
-	if err != nil || h.ending || ctx.Err() != nil {
+	if err != nil || h.phase().ShuttingDown() || ctx.Err() != nil {
 		h.mu.Unlock()
 		_ = link.TCP.Close() // nothing was promised to the remote
 		return

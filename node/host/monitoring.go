@@ -92,7 +92,7 @@ func (h *Host) takeQuery(q collector.Query) bool {
 func (h *Host) answerQueries(account string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for line := h.queries[account]; len(line.waiting) > 0 && !h.ended; {
+	for line := h.queries[account]; len(line.waiting) > 0 && !h.phase().Draining(); {
 		h.awaitTurn(account)
 		q := line.waiting[0]
 		line.waiting[0] = collector.Query{}

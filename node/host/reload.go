@@ -70,7 +70,7 @@ func (h *Host) Reload(change Change) {
 	h.remotes.Update(slices.DeleteFunc(slices.Clone(h.leafs.Load().Remotes), deleted)) // new links wait for the lock, and so find the new accounts
 	h.closeUnpinned()
 	closeRemoved := h.mesh.Reload(change.Cluster)
-	if h.ended {
+	if h.phase().Draining() {
 		h.mu.Unlock()
 		return
 	}
@@ -117,7 +117,7 @@ func (h *Host) UpdateAccounts(change AccountsChange) {
 	reload.Judgements = h.reauthenticate(reload.Users, reload.Accounts)
 
 	h.mu.Lock()
-	if h.ended {
+	if h.phase().Draining() {
 		h.mu.Unlock()
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/disk/memfs"
+	"weir/node/internal/step"
 	"weir/spec/soak"
 )
 
@@ -124,7 +125,7 @@ func (s *schedule) awaitShutdownStage() {
 	s.await("the shutdown to advance", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return []bool{h.ended, h.sealed, h.store.workers[0].isStopping()}[stage]
+		return []bool{h.phase().Draining(), h.phase() == step.Sealed, h.store.workers[0].isStopping()}[stage]
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"weir/node"
 	"weir/node/auth"
 	"weir/node/engine"
+	"weir/node/internal/step"
 	"weir/spec/gate"
 )
 
@@ -142,7 +143,7 @@ func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
 	}
 	// As in Shutdown, the node takes no more input before the drain ends.
 	h.mu.Lock()
-	h.sealed = true
+	h.enter(step.Sealed)
 	h.mu.Unlock()
 	h.Disconnect(1)
 	h.unfinished.end(1)

@@ -107,7 +107,7 @@ func (h *Host) awaitTurn(account string) (rested bool) {
 	h.mu.Lock()
 	// Work that is charged meanwhile does not extend the wait: other servers could keep the account in debt forever.
 	until := (*clock)(h).Now().Mono + h.rest(account)
-	for !h.ended {
+	for !h.phase().Draining() {
 		rest := min(h.rest(account), until-(*clock)(h).Now().Mono)
 		if rest <= 0 {
 			return true

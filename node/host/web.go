@@ -82,7 +82,7 @@ func (h *Host) runAll() error {
 // handshakes neither count towards max_connections nor push real clients out of the list of closed connections. mu is held, and is released.
 func (h *Host) openWebSocket(c *connection, secured event.Input) {
 	// The node would never hear of the end of a connection that has been closed already.
-	if closed := h.conns[secured.Conn] == nil; closed || h.ending {
+	if closed := h.conns[secured.Conn] == nil; closed || h.phase().ShuttingDown() {
 		h.mu.Unlock()
 		c.Close(wire.ServerShutdown, true)
 		return

@@ -122,8 +122,9 @@ func TestStoppingServerWaitsForTheAnswersThatPassThroughIt(t *testing.T) {
 		t.Run(request.name, func(t *testing.T) {
 			f := newFailover(t, 3, "")
 			stopping := f.rigs[f.origin]
-			stopping.pub(failoverClient, request.subject, "in.reply", request.body)
 			stopping.node.Step(event.Input{Kind: event.Shutdown})
+			f.settle() // the barriers of the shutdown return, so that only the request can hold the server up
+			stopping.pub(failoverClient, request.subject, "in.reply", request.body)
 			if waits := !stopping.node.Engine().Answered(); waits != request.waits {
 				t.Errorf("waits for the leader: %v, want %v", waits, request.waits)
 			}

@@ -74,7 +74,7 @@ func (h *handovers) ownHandicaps(g *Group) succession.Handicaps {
 	if g.Replica.Stalled() {
 		set |= succession.Stalled
 	}
-	if h.status.leaving {
+	if h.step.Phase.Leaving() {
 		set |= succession.Stopping
 	}
 	return set

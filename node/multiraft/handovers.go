@@ -45,7 +45,6 @@ type Uplinks interface {
 type handovers struct {
 	step      *step.Context
 	config    *Config
-	status    *status
 	groups    *registry
 	peers     *peers.Table
 	leaders   *leaderTable
@@ -96,7 +95,7 @@ func (h *handovers) tick(ticks uint64, awake []*Group) {
 		}
 	}
 
-	if h.status.leaving || ticks%sweepTicks == 0 {
+	if h.step.Phase.Leaving() || ticks%sweepTicks == 0 {
 		h.sweep()
 	}
 	if ticks%balanceTicks == 0 && h.groups.catalog != nil {
@@ -107,7 +106,7 @@ func (h *handovers) tick(ticks uint64, awake []*Group) {
 // sweep reviews all groups, if the server has a reason to.
 func (h *handovers) sweep() {
 	h.announce()
-	urgent := h.status.leaving || h.announced.DiskFull || len(h.disk.slowerThan) > 0
+	urgent := h.step.Phase.Leaving() || h.announced.DiskFull || len(h.disk.slowerThan) > 0
 	if !urgent && (h.uplinks == nil || len(h.uplinks.MigrateAfterNanos()) == 0) {
 		return
 	}

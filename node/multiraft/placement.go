@@ -55,8 +55,8 @@ func (gs *Groups) FillHello(h *peerwire.Hello) {
 	gs.readiness.fillHello(h)
 	h.Troubles = gs.handovers.announced
 	h.Space = gs.announcedSpace
-	h.Leaving = gs.status.leaving
-	h.Stopping = gs.status.stopping
+	h.Leaving = gs.step.Phase.Leaving()
+	h.Stopping = gs.step.Phase.Draining()
 	h.Versions = gs.upgrade.Versions()
 }
 

@@ -38,3 +38,15 @@ func TestTraceReportsObeyTheDenyListOfALink(t *testing.T) {
 		t.Errorf("reports go to %q, and %d of 3 messages arrive", reports, len(spoke.got))
 	}
 }
+
+func TestOnlyADuplicateCountsAsAReplacement(t *testing.T) {
+	for text, want := range map[string]bool{"'Duplicate Remote LeafNode Connection'": true, "'Stale Connection'": false} {
+		hub, spoke := newEnd(t, "HUB", nil), newEnd(t, "SPOKE", &event.Uplink{Account: auth.GlobalAccount})
+		settle(t, hub, spoke)
+		spoke.session.Handle(&wire.Op{Kind: wire.KindErr, Args: []byte(text)})
+		order := spoke.session.Take().Leaf
+		if got := order != nil && order.Replaced; got != want {
+			t.Errorf("after the error %s, replaced is %t", text, got)
+		}
+	}
+}

@@ -23,6 +23,7 @@ import (
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/transport/tcp"
 )
 
@@ -57,16 +58,17 @@ type Link struct {
 // Set keeps a changing set of remotes connected. Its methods may be called from any goroutine.
 type Set struct {
 	serve func(context.Context, *Link)
+	phase func() step.Phase
 	log   *slog.Logger
 
 	mu      sync.Mutex
 	dialers []*dialer
-	stopped atomic.Bool
 }
 
-// NewSet returns an empty set. serve runs a link until it ends, and must close it when the context is canceled.
-func NewSet(serve func(context.Context, *Link), log *slog.Logger) *Set {
-	return &Set{serve: serve, log: log}
+// NewSet returns an empty set. serve runs a link until it ends, and must close it when the context is canceled. phase says how
+// far the server is on its way to a stop.
+func NewSet(serve func(context.Context, *Link), phase func() step.Phase, log *slog.Logger) *Set {
+	return &Set{serve: serve, phase: phase, log: log}
 }
 
 // Update replaces the remotes. Those whose configuration is unchanged stay connected and use the new certificates when they reconnect;
@@ -116,12 +118,19 @@ func sameConnection(a, b config.LeafRemote) bool {
 	return reflect.DeepEqual(a, b)
 }
 
-// StopDialing ends all reconnecting for good. Open links stay open, so that the server can drain them.
-func (s *Set) StopDialing() { s.stopped.Store(true) }
+// mayDial reports whether the server still wants a new link to a remote. A stop leaves open links alone, so that the server can drain them.
+func (s *Set) mayDial(d *dialer) bool {
+	if d.replaced.Load() {
+		// In a rolling update the next instance of this server has the link now, and dialing would evict that instance.
+		return !s.phase().Leaving()
+	}
+	return !s.phase().ShuttingDown() // in lame duck mode, the remaining clients need the hub
+}
 
 // run keeps one remote connected until ctx is canceled or dialing stops.
 func (s *Set) run(ctx context.Context, d *dialer) {
-	for failures := 0; ctx.Err() == nil && !s.stopped.Load(); {
+	for failures := 0; ctx.Err() == nil && s.mayDial(d); {
+		d.replaced.Store(false)
 		r := d.remote.Load()
 		target, known := d.next()
 		link, err := r.dial(ctx, target)
@@ -159,6 +168,8 @@ type dialer struct {
 	cancel       context.CancelFunc
 	backoffNanos atomic.Int64
 	linked       atomic.Bool
+	// replaced is set if the latest attempt has ended with event.LeafOrder.Replaced.
+	replaced atomic.Bool
 
 	mu sync.Mutex
 	// queue holds the configured and the discovered URLs, the one to try next first.
@@ -187,6 +198,9 @@ func (d *dialer) next() (config.LeafURL, int) {
 func (d *dialer) feedback(order *event.LeafOrder) {
 	if order.Linked {
 		d.linked.Store(true)
+	}
+	if order.Replaced {
+		d.replaced.Store(true)
 	}
 	if order.BackoffNanos > 0 {
 		d.backoffNanos.Store(order.BackoffNanos)

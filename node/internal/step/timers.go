@@ -19,7 +19,7 @@ type Timer struct {
 	Owner uint64 // the group, for the kinds that belong to one
 }
 
-//go:generate go tool stringer -type=TimerKind -trimprefix=Timer -output=enum_string.go
+//go:generate go tool stringer -type=TimerKind,Phase -trimprefix=Timer -output=enum_string.go
 
 // TimerKind says what a deadline is for. Of deadlines at one time the lower kind comes first.
 type TimerKind uint8

@@ -59,7 +59,7 @@ func (w *fastWorld) Send(_ ident.Group, _ []byte, m *bridge.Message) int {
 
 func newFastWorld(config *jsapi.ConsumerConfig) (*fastWorld, *Dispatcher) {
 	w := &fastWorld{message: msgstore.Msg{Subject: []byte("a.b"), Payload: make([]byte, 128)}}
-	d := New(w, &step.Random{}, Config{})
+	d := New(w, &step.Context{}, Config{})
 	d.StreamLed(1, testGroup)
 	w.state = consumer.New(consumer.Params{ID: 1, Name: "C", Config: config, Options: consumer.Options{Stream: "S"}},
 		&denseStream{}, 1)

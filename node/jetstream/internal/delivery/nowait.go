@@ -60,7 +60,7 @@ func (p *puller) awaits(w ownWrite) bool {
 
 // mayPark reports whether a request that has found no message is to wait for a write. If only parkedMax prevents that, it tells Env.
 func (p *puller) mayPark(w ownWrite) bool {
-	if !p.awaits(w) || p.stopping {
+	if !p.awaits(w) || p.step.Phase.Draining() {
 		return false
 	}
 	state := p.consumer.state()

@@ -28,7 +28,7 @@ func TestParkedRequestGetsOneAnswer(t *testing.T) {
 		event      func(w *fakeWorld)
 	}{
 		{name: "new leader", want: jsapi.StatusNoMessages, event: func(w *fakeWorld) { w.dispatcher.StreamLost(w.now, testGroup) }},
-		{name: "shutdown", want: jsapi.StatusNoMessages, event: func(w *fakeWorld) { w.dispatcher.Shutdown(w.now) }},
+		{name: "shutdown", want: jsapi.StatusNoMessages, event: func(w *fakeWorld) { w.shutdown() }},
 		{name: "deletion", want: jsapi.StatusConsumerDeleted, event: func(w *fakeWorld) { w.dispatcher.StreamDeleted(w.now, testGroup) }},
 		{name: "sync after the inactive threshold", want: "$JS.ACK", event: func(w *fakeWorld) {
 			w.tick(2 * pullIdleNanosMin)

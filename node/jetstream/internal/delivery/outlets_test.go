@@ -81,7 +81,7 @@ func (w clusterWorld) expect(inbox string, want ...string) {
 func (w clusterWorld) crash() {
 	w.entry, w.confirmations = nil, nil
 	clear(w.cluster.asked)
-	w.dispatcher = New(w.fakeWorld, new(step.NewRandom(0, w.draw)), Config{Boot: 4})
+	w.dispatcher = New(w.fakeWorld, &step.Context{Random: step.NewRandom(0, w.draw)}, Config{Boot: 4})
 	w.dispatcher.StreamLed(w.now, testGroup)
 }
 

@@ -276,7 +276,7 @@ func (b *backlog) deliver(withoutAcks bool) {
 
 // pinClient pins the client of a request.
 func (p *puller) pinClient(r *request) {
-	id := jsapi.EventID(p.random.Uint64(), p.random.Uint64())
+	id := jsapi.EventID(p.step.Random.Uint64(), p.step.Random.Uint64())
 	r.terms.pin = id
 	p.pin = pin{id: id, group: r.terms.group, since: p.now, until: after(p.now, int64(p.consumer.config.PriorityTimeout))}
 	p.consumer.arm(p.pin.until)

@@ -144,7 +144,7 @@ func TestDismissedRequestGetsNoMessage(t *testing.T) {
 	if w.dispatcher.Flush(w.now); len(w.entry) == 0 {
 		t.Fatal("no delivery is proposed")
 	}
-	w.dispatcher.Shutdown(w.now)
+	w.shutdown()
 	w.commit()
 	expect(t, w.took(), "a 409")
 }

@@ -128,7 +128,7 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) string {
 		waiting, bound := w.dispatcher.Activity(testGroup, number(d, 0))
 		return fmt.Sprintf("waiting %d, bound %v\n", waiting, bound)
 	case "shutdown":
-		w.dispatcher.Shutdown(w.now)
+		w.shutdown()
 	case "lost":
 		w.dispatcher.StreamLost(w.now, testGroup)
 	case "drop":

@@ -16,16 +16,12 @@ import (
 
 // Leave tells the Forwarder that the server is about to stop.
 func (fw *Forwarder) Leave() {
-	if fw.unflushed == nil {
-		fw.unflushed = map[ident.Server]int{}
-		fw.flushAllIfLeaving() // it may have resigned a moment ago
-	}
+	fw.flushAllIfLeaving() // it may have resigned a moment ago
 }
 
 // Shutdown tells the Forwarder that the server's clients have gone to other servers. From now on a barrier follows each answer that this
 // server passes on to them from a leader.
 func (fw *Forwarder) Shutdown() {
-	fw.stopping = true
 	fw.flushAllIfLeaving()
 }
 
@@ -91,7 +87,7 @@ func (fw *Forwarder) RequestResumed() { fw.flushIfStopping() }
 
 // flushIfStopping is called after an answer has been sent to a client, which after Shutdown is on another server.
 func (fw *Forwarder) flushIfStopping() {
-	if fw.stopping {
+	if fw.Step.Phase.Draining() {
 		fw.flushAllIfLeaving()
 	}
 }
@@ -104,7 +100,7 @@ func (fw *Forwarder) flushAllIfLeaving() {
 
 // flushIfLeaving has a server confirm all that it was sent so far. One barrier is under way at a time.
 func (fw *Forwarder) flushIfLeaving(server ident.Server) {
-	if fw.unflushed == nil {
+	if !fw.Step.Phase.ShuttingDown() {
 		return
 	}
 	fw.unflushed[server]++
