@@ -10,6 +10,7 @@ import (
 
 	"weir/node/auth"
 	"weir/spec/soak"
+	"weir/transport/mqttwire"
 )
 
 func TestLameDuckKeepsAndRedialsTheLinkToTheHub(t *testing.T) {
@@ -25,6 +26,19 @@ func TestLameDuckKeepsAndRedialsTheLinkToTheHub(t *testing.T) {
 
 	hub.weir.host.Disconnect(math.MaxInt)
 	edge.await("Leafnode connection created", 2)
+}
+
+func TestLameDuckWithoutALinkKeepsItsDevices(t *testing.T) {
+	hub, edge := newTestServer(t, true), newTestServer(t, true)
+	startSites(hub, edge, "")
+	d := edge.plainDevice(mqttwire.Connect{CleanStart: true})
+	edge.await("Leafnode connection created", 1)
+	hub.stop()
+	edge.await("Error trying to connect as leafnode", 1)
+
+	edge.weir.host.LameDuck()
+	edge.weir.host.Part(math.MaxInt)
+	d.check(d.ask(publishPacket("t", 1, 0)), mqttwire.PUBACK, mqttwire.Success)
 }
 
 func TestShutdownSendsWillsAcrossALink(t *testing.T) {

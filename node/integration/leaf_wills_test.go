@@ -6,9 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"weir/model/jsapi"
 	"weir/node/auth"
-	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -35,90 +33,66 @@ func (r *rig) connectDevice(conn ident.Conn, will *mqttwire.Will) {
 	}
 }
 
-func TestOnlyClientsWithWillsProlongTheStop(t *testing.T) {
-	r := newRig(t, nil).withClient()
-	r.connectDevice(7, offlineWill)
-	r.connectDevice(8, offlineWill)
-	r.connectDevice(9, nil)
-
-	want := engine.PartTimeout + time.Millisecond
-	if got := r.node.Engine().StopStages()[0].Timeout; got != want {
-		t.Errorf("two wills get %v, want %v", got, want)
-	}
-}
-
-// A will that is still unconfirmed when the server exits is published again after the restart, to every subscriber.
-func TestStopAwaitsOnlyLeafNodesThatWantTheWills(t *testing.T) {
-	const leaf, device = 7, 8
-	streamImport := []exports.Account{
-		{Name: "A", Exports: []exports.Export{{Kind: exports.Stream, Subject: "state"}}},
-		{Name: "B", Imports: []exports.Import{{Kind: exports.Stream, Account: "A", Subject: "state", To: "a.state"}}},
-	}
-	serviceImport := []exports.Account{
-		{Name: "A", Imports: []exports.Import{{Kind: exports.Service, Account: "B", Subject: "report", To: "state"}}},
-		{Name: "B", Exports: []exports.Export{{Kind: exports.Service, Subject: "report"}}},
-	}
-	const stores = `{"name":"S","subjects":["state"]}`
-	const republishes = `{"name":"S","subjects":["state"],"republish":{"src":"state","dest":"alerts"}}`
+// Neither link subscribes to the will. That must not matter, because streams and imports can pass a will on under any subject.
+func TestStopForgetsWillsOnlyIfEveryLinkConfirms(t *testing.T) {
+	const healthy, other, device, subscriber = 6, 7, 8, 9
+	const tick, never = 100 * time.Millisecond, time.Hour
 
 	for _, test := range []struct {
-		name, interest, stream     string
-		shared                     []exports.Account // with these, the device is in account A and the leaf node in B
-		answers, closes, confirmed bool
+		name            string
+		will            *mqttwire.Will
+		answersAfter    time.Duration
+		closes          bool
+		takes           time.Duration
+		atStop, atStart int // copies of the will
 	}{
-		{name: "a dead leaf node with other interests", interest: "commands", confirmed: true},
-		{name: "a dead leaf node", interest: "state"},
-		{name: "a healthy leaf node", interest: "state", answers: true, confirmed: true},
-		{name: "a link that breaks before the will", interest: "state", closes: true},
-		{name: "a leaf node with other interests that stops too", interest: "commands", closes: true, confirmed: true},
-		{name: "a leaf node with MQTT sessions that stops too", interest: "$MQTT.msgs.>", closes: true},
-		{name: "an importer of the will", interest: "a.state", shared: streamImport, closes: true},
-		{name: "an importer with other interests", interest: "commands", shared: streamImport, closes: true, confirmed: true},
-		{name: "a service that gets the will", interest: "report", shared: serviceImport, closes: true},
-		{name: "a stream that republishes the will", interest: "alerts", stream: republishes, closes: true},
-		{name: "a stream that only stores the will", interest: "commands", stream: stores, closes: true, confirmed: true},
+		{name: "healthy links", will: offlineWill, atStop: 1},
+		{name: "a slow link", will: offlineWill, answersAfter: 4 * time.Second, takes: 4 * time.Second, atStop: 1},
+		{name: "a dead link", will: offlineWill, answersAfter: never, takes: 5 * time.Second, atStop: 1, atStart: 1},
+		{name: "a link that closes", will: offlineWill, answersAfter: never, closes: true, atStop: 1, atStart: 1},
+		{name: "a dead link and no will", answersAfter: never},
 	} {
-		r := newRig(t, func(c *engine.Config) {
-			c.Linked = true
-			if test.shared != nil {
-				shareBetweenTwoAccounts(t, c, test.shared)
+		t.Run(test.name, func(t *testing.T) {
+			r := newRig(t, func(c *engine.Config) { c.Linked = true }).withClient()
+			r.openLeaf(healthy, `"name":"healthy"`)
+			r.openLeaf(other, `"name":"other"`)
+			r.connectDevice(device, test.will)
+			r.send(1, "SUB state 99\r\n")
+			answer := func(link ident.Conn) {
+				for range strings.Count(r.read(link), "PING\r\n") {
+					r.send(link, "PONG\r\n")
+				}
 			}
-		}).withClient()
-		if test.stream != "" {
-			r.pub(1, "$JS.API.STREAM.CREATE.S", "in", test.stream)
-			if got := r.read(1); !strings.Contains(got, `"did_create":true`) {
-				t.Fatalf("%s: %s", test.name, got)
+
+			stage := r.node.Engine().StopStages()[0]
+			r.node.Step(event.Input{Kind: stage.Input})
+			if test.closes {
+				r.node.Step(event.Input{Kind: event.Closed, Conn: other, Reason: wire.ClientClosed})
 			}
-		}
-		r.openLeaf(leaf, `"headers":true,"user":"b"`)
-		r.send(leaf, "LS+ "+test.interest+"\r\n")
+			var took time.Duration
+			for ; !stage.Done(r.now) && took < 2*stage.Timeout; took += tick {
+				r.node.Step(event.Input{Kind: stage.Input}) // lame duck mode repeats the stage
+				answer(healthy)
+				if took >= test.answersAfter {
+					answer(other)
+				}
+				r.sleep(int64(tick))
+			}
+			if (took - test.takes).Abs() > 3*tick {
+				t.Errorf("the stage takes %v, want about %v", took, test.takes)
+			}
+			r.node.Step(event.Input{Kind: event.Shutdown})
+			r.settle()
+			atStop := strings.Count(r.read(1), "offline")
 
-		r.connectDevice(device, offlineWill)
-		r.pub(1, "commands", "", "long before the stop")
-
-		stage := r.node.Engine().StopStages()[0]
-		r.node.Step(event.Input{Kind: stage.Input})
-		if test.closes {
-			r.node.Step(event.Input{Kind: event.Closed, Conn: leaf, Reason: wire.ClientClosed})
-		}
-		r.pass(1)
-		if test.answers {
-			r.send(leaf, strings.Repeat("PONG\r\n", strings.Count(r.read(leaf), "PING\r\n")))
-			r.pass(1)
-		}
-		if got := stage.Done(r.now); got != test.confirmed {
-			t.Errorf("%s: the will is confirmed: %t", test.name, got)
-		}
+			r.restart()
+			r.openLeaf(subscriber, `"headers":true`)
+			r.send(subscriber, "LS+ state\r\n")
+			r.pass(15)
+			atStart := strings.Count(r.read(subscriber), "offline")
+			if atStop != test.atStop || atStart != test.atStart {
+				t.Errorf("%d wills at the stop and %d after the restart, want %d and %d", atStop, atStart, test.atStop, test.atStart)
+			}
+		})
 	}
-}
-
-// shareBetweenTwoAccounts puts the user b into account B, and clients without a user into account A.
-func shareBetweenTwoAccounts(t *testing.T, c *engine.Config, shared []exports.Account) {
-	users, err := auth.New(auth.Config{NoAuthUser: "a", Users: []auth.User{{Name: "a", Account: "A"}, {Name: "b", Account: "B"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Auth = users
-	c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B"}}
-	c.Shared = shared
 }

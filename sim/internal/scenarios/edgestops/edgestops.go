@@ -1,6 +1,6 @@
 // Package edgestops is the scenario in which a leaf node stops gracefully, with or without lame duck mode, while its clients publish.
 //
-// The hub gets every acknowledged reading and every will once, and no will before its delay. A dead hub delays the stop only briefly,
+// The hub gets every acknowledged reading and every will once, and no will before its delay. A dead hub delays the stop only once,
 // and gets the wills of a single server after the restart.
 package edgestops
 
@@ -24,8 +24,9 @@ const (
 	// The downtime is longer than the delay of a will, so that the delay could end while the server is down.
 	willDelay = 3 * time.Second
 	downtime  = 4 * time.Second
-	// longestShutdown holds even if the hub is dead.
+	// longestShutdown holds even if the hub is dead. Only a single server takes longer, by up to willsWait, if its wills wait for that hub.
 	longestShutdown = 2 * time.Second
+	willsWait       = 5 * time.Second
 )
 
 func draw(d *scenario.Draw) {
@@ -35,7 +36,7 @@ func draw(d *scenario.Draw) {
 	d.Values["server"] = int64(r.Below(3))
 	d.Values["devices"] = int64(r.Between(2, 6))
 	d.Values["lame_duck"] = keyed.Pick[int64](r, 0, 1)
-	d.Values["dead_hub"] = keyed.Pick[int64](r, 0, 0, 0, 0, 0, 1)
+	d.Values["dead_hub"] = keyed.Pick[int64](r, 0, 0, 0, 1)
 	d.Values["link_delay_millis"] = keyed.Pick[int64](r, 1, 20, 150)
 	d.Values["stop_micros"] = int64(r.Between(0, 3000))
 }
@@ -72,17 +73,23 @@ func start(e *scenario.Env) scenario.Running {
 	}
 	stopping := r.Edge.BeginStop(r.server, r.work)
 	stopping.HubIsDead = deadHub
-	if v["lame_duck"] != 0 {
-		stopping.LameDuck(2 * readingInterval)
+
+	// The other servers of a cluster publish a will at once, whether or not the hub can be reached.
+	keepsWills := v["edge_servers"] <= 1
+	limit := longestShutdown
+	switch {
+	case v["lame_duck"] != 0:
+		stopping.LameDuck(2 * readingInterval) // the wills have their time here, and get none in the shutdown
+	case deadHub && keepsWills:
+		limit += willsWait
 	}
+
 	begin := r.Now()
 	stopping.Shutdown(downtime)
-	if took := r.Now() - begin; took > longestShutdown {
+	if took := r.Now() - begin; took > limit {
 		r.Fail("slow-stop", "the shutdown has taken %v", took)
 	}
 
-	// Lame duck mode and the other servers of a cluster publish a will at once, whether or not the hub can be reached.
-	keepsWills := v["lame_duck"] == 0 && v["edge_servers"] <= 1
 	switch {
 	case !deadHub:
 		r.checkHub()
