@@ -25,7 +25,7 @@
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make follow [MESSAGES=500000]                        follow one stream of nats-server under a busy publisher, and print the rate and the pause
 #   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore
-#   make guest [PARTS="cuts errors"] [ARGS="-cuts 8"]    under a real kernel in qemu: power cuts, write errors, systemd, Docker; and arm64.
+#   make guest [PARTS="cuts errors"] [ARGS="-cuts 8"]    under a real kernel in qemu: power cuts, failing disks, systemd, Docker; and arm64.
 #                                                        docs/internals/testing/power-failure-tests.md names the Debian packages that it needs
 #   make kubernetes CONTEXT=kind-weir IMAGE=weir:test    install the NATS Helm chart in a test cluster, and restart, drain and scale it under load;
 #                                                        docs/internals/testing/installations.md says what it needs, and explains CHART and VALUES
@@ -126,7 +126,7 @@ follow:
 s3:
 	$(GO) test -count=1 -v -timeout 1h -run BackupToS3 ./cmd/weir -minio "$(or $(MINIO),minio)" -backup-megabytes $(or $(MEGABYTES),1000)
 
-GUEST_PARTS = $(or $(PARTS),cuts errors controls systemd docker arm64)
+GUEST_PARTS = $(or $(PARTS),cuts errors thin controls systemd docker arm64)
 guest_runs = $(filter $(1),$(GUEST_PARTS))
 
 guest: bin/guest/root.img

@@ -99,6 +99,8 @@ func (c *clients) during(f func() error) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer client.Close()
+	// The network of qemu 7.2 can abort if a connection is reset while much of its data waits for the guest.
+	defer func() { _ = client.JS.Conn().FlushTimeout(requestTimeout) }() // The server may have ended.
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 
@@ -125,6 +127,11 @@ func (c *clients) during(f func() error) error {
 		})
 	}
 	return f()
+}
+
+// load publishes and consumes until n more messages are acknowledged.
+func (c *clients) load(n int) error {
+	return c.during(func() error { return c.await(n, nil) })
 }
 
 func (c *clients) publish(ctx context.Context, client *record.Client, f flow) error {
@@ -225,6 +232,28 @@ func (c *clients) verify() (tally, error) {
 		return result, fmt.Errorf("the judge has no objection, but the count is %v", result)
 	}
 	return result, checkAcks(client, ops)
+}
+
+// readNewest gets the last n messages of the unlimited stream, with requests that write nothing.
+func (c *clients) readNewest(n uint64) error {
+	client, err := c.connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	ctx := context.Background()
+	stream, err := client.JS.Stream(ctx, unlimited)
+	if err != nil {
+		return err
+	}
+	last := stream.CachedInfo().State.LastSeq
+	for seq := last - min(n, last) + 1; seq <= last; seq++ {
+		if _, err := stream.GetMsg(ctx, seq); err != nil {
+			return fmt.Errorf("get message %d of %d: %w", seq, last, err)
+		}
+	}
+	return nil
 }
 
 // checkAcks compares the consumer's state with the confirmed acks. The judge sees a forgotten ack only by its redelivery, and nobody

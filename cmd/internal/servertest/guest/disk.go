@@ -37,6 +37,7 @@ type disk struct {
 	medium []byte
 	cache  []write  // oldest first
 	faulty []extent // the next write that touches one of these fails
+	pool   pool
 	failed atomic.Int64
 }
 
@@ -102,6 +103,10 @@ func (d *disk) write(offset int, data []byte) syscall.Errno {
 		d.failed.Add(1)
 		return syscall.EIO
 	}
+	if !d.pool.allocate(extent{offset, offset + len(data)}) {
+		d.failed.Add(1)
+		return syscall.ENOSPC
+	}
 	d.cache = append(d.cache, write{offset, data})
 	return 0
 }
@@ -151,9 +156,9 @@ func (d *disk) loseCache(survival float64) (droppedBytes int) {
 
 // The part of NBD that a disk needs: the oldstyle greeting and simple replies. The greeting offers no other commands.
 const (
-	nbdMagic, nbdOldstyle, nbdReplyMagic = 0x4e42444d41474943, 0x00420281861253, 0x67446698
-	nbdHasFlags, nbdSendFlush            = 1, 4
-	nbdRead, nbdWrite, nbdFlush          = 0, 1, 3
+	nbdMagic, nbdOldstyle, nbdReplyMagic   = 0x4e42444d41474943, 0x00420281861253, 0x67446698
+	nbdHasFlags, nbdSendFlush, nbdSendTrim = 1, 4, 32
+	nbdRead, nbdWrite, nbdFlush, nbdTrim   = 0, 1, 3, 4
 )
 
 type nbdGreeting struct {
@@ -176,7 +181,8 @@ func (d *disk) serve(conn net.Conn) {
 	defer conn.Close()
 
 	in := bufio.NewReader(conn)
-	err := binary.Write(conn, binary.BigEndian, nbdGreeting{Magic: nbdMagic, Style: nbdOldstyle, Size: diskBytes, Flags: nbdHasFlags | nbdSendFlush})
+	greeting := nbdGreeting{Magic: nbdMagic, Style: nbdOldstyle, Size: diskBytes, Flags: nbdHasFlags | nbdSendFlush | nbdSendTrim}
+	err := binary.Write(conn, binary.BigEndian, greeting)
 	for err == nil {
 		err = d.answer(in, conn)
 	}
@@ -187,7 +193,10 @@ func (d *disk) answer(in io.Reader, out io.Writer) error {
 	if err := binary.Read(in, binary.BigEndian, &r); err != nil {
 		return err
 	}
-	data := make([]byte, r.Length)
+	var data []byte
+	if r.Command != nbdTrim {
+		data = make([]byte, r.Length)
+	}
 	if r.Command == nbdWrite {
 		if _, err := io.ReadFull(in, data); err != nil {
 			return err
@@ -203,6 +212,8 @@ func (d *disk) answer(in io.Reader, out io.Writer) error {
 		errno, data = d.write(int(r.Offset), data), nil
 	case r.Command == nbdFlush:
 		d.flush()
+	case r.Command == nbdTrim:
+		d.pool.release(extent{int(r.Offset), int(r.Offset) + int(r.Length)})
 	default:
 		return errors.ErrUnsupported
 	}

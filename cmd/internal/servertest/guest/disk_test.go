@@ -41,3 +41,21 @@ func TestOneWriteFailsAndChangesNothing(t *testing.T) {
 	}
 	expectContents(t, d, 0, "aa.db...")
 }
+
+func TestExhaustedPoolRefusesOnlyWritesThatNeedSpace(t *testing.T) {
+	d := &disk{power: &supply{}, medium: bytes.Repeat([]byte("."), 3*chunkBytes)}
+	d.write(chunkBytes-1, []byte("aa"))
+	d.pool.release(extent{1, 2 * chunkBytes}) // only the second chunk lies wholly in it
+	d.pool.exhausted.Store(true)
+
+	got := [...]syscall.Errno{d.write(chunkBytes-2, []byte("b")), d.write(chunkBytes-1, []byte("cc")), d.write(2*chunkBytes, []byte("d"))}
+	if got != [...]syscall.Errno{0, syscall.ENOSPC, syscall.ENOSPC} {
+		t.Errorf("the writes end with %d; only the first should succeed", got)
+	}
+	expectContents(t, d, chunkBytes-2, "baa.")
+
+	d.pool.exhausted.Store(false)
+	if errno := d.write(2*chunkBytes, []byte("d")); errno != 0 {
+		t.Errorf("after the pool was extended, a write ends with %v", errno)
+	}
+}

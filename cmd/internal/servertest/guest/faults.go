@@ -18,7 +18,7 @@ import (
 
 // setup says what runs in a guest. Each server has a disk of its own, and a replica of each stream.
 type setup struct {
-	binary                   string
+	binary, kernel           string
 	fileSystem, mountOptions string
 	storage                  string // "plain" or "encrypted"
 	servers                  int
@@ -26,11 +26,12 @@ type setup struct {
 
 func (s setup) String() string { return fmt.Sprintf("%s-%s-%d", s.fileSystem, s.storage, s.servers) }
 
-func chosenSetups() (chosen []setup) {
-	for _, servers := range []int{1, 3} {
+// chosenSetups returns the setups with those numbers of servers that the command line selects.
+func chosenSetups(kernel string, sizes ...int) (chosen []setup) {
+	for _, servers := range sizes {
 		for _, storage := range []string{"plain", "encrypted"} {
 			for _, fileSystem := range []string{"ext4", "xfs"} {
-				if s := (setup{*weir, fileSystem, "defaults", storage, servers}); strings.Contains(s.String(), *only) {
+				if s := (setup{*weir, kernel, fileSystem, "defaults", storage, servers}); strings.Contains(s.String(), *only) {
 					chosen = append(chosen, s)
 				}
 			}
@@ -43,8 +44,7 @@ func chosenSetups() (chosen []setup) {
 type fault func(t *trial, round int) (string, error)
 
 // campaign divides a number of faults among the setups.
-func campaign(dir string, faults int, inject fault) error {
-	setups := chosenSetups()
+func campaign(dir string, setups []setup, faults int, inject fault) error {
 	if len(setups) == 0 || faults < 1 {
 		return fmt.Errorf("nothing to do: %d faults, and %d setups match %q", faults, len(setups), *only)
 	}
@@ -80,7 +80,7 @@ func campaign(dir string, faults int, inject fault) error {
 // controls proves that a power cut takes both caches. nats-server by default leaves messages in that of the kernel, and a file system
 // without barriers leaves them in that of the disk.
 func controls(dir string) error {
-	for i, s := range []setup{{*reference, "ext4", "defaults", "plain", 1}, {*weir, "ext4", "barrier=0", "plain", 1}} {
+	for i, s := range []setup{{*reference, olderLinux, "ext4", "defaults", "plain", 1}, {*weir, olderLinux, "ext4", "barrier=0", "plain", 1}} {
 		name := filepath.Base(s.binary) + ", mounted with " + s.mountOptions
 		result, err := runTrial(filepath.Join(dir, fmt.Sprint(i)), s, 1, (*trial).cutPower)
 		if !errors.Is(err, errBroken) || result.lost == 0 {
@@ -106,7 +106,7 @@ func runTrial(dir string, s setup, rounds int, inject fault) (result tally, err 
 	if err := writeKeyring(keys); err != nil {
 		return result, err
 	}
-	if t.machine, err = newMachine(dir, agentAlone, map[string]string{"server": s.binary, "keys": keys}); err != nil {
+	if t.machine, err = newMachine(dir, s.kernel, agentAlone, map[string]string{"server": s.binary, "keys": keys}); err != nil {
 		return result, err
 	}
 	defer func() { err = t.end(err) }()
@@ -240,7 +240,7 @@ func (t *trial) failWrite(round int) (string, error) {
 	if suffix == "seg" {
 		messages = 50
 	}
-	if err := t.clients.during(func() error { return t.clients.await(messages, nil) }); err != nil {
+	if err := t.clients.load(messages); err != nil {
 		return "", err
 	}
 	_, err := t.servers("stop KILL $all; detach")

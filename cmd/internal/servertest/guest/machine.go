@@ -4,6 +4,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -24,9 +25,16 @@ const (
 	withSystemd = "/sbin/init --unit=agent.service"
 )
 
+// The kernels that scripts/build provides: those of Debian 12 and of Debian 13.
+const (
+	olderLinux = "6.1"
+	newerLinux = "6.12"
+)
+
 // machine is a guest. Each boot has a new root; only its disks last. It can reach no address outside itself.
 type machine struct {
 	dir     string
+	kernel  string
 	process string  // agentAlone or withSystemd
 	disks   []*disk // /dev/vdc and the following
 
@@ -37,9 +45,10 @@ type machine struct {
 	answers  *bufio.Scanner
 }
 
-// newMachine returns a guest that is switched off. It finds the files, as for packFiles, in /host.
-func newMachine(dir, process string, files map[string]string) (*machine, error) {
-	return &machine{dir: dir, process: process}, packFiles(filepath.Join(dir, "host.img"), files)
+// newMachine returns a guest that is switched off. It finds the files, as for packFiles, in /host. The flag -linux overrides kernel.
+func newMachine(dir, kernel, process string, files map[string]string) (*machine, error) {
+	m := &machine{dir: dir, kernel: cmp.Or(*linux, kernel), process: process}
+	return m, packFiles(filepath.Join(dir, "host.img"), files)
 }
 
 // boot starts the guest and waits until it takes commands. The caller calls off, also after an error.
@@ -74,7 +83,7 @@ func (m *machine) arguments(forwarded string) []string {
 
 	const quickBoot = "quiet mitigations=off cryptomgr.notests init_on_alloc=0 norandmaps noapictimer no_timer_check tsc=reliable"
 	args = append(args,
-		"-kernel", filepath.Join(*guestDir, "kernel"), "-initrd", filepath.Join(*guestDir, "initrd"),
+		"-kernel", filepath.Join(*guestDir, "kernel-"+m.kernel), "-initrd", filepath.Join(*guestDir, "initrd-"+m.kernel),
 		"-append", "console=ttyS0 panic=-1 "+quickBoot+" -- "+m.process,
 		"-serial", "file:"+filepath.Join(m.dir, "kernel.log"), "-serial", "stdio",
 		"-netdev", "user,id=net,restrict=on,hostfwd=tcp:"+forwarded+"-:4222", "-device", "virtio-net-pci,netdev=net,romfile=",
@@ -85,7 +94,7 @@ func (m *machine) arguments(forwarded string) []string {
 	args = append(args, "-drive", drive+filepath.Join(*guestDir, "root.img")+",snapshot=on")
 	args = append(args, "-drive", drive+filepath.Join(m.dir, "host.img")+",readonly=on")
 	for _, d := range m.disks {
-		args = append(args, "-drive", drive+"nbd:unix:"+d.listener.Addr().String())
+		args = append(args, "-drive", drive+"nbd:unix:"+d.listener.Addr().String()+",discard=unmap")
 	}
 	return args
 }

@@ -1,10 +1,11 @@
 //go:build linux
 
-// Command guest is `make guest`. It runs Weir under a real kernel in qemu: through power cuts and write errors, under systemd and in Docker.
-// The clients, their record and the disks stay in this process, so they outlive the guest. It runs at the top of the source tree.
+// Command guest is `make guest`. It runs Weir under a real kernel in qemu: through power cuts, write errors and full thin volumes, under
+// systemd and in Docker. The clients, their record and the disks stay in this process, so they outlive the guest. It runs at the top of the
+// source tree.
 //
-// machine.go is the guest, disk.go its disks, clients.go the load and its verdict, faults.go the parts that break disks, and platforms.go
-// the other parts. What runs inside the guest is in scripts.
+// machine.go is the guest, disk.go its disks, clients.go the load and its verdict, faults.go and thin.go the parts that break disks, and
+// platforms.go the other parts. What runs inside the guest is in scripts.
 package main
 
 import (
@@ -25,17 +26,24 @@ var (
 	deb       = flag.String("deb", "", "the package, for the part systemd")
 	reference = flag.String("reference", "", "nats-server, for the part controls")
 
-	cuts        = flag.Int("cuts", 50, "power cuts, divided among the setups")
-	writeErrors = flag.Int("errors", 20, "write errors, divided among the setups")
-	only        = flag.String("setups", "", "only the setups whose names, such as xfs-encrypted-3, contain this text")
-	parallel    = flag.Int("parallel", 2, "guests at a time")
-	seeds       = flag.Int("seeds", 10, "seeds for one server and for three, for the part arm64")
+	cuts          = flag.Int("cuts", 50, "power cuts, divided among the setups")
+	writeErrors   = flag.Int("errors", 20, "write errors, divided among the setups")
+	shortageCount = flag.Int("shortages", 16, "times that a thin volume runs out, divided among the setups with one server")
+	linux         = flag.String("linux", "", "the kernel, 6.1 or 6.12; by default 6.12 for the part thin, and 6.1 for the others")
+	only          = flag.String("setups", "", "only the setups whose names, such as xfs-encrypted-3, contain this text")
+	parallel      = flag.Int("parallel", 2, "guests at a time")
+	seeds         = flag.Int("seeds", 10, "seeds for one server and for three, for the part arm64")
 )
 
 // parts are what the command line can name. Each gets an empty directory.
 var parts = map[string]func(dir string) error{
-	"cuts":     func(dir string) error { return campaign(dir, *cuts, (*trial).cutPower) },
-	"errors":   func(dir string) error { return campaign(dir, *writeErrors, (*trial).failWrite) },
+	"cuts": func(dir string) error { return campaign(dir, chosenSetups(olderLinux, 1, 3), *cuts, (*trial).cutPower) },
+	"errors": func(dir string) error {
+		return campaign(dir, chosenSetups(olderLinux, 1, 3), *writeErrors, (*trial).failWrite)
+	},
+	"thin": func(dir string) error {
+		return campaign(dir, chosenSetups(newerLinux, 1), *shortageCount, (*trial).exhaustPool)
+	},
 	"controls": controls,
 	"systemd":  underSystemd,
 	"docker":   inDocker,

@@ -15,7 +15,7 @@ import (
 
 // underSystemd runs scripts/systemd with the package.
 func underSystemd(dir string) error {
-	m, err := newMachine(dir, withSystemd, map[string]string{"weir.deb": *deb})
+	m, err := newMachine(dir, olderLinux, withSystemd, map[string]string{"weir.deb": *deb})
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func inDocker(dir string) error {
 	if _, err := onHost("deploy/image/tree", *weir, tree); err != nil {
 		return err
 	}
-	m, err := newMachine(dir, withSystemd, map[string]string{"image": tree, "Dockerfile": "Dockerfile"})
+	m, err := newMachine(dir, olderLinux, withSystemd, map[string]string{"image": tree, "Dockerfile": "Dockerfile"})
 	if err != nil {
 		return err
 	}
