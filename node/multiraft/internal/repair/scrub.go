@@ -120,7 +120,7 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 		s.skip() // the block may have changed under the read
 	case errors.Is(c.Err, msgstore.ErrUnwritten) && r.env.Replica(s.of) != nil:
 		s.skip()
-		r.env.ForceCheckpoint(s.of) // it writes the block again while the cache still has it, or reports why it cannot
+		r.env.Checkpoint(s.of) // it writes the block again while the cache still has it, or reports why it cannot
 	case s.last || r.hasBlock(s.of, s.block): // a checkpoint may have removed the file of a block that left the index before it was read
 		s.doubt = true
 		r.Failed(s.of, c.Err)

@@ -141,6 +141,8 @@ func (s *fakeServer) Fetch(group ident.Group, from ident.Server) {
 	s.note("%d fetches %d from %d", s.id, group, from)
 }
 
+func (s *fakeServer) Checkpoint(ident.Group) {}
+
 func (s *fakeServer) ForceCheckpoint(group ident.Group) {
 	if group == catalog {
 		s.note("%d writes the catalog anew", s.id)
