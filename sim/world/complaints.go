@@ -43,7 +43,7 @@ var complaints = []complaint{
 	{[]string{
 		"may not have been erased", "Erased messages are still in the log", "failed and will be retried", "No checkpoint covers",
 		"Log write failed", "The disk is full", "cannot give back its oldest segments", "keep their space until", "Failed to remove the files",
-		"cannot verify its replay", "Failed to raise the data directory",
+		"cannot verify its replay", "Failed to raise the data directory", "The log cannot open a file",
 	}, (*machine).diskHasFailed},
 	{[]string{"The disk has stalled"}, (*machine).diskWasSlow},
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
@@ -87,6 +87,9 @@ func (m *machine) checkLogLine(line event.LogLine) {
 	has := func(phrase string) bool { return strings.Contains(line.Text, phrase) }
 	if has(accessViolation) && slices.ContainsFunc(m.w.misused, has) {
 		return
+	}
+	if has("Log write failed") && has(vfs.ErrExhausted.Error()) {
+		m.w.Invariants.Violate("warning-without-cause", "node %d gives up its log because of a passing error: %s", m.Index, line.Text)
 	}
 	at := slices.IndexFunc(complaints, func(c complaint) bool { return slices.ContainsFunc(c.phrases, has) })
 	if at >= 0 {

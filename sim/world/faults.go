@@ -146,8 +146,8 @@ func (m *machine) beginFault(i int) bool {
 	case plan.FaultError, plan.FaultNoSpace:
 		m.active = append(m.active, i)
 		m.applyDiskFaults()
-		if f.Kind == plan.FaultError && f.Disk != "read" {
-			m.noteDiskError(i, f.On == "groups")
+		if f.Kind == plan.FaultError {
+			m.beginDiskError(i)
 		}
 		return true
 	case plan.FaultSlow:
@@ -168,7 +168,8 @@ func (m *machine) beginFault(i int) bool {
 // itself, and half of the time it has to.
 func (m *machine) noteDiskError(i int, sparesLog bool) {
 	m.unaided = nil
-	if !m.failed && sparesLog && m.w.key.Chance(500, "unaided", m.Life(), uint64(m.w.faults[i].AtMillis)) {
+	cacheHasBlocks := m.aftermath(&m.w.faults[i])&memfs.Evicted == 0 // otherwise the server asks for a restart
+	if !m.failed && sparesLog && cacheHasBlocks && m.w.key.Chance(500, "unaided", m.Life(), uint64(m.w.faults[i].AtMillis)) {
 		m.unaided = m.Node
 	}
 	m.failed = true
@@ -325,8 +326,7 @@ func (m *machine) applyDiskFaults() {
 			m.Disk.SetCapacity(m.Disk.Used() + f.N)
 			continue
 		}
-		kinds := map[string]memfs.OpKind{"write": memfs.OpWrite | memfs.OpTruncate, "sync": memfs.OpSync | memfs.OpSyncDir, "read": memfs.OpRead}
-		m.Disk.Inject(memfs.Fault{On: kinds[f.Disk], Under: under, Times: int(f.N), Err: vfs.ErrIO})
+		m.Disk.Inject(memfs.Fault{On: failingCalls[f.Disk], Under: under, Times: int(f.N), Err: m.diskError(f), Aftermath: m.aftermath(f)})
 		m.Unreadable = m.Unreadable || f.Disk == "read"
 	}
 }

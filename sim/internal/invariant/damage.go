@@ -36,7 +36,7 @@ var damageReports = []damageReport{
 // checkDamageReport checks a line of the server's log.
 func (m *Monitor) checkDamageReport(text string) {
 	has := func(phrase string) bool { return strings.Contains(text, phrase) }
-	if has(vfs.ErrIO.Error()) || has(vfs.ErrNoSpace.Error()) { // only the world causes these
+	if has(vfs.ErrIO.Error()) || has(vfs.ErrNoSpace.Error()) || has(vfs.ErrExhausted.Error()) { // only the world causes these
 		m.Unreadable = m.Unreadable || has(event.ErrHalfInstalled.Error())
 		return
 	}

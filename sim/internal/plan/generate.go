@@ -428,7 +428,7 @@ func (g *generator) drawFault(r *keyed.Rand, kind string) Fault {
 			f.On = keyed.Pick(r, "save", "save", "save", "append")
 		}
 	case FaultError:
-		f.DurMillis, f.Disk = int64(r.LogBetween(1, 500)), keyed.Pick(r, "write", "sync", "read")
+		f.DurMillis, f.Disk = int64(r.LogBetween(1, 500)), keyed.Pick(r, "write", "sync", "sync", "open", "read")
 		f.N = int64(keyed.Pick(r, 0, 0, 1, r.Between(2, 5)))
 		if r.Chance(sparesLog) {
 			f.On = "groups"

@@ -324,7 +324,7 @@ const (
 	FaultCrash = "crash"
 	// FaultStop shuts the server down gracefully and restarts it after DurMillis. It can wait for a trigger, as FaultCrash does.
 	FaultStop = "stop"
-	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read") fail for DurMillis, the next N of them
+	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read", "open") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares
 	// the log: only blocks and checkpoints are concerned. With the Disk "any", the fault waits for a call that N selects among the calls of
 	// all kinds, and fails only that one. DurMillis counts from then.

@@ -36,9 +36,12 @@ func (t Trial) Cut(p *Promises, strategy memfs.Strategy) error {
 }
 
 // KillThenCut tries a kill of the process, a start, and then a power cut. The start can read what the killed process has not synced. It
-// relies on that data from then on, so it has to make the data durable.
+// relies on that data from then on, so it has to make the data durable. In half of the trials, the writeback of that data has failed.
 func (t Trial) KillThenCut(p *Promises) error {
 	killed := t.crash(memfs.KeepAll)
+	if memfs.Hash(t.Key, "failed writeback")%2 == 0 {
+		killed.Disk.FailWriteback(t.Dir, memfs.DrawAftermath(t.Key), nil)
+	}
 	groups, err := killed.recoverIntact(p)
 	if err != nil {
 		return fmt.Errorf("after a kill, %w", err)
