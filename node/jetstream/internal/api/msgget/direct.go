@@ -56,6 +56,11 @@ func (g *Get) DirectLast(subject string, body []byte) {
 func (g *Get) direct(r *jsapi.MsgGetRequest) {
 	g.request = r
 	g.Source.Barrier(g.Entry, func(err *jsapi.Error) {
+		// A replica that is removed fails its barriers, although the new leader can answer.
+		if jsapi.CodeClusterNotAvail.Is(err) && g.Source.ForwardIfDeposed(g.Entry, r) {
+			return
+		}
+
 		s, missing := g.Source.Stream(g.Entry)
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
 			err = missing

@@ -37,6 +37,8 @@ type Source interface {
 	// ForwardIfMoved hands a request to the stream's leader if this server no longer has the stream, and reports whether it did. The
 	// request starts over there, so no part of its answer may have been sent.
 	ForwardIfMoved(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
+	// ForwardIfDeposed does the same whenever another server leads the stream, even if this server still has a replica.
+	ForwardIfDeposed(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
 	// Denied reports that Get.Reader does not allow a direct get.
 	Denied()
 	// Panicked reports a panic during a read of that state, while its stack is still there.
