@@ -45,6 +45,8 @@ type lookups struct {
 	// refreshes are under way, or wait for one of the refreshSlots.
 	refreshes    map[string]*refresh
 	refreshSlots chan struct{}
+	// answerTime is how long the source of accounts took for its last answer.
+	answerTime time.Duration
 	// grace is refreshGrace, except in tests.
 	grace time.Duration
 }
@@ -102,10 +104,12 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 	queue := []string{account}
 	for i := 0; i < min(len(queue), exportersMax); i++ {
 		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
+			asked := time.Now()
 			text, err := look(s, key)
 			if err != nil {
 				return "", err
 			}
+			p.lookups.noteAnswer(asked)
 			a, err := auth.DecodeAccount(text)
 			if err != nil {
 				return "", err
@@ -232,9 +236,12 @@ func (p *process) checkAccountServer() {
 	if p.Trust.URL == "" {
 		return
 	}
+	asked := time.Now()
 	if _, err := p.fetch(""); err != nil && !errors.Is(err, resolver.ErrUnknown) {
 		p.log.Warn(fmt.Sprintf("Resolver: %v; until it answers, only users of known accounts can log in", err))
+		return
 	}
+	p.lookups.noteAnswer(asked)
 }
 
 // remoteAccountsInterval is how often the unknown accounts of leaf remotes are looked up.

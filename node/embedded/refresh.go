@@ -11,9 +11,11 @@ import (
 // users of a known account can log in while the source of the copies hangs.
 
 const (
-	// refreshGrace is how long after the beginning of a refresh logins wait for it. If the source answers in that time, a revoked user is
-	// refused. Otherwise the user is disconnected when the answer comes.
+	// refreshGrace is how much longer than the last answered lookup a refresh may take before logins stop waiting for it. If the source
+	// answers in that time, a revoked user is refused. Otherwise the user is disconnected when the answer comes.
 	refreshGrace = 200 * time.Millisecond
+	// loginWaitMax bounds that wait, because clients give up after two seconds.
+	loginWaitMax = 1500 * time.Millisecond
 	// refreshesMax bounds the refreshes that run at a time. The others wait, at most one for each account.
 	refreshesMax = 32
 	// retryFailedMax and retryExpiredMax are the longest pauses between two lookups of an account, after a failure and after its expiry.
@@ -41,10 +43,24 @@ func (p *process) knowsAccount(account string) bool {
 	if r := p.refreshIfDue(account); r != nil {
 		select {
 		case <-r.done:
-		case <-time.After(p.lookups.grace - time.Since(r.began)):
+		case <-time.After(p.lookups.loginWait() - time.Since(r.began)):
 		}
 	}
 	return true
+}
+
+// loginWait returns how long after the beginning of a refresh logins wait for it. A distant source must not pass for one that hangs.
+func (l *lookups) loginWait() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return min(l.answerTime+l.grace, loginWaitMax)
+}
+
+// noteAnswer records that the source has just answered a request.
+func (l *lookups) noteAnswer(asked time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.answerTime = time.Since(asked)
 }
 
 func expiresWithin(a *auth.Account, span time.Duration) bool {

@@ -145,3 +145,18 @@ func TestPausesBetweenLookupsStopGrowing(t *testing.T) {
 		}
 	}
 }
+
+func TestLoginsWaitAsLongAsTheAccountServerUsuallyTakes(t *testing.T) {
+	const latency = 20 * time.Millisecond
+	r := newRealm()
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		time.Sleep(latency)
+		fmt.Fprint(w, r.systemJWT)
+	}))
+	t.Cleanup(site.Close)
+	p := newTestServer(t, true).start(r.config("URL(" + site.URL + "/)")).weir
+
+	if wait := p.lookups.loginWait(); wait < latency+refreshGrace {
+		t.Errorf("logins wait only %v", wait)
+	}
+}
