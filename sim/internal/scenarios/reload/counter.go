@@ -44,15 +44,24 @@ func (l *ledger) useCounter(r *keyed.Rand) {
 	}
 }
 
-// refusesOwnRequests reports whether a server may be too old to withhold only the right to answer.
-func (l *ledger) refusesOwnRequests() bool {
-	return scenario.MixedVersions(l.Plan) && !rules.Previous.Has(rules.RequestersMarked)
+// receipt is what is known of one request of the teller.
+type receipt struct {
+	// duringUpgrade is set if it was sent while a server could be too old to withhold only the right to answer.
+	duringUpgrade bool
+	refused       bool
 }
 
 func (l *ledger) noteTellerError(text string) {
-	if strings.Contains(text, "with Reply of") && !l.refusesOwnRequests() {
-		l.Wrong("reload-denies", "a request of a user with allow_responses was refused: %s", text)
+	_, quoted, ofReply := strings.Cut(text, `with Reply of "`)
+	if !ofReply {
+		return
 	}
+	reply, _, _ := strings.Cut(quoted, `"`)
+	if request := l.asked[reply]; request != nil && request.duringUpgrade {
+		request.refused = true
+		return
+	}
+	l.Wrong("reload-denies", "a request of a user with allow_responses was refused: %s", text)
 }
 
 // flusher returns a function that flushes some of the clients in turn, and reports whether all have kept their present connections.
@@ -92,9 +101,11 @@ func (l *ledger) askForReceipt() {
 		return
 	}
 
+	request := &receipt{duringUpgrade: scenario.MixedVersions(l.Plan) && !l.World.HasFinalized(l.teller.Server(), rules.RequestersMarked)}
+	l.asked[reply] = request
 	l.teller.Publish(scenario.Request{Subject: counter, Reply: reply})
 	// The cashier has the request after its first flush, and the server has the answer after the second.
-	if flush(l.teller, l.cashier, l.cashier, l.keeper) && !answered && !l.refusesOwnRequests() {
+	if flush(l.teller, l.cashier, l.cashier, l.keeper) && !answered && !request.refused {
 		l.Wrong("reload-denies", "the cashier could not answer the teller on %s", reply)
 	}
 }
