@@ -48,6 +48,9 @@ type Need struct {
 	Right Right
 	// Subject is what the right must cover. It may alias the message.
 	Subject []byte
+	// MetElsewhere is set in an unmet need to pull, if the ack also leads to a consumer of the same name from which its sender may pull.
+	// The ack may then be routed, but not to the consumer in the sender's own account.
+	MetElsewhere bool
 }
 
 // AppendNeeds appends what a message needs if a stream acts on it. It allocates only to grow dst.

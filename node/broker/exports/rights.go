@@ -65,15 +65,21 @@ type needSearch struct {
 	chain     []*service
 	crossings int
 	// An ack subject does not say where its consumer is. mayPullSomewhere is set if the sender may pull in one of the places to which the
-	// ack leads. doubtful is an unmet need in a place that may have no such stream.
+	// ack leads. doubtful is an unmet need in a place that may have no such stream, and local is one in the sender's own account.
 	mayPullSomewhere bool
-	doubtful         *rights.Need
+	doubtful, local  *rights.Need
 }
 
 // run is routed for the start of a search.
 func (q *needSearch) run(r reach, to []byte) *rights.Need {
-	if unmet := q.routed(r, to); unmet != nil || q.mayPullSomewhere {
+	switch unmet := q.routed(r, to); {
+	case unmet != nil:
 		return unmet
+	case q.local != nil:
+		q.local.MetElsewhere = q.mayPullSomewhere
+		return q.local
+	case q.mayPullSomewhere:
+		return nil
 	}
 	return q.doubtful
 }
@@ -181,25 +187,52 @@ func bucketOf(to []byte) target {
 	return t
 }
 
-// mayPull reports false if the account has the stream that an ack names, and the sender may not pull from the consumer.
+// mayPull reports false if an exporting account has the stream that an ack names, and the sender may not pull from the consumer. It leaves
+// the other cases to run, and notes what it has found.
 func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
 	ack, valid := jsapi.ParseAckReply(string(n.Subject))
 	if !valid {
 		return true
 	}
-	t := target{elsewhere: !r.account.Guard.TakesAck(ack)}
-	if t.elsewhere {
-		if _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); !leads {
-			return true
-		}
-	}
+	pull := "CONSUMER.MSG.NEXT." + ack.Stream + "." + ack.Consumer
 
-	if r.mayCall(&t, "CONSUMER.MSG.NEXT."+ack.Stream+"."+ack.Consumer) {
+	switch {
+	case !r.account.Guard.TakesAck(ack):
+	case r.mayCall(&target{}, pull):
 		q.mayPullSomewhere = true
 		return true
+	case len(r.via) > 0:
+		return false
+	default:
+		q.local = new(*n)
 	}
-	q.doubtful = new(*n)
-	return t.elsewhere
+
+	switch _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); {
+	case !leads:
+	case r.mayPullElsewhere(pull):
+		q.mayPullSomewhere = true
+	default:
+		q.doubtful = new(*n)
+	}
+	return true
+}
+
+// mayPullElsewhere reports whether the sender may send a pull request to another server, which may import it under any subject.
+func (r *reach) mayPullElsewhere(pull string) bool {
+	if !subject.Valid(pull) {
+		return false
+	}
+	covers := func(to string) bool { return r.covers([]byte(to)) }
+	usual := r.account.CallsElsewhere(pull)
+	if slices.ContainsFunc(usual, covers) {
+		return true
+	}
+
+	renamed := r.account.RenamedPulls(pull)
+	if len(usual)+len(renamed) == 0 {
+		return covers(localAPI + pull) // nothing shows the subject, so its standard form stands for it
+	}
+	return slices.ContainsFunc(renamed, covers)
 }
 
 // meets reports whether the sender has the right that a header field needs in a stream.

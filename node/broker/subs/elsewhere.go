@@ -55,7 +55,7 @@ func (x *index) CallsElsewhere(call string) (subjects []string) {
 		x.searched += uint64(len(x.matched) + visited)
 		for _, s := range x.matched {
 			// The interest in acks, or in all that begins with some token, matches too. It must not pass for an API.
-			isAPI := strings.Contains(s.Pattern, ".API.") && !strings.HasPrefix(s.Pattern, "$JS.ACK.") && !strings.HasPrefix(s.Pattern, "$JS.FC.")
+			isAPI := strings.Contains(s.Pattern, ".API.") && !isForReplies(s.Pattern)
 			if (isAPI || prefix == "$JS.API.") && !s.gone() && s.leadsElsewhere("") {
 				both, _ := subject.Intersection(prefix+call, s.Pattern)
 				subjects = append(subjects, both)
@@ -64,4 +64,34 @@ func (x *index) CallsElsewhere(call string) (subjects []string) {
 	}
 	slices.Sort(subjects)
 	return slices.Compact(subjects)
+}
+
+// prefixTokensMax is the length of the longest prefix that RenamedPulls finds.
+const prefixTokensMax = 6
+
+// RenamedPulls is CallsElsewhere for a pull request that another server imports under a prefix of its own choice. The interest of that
+// server must show where the prefix ends, as in "acme.orders.api.>" or "orders.CONSUMER.>". The search can visit every subscription.
+func (x *index) RenamedPulls(pull string) (subjects []string) {
+	for length := 1; length <= prefixTokensMax; length++ {
+		pull = "*." + pull
+		var visited int
+		x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], []byte(pull))
+		x.searched += uint64(len(x.matched) + visited)
+		for _, s := range x.matched {
+			if s.gone() || !s.leadsElsewhere("") || isForReplies(s.Pattern) {
+				continue
+			}
+			tokens := strings.Split(s.Pattern, ".")
+			if length < len(tokens) && (strings.EqualFold(tokens[length-1], "API") || tokens[length] == "CONSUMER") {
+				both, _ := subject.Intersection(pull, s.Pattern)
+				subjects = append(subjects, both)
+			}
+		}
+	}
+	return subjects
+}
+
+// isForReplies reports whether a pattern is for acks or for flow control. Its further tokens are names that users choose.
+func isForReplies(pattern string) bool {
+	return strings.HasPrefix(pattern, "$JS.ACK.") || strings.HasPrefix(pattern, "$JS.FC.")
 }
