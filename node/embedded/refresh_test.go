@@ -159,4 +159,8 @@ func TestLoginsWaitAsLongAsTheAccountServerUsuallyTakes(t *testing.T) {
 	if wait := p.lookups.loginWait(); wait < latency+refreshGrace {
 		t.Errorf("logins wait only %v", wait)
 	}
+	p.lookups.noteAnswer(time.Now().Add(-loginWaitMax))
+	if wait := p.lookups.loginWait(); wait != loginWaitMax {
+		t.Errorf("after a very slow answer, logins wait %v", wait)
+	}
 }
