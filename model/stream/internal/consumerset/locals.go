@@ -51,10 +51,10 @@ type Locals struct {
 	woken effect.List
 }
 
-// Suits reports whether a new consumer can be local: it has the configuration of an ordered consumer, and is quick to position.
+// Suits reports whether a new consumer can be local: it is an ordered consumer or a stored reader, and is quick to position.
 func (l *Locals) Suits(config *jsapi.ConsumerConfig) bool {
 	s := l.set
-	if !config.Ordered() {
+	if !config.Ordered() && !config.IsStoredReader() {
 		return false
 	}
 	if config.DeliverPolicy != jsapi.DeliverLastPerSubject || s.onePerSubject() || s.index.Subjects.Len() <= LocalSelectedMax {

@@ -77,14 +77,15 @@ func _() {
 	_ = x[ResumeContinued-1]
 	_ = x[ResumeRecreated-2]
 	_ = x[ResumeRefused-3]
+	_ = x[resumeNeeded-4]
 }
 
-const _ResumeOutcome_name = "ResumeLaterResumeContinuedResumeRecreatedResumeRefused"
+const _ResumeOutcome_name = "ResumeLaterResumeContinuedResumeRecreatedResumeRefusedresumeNeeded"
 
-var _ResumeOutcome_index = [...]uint8{0, 11, 26, 41, 54}
+var _ResumeOutcome_index = [...]uint8{0, 11, 26, 41, 54, 66}
 
 func (i ResumeOutcome) String() string {
-	if i < 0 || i > 3 {
+	if i < 0 || i > 4 {
 		return "ResumeOutcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0
