@@ -86,7 +86,7 @@ func (s *story) round(r *keyed.Rand, clients []scenario.Client) {
 		if s.hasObjects() && i == 0 {
 			policy, selected = "all", chunks
 		}
-		readers = append(readers, s.open(c, policy, selected))
+		readers = append(readers, s.open(c, libraryOptions(r, policy), policy, selected))
 		s.change(r, readers)
 	}
 	if s.hasObjects() {
@@ -101,6 +101,14 @@ func (s *story) round(r *keyed.Rand, clients []scenario.Client) {
 	for _, reader := range readers {
 		s.finish(reader)
 	}
+}
+
+// libraryOptions draws a client library that reads with a deliver policy.
+func libraryOptions(r *keyed.Rand, policy string) string {
+	if policy == "last_per_subject" && r.Chance(200) {
+		return scenario.JavaKeysReader
+	}
+	return keyed.Pick(r, scenario.NatsGoReader, scenario.NatsGoReader, scenario.NatsJSReader)
 }
 
 // change makes one write.

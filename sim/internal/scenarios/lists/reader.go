@@ -2,6 +2,7 @@ package lists
 
 import (
 	"fmt"
+	"time"
 
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -13,6 +14,8 @@ type reader struct {
 	bucket   *bucket
 	name     string
 	openedAt int64
+	// ofJava says that the reader gets no payloads, and that its consumer soon expires without a subscriber.
+	ofJava bool
 	// connection is that of its subscription, or 0 before that.
 	connection uint64
 	// stopped is set once the read is over, or a library would have replaced the consumer.
@@ -26,29 +29,34 @@ type reader struct {
 	erased     []uint64
 }
 
-// open creates a consumer for a key or a pattern. No write may be under way.
-func (s *story) open(c scenario.Client, policy, selected string) *reader {
+// open creates a consumer for a key or a pattern, with the options of a library. No write may be under way.
+func (s *story) open(c scenario.Client, options, policy, selected string) *reader {
 	b := s.bucket
 	r := &reader{client: c, bucket: b, name: fmt.Sprint("list", len(s.readers)), openedAt: c.Now(), want: b.matching(selected)}
+	r.ofJava = options == scenario.JavaKeysReader
 	if policy == "last_per_subject" {
 		r.want = lastPerSubject(r.want)
 	}
 	s.readers = append(s.readers, r)
 
-	const request = `{"stream_name":%q,"config":{"deliver_subject":%q,"deliver_policy":%q,"filter_subject":%q,"ack_policy":"none",` +
-		`"mem_storage":true,"num_replicas":1,"flow_control":true,"idle_heartbeat":5000000000,"inactive_threshold":30000000000}}`
-	answer := c.Request(scenario.API("CONSUMER.CREATE."+b.stream+"."+r.name, request, b.stream, r.inbox(), policy, b.prefix+selected))
+	const request = `{"stream_name":%q,"config":{"deliver_subject":%q,"deliver_policy":%q,"filter_subject":%q,%s}}`
+	answer := c.Request(scenario.API("CONSUMER.CREATE."+b.stream+"."+r.name, request, b.stream, r.inbox(), policy, b.prefix+selected, options))
 	r.stopped = !answer.Succeeded()
 	return r
 }
 
 func (r *reader) inbox() string { return "_R." + r.name }
 
+const defaultInactiveThreshold = 5 * time.Second
+
 func (r *reader) subscribe() {
 	r.connection = r.client.Connection()
 	if r.following() {
 		r.client.Subscribe(r.inbox(), r.inbox(), r.receive)
 		r.client.Await(r.client.Flush)
+	}
+	if mayHaveExpired := r.ofJava && r.client.Now()-r.openedAt >= int64(defaultInactiveThreshold); mayHaveExpired {
+		r.stopped = true
 	}
 }
 
@@ -74,7 +82,7 @@ func (r *reader) receive(a *scenario.Answer) {
 		return
 	}
 
-	if m := r.bucket.written[d.StreamSeq-1]; m.subject != string(a.Subject) || m.payload != string(a.Payload) {
+	if m := r.bucket.written[d.StreamSeq-1]; m.subject != string(a.Subject) || !r.ofJava && m.payload != string(a.Payload) {
 		r.client.Wrong("list-altered", "consumer %s delivers message %d as %.20q on %s", r.name, d.StreamSeq, a.Payload, a.Subject)
 	}
 	if n := len(r.got); n > 0 && d.StreamSeq <= r.got[n-1].StreamSeq {
