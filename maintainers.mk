@@ -111,7 +111,7 @@ torture: build
 upgrade: build bin/weir-$(PREVIOUS)
 	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
 
-apps: build bin/weir-$(PREVIOUS) $(if $(shell command -v npm),bin/tools/node_modules/@nats-io/jetstream)
+apps: build bin/weir-$(PREVIOUS) $(if $(shell command -v npm),bin/tools/node_modules/@nats-io/kv)
 	bin/weir drill apps --previous bin/weir-$(PREVIOUS) --node-modules bin/tools/node_modules \
 		$(if $(filter Linux,$(shell uname)),--sync-delay 10ms) $(ARGS)
 
@@ -166,8 +166,8 @@ mqtt: bin/tools/node_modules/mqtt
 bin/tools/node_modules/mqtt:
 	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.17.0
 
-bin/tools/node_modules/@nats-io/jetstream:
-	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0
+bin/tools/node_modules/@nats-io/kv:
+	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0 @nats-io/kv@3.4.0
 
 bin/tools/nfpm:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0

@@ -50,7 +50,7 @@ func appsDrillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 6, "how often each outage happens")
 	c.Flags().IntVar(&o.OtherRounds, "other-rounds", 0, "how often it happens to earlier releases and nats-server (default: --rounds)")
 	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every fsync of the servers; needs Linux")
-	c.Flags().StringVar(&o.NodeModules, "node-modules", "", "the directory that holds @nats-io/transport-node and @nats-io/jetstream")
+	c.Flags().StringVar(&o.NodeModules, "node-modules", "", "the directory that holds @nats-io/transport-node, @nats-io/jetstream and @nats-io/kv")
 	c.Flags().StringVar(&o.Dir, "dir", "", "a new directory for data and logs (default: a temporary one)")
 	return c
 }

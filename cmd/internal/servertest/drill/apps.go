@@ -75,7 +75,11 @@ func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
 	if err := checkNatsJS(ctx, o.NodeModules); err != nil {
 		_, _ = fmt.Fprintf(o.Out, "the drill goes on without nats.js: %v\n\n", err)
 	} else {
-		apps = slices.Concat(apps, natsJSApplications(o.NodeModules))
+		onBucket, err := natsJSBucketApplications(ctx, o.NodeModules)
+		if err != nil {
+			_, _ = fmt.Fprintf(o.Out, "the drill goes on without the lists and watchers of nats.js: %v\n\n", err)
+		}
+		apps = slices.Concat(apps, natsJSApplications(o.NodeModules), onBucket)
 	}
 
 	return withDir(o.Options, func(dir string, report *Report) error {

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"weir/model/rules"
 )
 
@@ -36,6 +38,51 @@ func natsJSApplications(modules string) []application {
 		{name: "busy nats.js", start: worker(jobStream, jobTime)},
 		{name: "ordered nats.js", start: reader, protectedFrom: rules.V10},
 	}
+}
+
+// The lists and watchers of nats.js share a bucket, so the lists run beside writers.
+const (
+	listedBucket = "LISTED"
+	listedKeys   = 200
+)
+
+func listedKey(n int) string { return fmt.Sprint("key", n) }
+
+// natsJSBucketApplications returns the applications that run keys() and watch() of nats.js, or the reason why they cannot run.
+func natsJSBucketApplications(ctx context.Context, modules string) ([]application, error) {
+	if err := nodeCommand(ctx, modules, `require("@nats-io/kv")`).Run(); err != nil {
+		return nil, fmt.Errorf("node cannot load their package (%w); run `npm install @nats-io/kv`", err)
+	}
+	list := func(in *instance, ctx context.Context) error {
+		return in.startNatsJSOnBucket(ctx, modules, "list", fmt.Sprint(listedKeys))
+	}
+	watch := func(in *instance, ctx context.Context) error {
+		return in.startNatsJSOnBucket(ctx, modules, "watch", listedKey(in.home))
+	}
+	return []application{
+		{name: "nats.js keys", start: list, protectedFrom: rules.V14},
+		{name: "nats.js watch", start: watch, protectedFrom: rules.V14},
+	}, nil
+}
+
+// startNatsJSOnBucket fills the bucket, and starts a role of appsnatsjs.js with its last argument.
+func (in *instance) startNatsJSOnBucket(ctx context.Context, modules, role, argument string) error {
+	bucket, err := in.JS.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: listedBucket, Replicas: clusterSize})
+	if err != nil {
+		return err
+	}
+	status, err := bucket.Status(ctx)
+	if err != nil {
+		return err
+	}
+	for n := int(status.Values()); n < listedKeys; n++ {
+		if _, err := bucket.Put(ctx, listedKey(n), nil); err != nil {
+			return err
+		}
+	}
+
+	arguments := []string{role, listedBucket, fmt.Sprint(readerPatience.Milliseconds()), fmt.Sprint(appPause.Milliseconds()), argument}
+	return in.startNatsJS(ctx, modules, arguments, func(uint64) {})
 }
 
 // checkNatsJS returns the reason why nats.js cannot run, or nil.
