@@ -8,6 +8,8 @@ func (l *Log) Audit() {
 		return
 	}
 
+	assert.True(!l.releasedEarly, "segments are released only while the log is synced")
+
 	refs, needed := map[uint64]int{}, map[uint64]int64{}
 	for _, g := range l.sortedGroups() {
 		for _, s := range g.spans {

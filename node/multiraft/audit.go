@@ -4,16 +4,49 @@ import (
 	"slices"
 
 	"weir/node/replica"
+	"weir/spec/assert"
 )
 
-// Audit asserts the invariants of the streams, and that witnesses will hear of those that have advanced.
+// Audit asserts the invariants of the groups and their streams, and that witnesses will hear of those that have advanced.
 func (gs *Groups) Audit() {
 	for _, g := range gs.running {
 		if g.Stream != nil && g.Replica.Broken() == nil {
 			g.Stream.Audit()
+			g.Index.Audit(g.Stream.State().Msgs)
 		}
 	}
 	gs.volumes.Audit()
+
+	for _, g := range gs.byID { // order-free: each is judged by itself
+		gs.auditGroup(g)
+	}
+	gs.auditList(gs.running, "running == the groups with a replica", func(g *Group) bool { return gs.has(g) && g.Replica != nil })
+	gs.auditList(gs.checkpointer.due, "the flag due agrees with its list", func(g *Group) bool { return g.checkpointer.due })
+	gs.auditList(gs.checkpointer.active, "the flag active agrees with its list", func(g *Group) bool { return g.checkpointer.active })
+	gs.auditList(gs.ticker.awake, "the flag awake agrees with its list", func(g *Group) bool { return g.ticker.awake })
+}
+
+func (gs *Groups) auditGroup(g *Group) {
+	id := uint64(g.ID)
+	assert.True(!gs.snapshots.Installing(g.ID) || !gs.checkpointer.writing(g), "no write is under way during an installation", id)
+	if g.ID == CatalogID {
+		return
+	}
+
+	assert.True(g.Replica == nil || g.Replica.Machine() == g.Stream, "a stream has the state machine of its replica", id)
+	assert.True(!gs.recovery.detached || !g.serving, "no stream is served while the catalog is detached", id)
+}
+
+// auditList asserts that a list has each group that belongs in it once, and no other group.
+func (gs *Groups) auditList(list []*Group, rule string, belongs func(*Group) bool) {
+	listed := make(map[*Group]bool, len(list))
+	for _, g := range list {
+		assert.True(belongs(g) && !listed[g], rule, uint64(g.ID))
+		listed[g] = true
+	}
+	for _, g := range gs.byID { // order-free: each is judged by itself
+		assert.True(!belongs(g) || listed[g], rule, uint64(g.ID))
+	}
 }
 
 // KeepsNeedlessEntries reports whether a group at rest has log entries in memory although none of its members is away.

@@ -155,7 +155,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 
 // Add registers a machine and returns its monitor.
 func (ch *Checker) Add(machine *Machine) *Monitor {
-	m := &Monitor{Machine: machine, checker: ch, cut: map[ident.Server][]cutFrame{}}
+	m := &Monitor{Machine: machine, checker: ch, cut: map[ident.Server][]cutFrame{}, installing: map[ident.Group]event.Ticket{}}
 	ch.machines = append(ch.machines, m)
 	return m
 }
@@ -208,6 +208,9 @@ type Monitor struct {
 		ticket event.Ticket
 	}
 
+	soleStates []soleState                  // in the engine's order; only for a single server
+	installing map[ident.Group]event.Ticket // see Queued
+
 	fetchedBytes int // see FetchedBytes
 
 	replaced []replacement // see isReplaced
@@ -226,6 +229,7 @@ type Monitor struct {
 // Starting is called before the server recovers its disk.
 func (m *Monitor) Starting() {
 	m.Spoiled = 0
+	clear(m.installing)
 	m.checker.decisions.restart(m.Index, m.checker.raft.commits[CatalogGroup])
 }
 

@@ -73,16 +73,33 @@ func (ch *Checker) Leader(group ident.Group) int {
 
 // Stepped checks the invariants that must hold after every step of the server.
 func (m *Monitor) Stepped() {
-	m.steps++
-	if m.Node != nil && m.steps%auditEvery == 0 {
-		m.audit()
-	}
-
 	ch := m.checker
-	if len(ch.machines) == 1 || m.Node == nil {
+	m.steps++
+	if m.Node == nil {
 		ch.raft.due = ch.raft.due[:0]
 		return
 	}
+	if m.steps%auditEvery == 0 {
+		m.audit()
+	}
+
+	if ch.clustered() {
+		m.inspectClusteredServer()
+	} else {
+		m.inspectSingleServer()
+	}
+	ch.raft.due = ch.raft.due[:0]
+	if group, asleep := m.Node.Engine().Asleep(); asleep {
+		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked", group, m.Index)
+	}
+	if group, misled := m.Node.Engine().Misled(); misled {
+		ch.Violate("misled", "node %d still acts as the leader of group %d, or has not begun to", m.Index, group)
+	}
+}
+
+// inspectClusteredServer checks the replicas that the step has changed, and that they agree with the catalog.
+func (m *Monitor) inspectClusteredServer() {
+	ch := m.checker
 	position := 0
 	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
 		if ch.hidden(group) {
@@ -98,13 +115,6 @@ func (m *Monitor) Stepped() {
 	// A standalone server admits no client before it has replayed its whole catalog.
 	if !m.Standalone && ch.decisions.looked[m.Index] < ch.decisions.atStart[m.Index] {
 		m.Node.Engine().EachReplica(func(_ ident.Group, r *replica.Replica) { ch.checkServing(m, r) })
-	}
-	ch.raft.due = ch.raft.due[:0]
-	if group, asleep := m.Node.Engine().Asleep(); asleep {
-		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked", group, m.Index)
-	}
-	if group, misled := m.Node.Engine().Misled(); misled {
-		ch.Violate("misled", "node %d still acts as the leader of group %d, or has not begun to", m.Index, group)
 	}
 }
 

@@ -184,6 +184,7 @@ func (m *Monitor) admitsPrevious() bool {
 
 // Stored checks the operations of a batch that the disk has carried out.
 func (m *Monitor) Stored(batch []event.Op, done []event.Completion) {
+	m.noteInstalled(done)
 	m.countFetched(batch)
 	if !m.checker.mixed() {
 		return

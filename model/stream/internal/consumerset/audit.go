@@ -6,6 +6,21 @@ import (
 	"weir/spec/assert"
 )
 
+// Audit recounts what is derived for all consumers. It must not be called during an entry.
+func (s *Set) Audit() {
+	for _, m := range s.byID {
+		m.state.Audit()
+
+		cursor := m.state.Cursor()
+		if cursor < m.view.indexedFrom {
+			continue // counting would fill the view, and an audit must change nothing
+		}
+		pending := uint64(m.state.NumSelected()) + m.view.From(cursor).CountRange(cursor, math.MaxUint64)
+		assert.True(m.state.NumPending() == pending, "num_pending of a consumer == messages ahead", m.id, m.state.NumPending(), pending)
+	}
+	s.Locals.Audit()
+}
+
 // Audit recounts what is derived for the local consumers. It must not be called during an entry.
 func (l *Locals) Audit() {
 	assert.True(len(l.byID) == len(l.byName), "each local consumer has one name")

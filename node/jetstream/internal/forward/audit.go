@@ -22,6 +22,7 @@ func (r *Relay) Audit() {
 		assert.True(l.sent.empty() || l.phase == inquiring || l.last == l.sent.leader, "what is kept is with the last server", id)
 		assert.True(l.sent.commands.empty() || r.kept.unsettled[group], "kept commands get confirmed", id)
 
+		l.auditOrder(id)
 		l.sent.auditNumbers(id)
 		want.recount(l, id)
 		want.recountKept(&l.sent, id)
@@ -40,6 +41,18 @@ func (r *Relay) Audit() {
 	want.kept.requestBytes += r.kept.local.cost()
 	same = r.kept.publishBytes == want.kept.publishBytes && r.kept.requestBytes == want.kept.requestBytes
 	assert.True(same, "the relay counts what it keeps", uint64(r.kept.publishBytes), uint64(r.kept.requestBytes))
+}
+
+// auditOrder asserts that the publishes of each connection are queued in the order in which they came. A request that a former leader
+// returns late joins the end of the queue; see takeBack.
+func (l *queue) auditOrder(group uint64) {
+	newest := map[ident.Conn]int64{}
+	for i := range l.queued {
+		if m := &l.queued[i]; !m.Request {
+			assert.True(m.Until >= newest[m.From], "the queued publishes of a connection ascend by Until", group, uint64(m.From))
+			newest[m.From] = m.Until
+		}
+	}
 }
 
 // auditNumbers asserts that the kept messages are in order, and that none of them has been repeated or answered from here.
