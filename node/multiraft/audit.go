@@ -29,12 +29,15 @@ func (gs *Groups) Audit() {
 func (gs *Groups) auditGroup(g *Group) {
 	id := uint64(g.ID)
 	assert.True(!gs.snapshots.Installing(g.ID) || !gs.checkpointer.writing(g), "no write is under way during an installation", id)
+	state := g.life.state
+	assert.True((g.Replica != nil) == (state == groupRunning || state == groupFenced), "a group's state says whether it has a replica", id)
+	assert.True(g.Health.Stopped() == (state >= groupFenced), "a group's state says whether it is stopped", id)
 	if g.ID == CatalogID {
 		return
 	}
 
 	assert.True(g.Replica == nil || g.Replica.Machine() == g.Stream, "a stream has the state machine of its replica", id)
-	assert.True(!gs.recovery.detached || !g.serving, "no stream is served while the catalog is detached", id)
+	assert.True(!gs.status.catalog.detached() || !g.serving, "no stream is served while the catalog is detached", id)
 }
 
 // auditList asserts that a list has each group that belongs in it once, and no other group.

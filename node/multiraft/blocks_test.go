@@ -15,7 +15,7 @@ func TestRewriteOfAFormerReplicaIsIgnored(t *testing.T) {
 	s := withStream(t)
 	g := s.Named(globalAccount, "S")
 	ticket := s.journal.Ticket()
-	g.checkpointer.blocks.rewrite = ticket
+	g.saves.rewrite = ticket
 	s.dropReplica(g)
 	s.startLocalReplica(g)
 

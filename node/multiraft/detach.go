@@ -22,8 +22,7 @@ import (
 // detach leaves the streams with the given catalog, which no replica applies entries to.
 func (gs *Groups) detach(frozen *meta.Machine) {
 	gs.catalog = frozen
-	gs.recovery.detached = true
-	gs.status.catalogCurrent = false
+	gs.status.catalog.note(misled)
 	for _, g := range slices.Clone(gs.running) {
 		if g.ID != CatalogID {
 			gs.resign(g)
@@ -48,19 +47,19 @@ func (gs *Groups) followCatalog() {
 	switch {
 	case !entriesMislead || gs.catalogGroup.Replica.Serving():
 		gs.attach()
-	case !gs.recovery.detached && !gs.status.catalogCurrent:
+	case gs.status.catalog == catalogCatchingUp:
 		gs.detach(gs.catalog.Clone())
 	}
 }
 
 // attach switches detached streams to the state of the catalog's replica.
 func (gs *Groups) attach() {
-	if !gs.recovery.detached {
+	if !gs.status.catalog.detached() {
 		return
 	}
 	old := gs.catalog
 	gs.catalog = gs.appliedCatalog()
-	gs.recovery.detached = false
+	gs.status.catalog.note(attached)
 	gs.catalogReplaced(old)
 	gs.checkpointer.force(gs.catalogGroup)
 

@@ -106,7 +106,7 @@ func (r *registry) removeStream(g *Group) {
 // replicaStarted and replicaStopped maintain the result of All.
 func (r *registry) replicaStarted(g *Group) {
 	r.starts++
-	g.startNumber = r.starts
+	g.setStartNumber(r.starts)
 	r.running = append(r.running, g)
 }
 

@@ -24,8 +24,8 @@ func (gs *Groups) recordDigests() {
 	}
 	for id, g := range gs.byID { // order-free: fills a map
 		switch {
-		case g.kept != nil:
-			digests[id] = g.kept.AtStop
+		case g.life.kept != nil:
+			digests[id] = g.life.kept.AtStop
 		case g.replayErr != nil: // another start must not accept what this one refused
 			digests[id] = g.atStop
 		case g.Durable() && g.Replica.Broken() == nil && !g.Health.Doubtful():

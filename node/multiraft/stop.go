@@ -24,13 +24,11 @@ import (
 
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
-	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
+	keep := gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
 	gs.resign(g)
 	gs.retireReplica(g)
-	g.Replica = nil
-	g.Stream = nil
-	g.Index = nil
-	gs.repairs.Watch(g.ID)
+	g.hosted.drop()
+	gs.markAbsent(g)
 	gs.usage.update(g)
 	gs.observer.ReplicaDropped(g)
 	gs.checkpointer.noteReplicaDropped(g)
@@ -39,7 +37,7 @@ func (gs *Groups) dropReplica(g *Group) {
 
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
-	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
+	keep := gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
 	// After a restore from older volumes, the catalog lacks the newer streams, and can give their ids to other streams. The leader that
 	// was announced for this id may belong to one of those.
 	idMayBeReused := gs.catalog.ByGroup(g.ID) != nil || !gs.catalog.Deleted(g.ID, gs.config.Server)
@@ -49,12 +47,12 @@ func (gs *Groups) deleteStream(g *Group) {
 		gs.leaders.forget(g.ID)
 	}
 	gs.observer.StreamDeleting(g)
-	g.serving = false
+	g.endServing()
 	gs.removeStream(g)
 	gs.placement.Forget(g.ID)
 	gs.repairs.Forget(g.ID)
 	gs.usage.update(g)
-	if g.Replica == nil && !g.Health.Stopped() {
+	if g.life.state == groupAbsent {
 		return // it has no files here
 	}
 	// Rewriting the log is expensive, so an ordinary deletion does without it.
@@ -68,8 +66,7 @@ func (gs *Groups) deleteStream(g *Group) {
 
 // mayHaveMissedEntries reports whether the local replica is stopped, is without a leader, or has not applied all committed entries.
 func (g *Group) mayHaveMissedEntries() bool {
-	r := g.Replica
-	return r == nil || g.Health.Stopped() || r.Leader() == 0 || r.Behind()
+	return g.life.state != groupRunning || g.Replica.Leader() == 0 || g.Replica.Behind()
 }
 
 // retireReplica stops a group's replica, if it has one, and returns its batches in flight.

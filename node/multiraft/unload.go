@@ -61,12 +61,6 @@ func (e snapEnv) MakeRoom(id ident.Group, stateBytes uint64) (ready bool) {
 	return true
 }
 
-// swapStream replaces the state machine of a stream with one at the same entry.
-func (g *Group) swapStream(machine *stream.Machine) {
-	g.Stream = machine
-	g.Replica.Swap(&replica.Installation{Machine: machine, Mark: g.Replica.Applied()})
-}
-
 // submitInstall submits an Install, and has the storage reload the group's state after a failure if MakeRoom has dropped it.
 func (gs *Groups) submitInstall(op event.Op) event.Ticket {
 	g := gs.byID[op.Group]

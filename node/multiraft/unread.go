@@ -109,8 +109,8 @@ func (gs *Groups) readRemaining() {
 	waiting := map[ident.Group]*event.Group{}
 	maps.Copy(waiting, gs.recovery.unclaimed)
 	for id, g := range gs.byID { // order-free: fills a map
-		if g.kept != nil {
-			waiting[id] = g.kept
+		if g.life.kept != nil {
+			waiting[id] = g.life.kept
 		}
 	}
 

@@ -24,16 +24,16 @@ func (c *Config) unsavedLimit() int {
 func (g *Group) unsavable() bool { return g.checkpointer.err != nil || g.Health.Doubtful() }
 
 // awaitsCheckpoint reports whether the stream takes no messages until it has been checkpointed.
-func (g *Group) awaitsCheckpoint() bool { return g.checkpointer.overdue && g.unsavable() }
+func (g *Group) awaitsCheckpoint() bool { return g.saves.overdue && g.unsavable() }
 
 // checkUnsaved compares a stream's uncovered entries with the limit. A full disk has rules of its own.
 func (c *checkpointer) checkUnsaved(g *Group) {
 	bytes := g.Replica.Checkpoints.UnsavedBytes()
-	if bytes < c.config.unsavedLimit() || g.checkpointer.overdue || !g.unsavable() || g.ID == CatalogID || c.journal.Short() != nil {
+	if bytes < c.config.unsavedLimit() || g.saves.overdue || !g.unsavable() || g.ID == CatalogID || c.journal.Short() != nil {
 		return
 	}
 
-	g.checkpointer.overdue = true
+	g.saves.overdue = true
 	c.step.Log(event.Error, fmt.Sprintf("No checkpoint covers the last %d KiB of %s, so this replica takes no messages until one succeeds; "+
 		"remove the cause that was logged before", bytes>>10, g.describe()))
 }

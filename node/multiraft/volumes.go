@@ -95,7 +95,7 @@ func (e volumesEnv) Name(id ident.Group) string { return e.gs.byID[id].describe(
 
 func (e volumesEnv) Hello() peerwire.Hello { return e.gs.hello() }
 
-func (e volumesEnv) CatalogCurrent() bool { return e.gs.status.catalogCurrent }
+func (e volumesEnv) CatalogCurrent() bool { return e.gs.status.catalog.current() }
 
 func (e volumesEnv) Submit(op event.Op) { e.gs.submitWithTicket(op) }
 

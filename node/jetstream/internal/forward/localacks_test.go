@@ -17,7 +17,9 @@ const ackSubject = "$JS.ACK.S.W.1.1.1.1.0"
 func (x *fixture) replicated() *multiraft.Group {
 	entry := *x.Stream.Entry
 	entry.Replicas = make([]meta.Replica, 3)
-	return &multiraft.Group{ID: x.Stream.ID, Entry: &entry, Stream: x.Stream.Stream, Account: x.Stream.Account}
+	g := &multiraft.Group{ID: x.Stream.ID, Entry: &entry, Account: x.Stream.Account}
+	g.Stream = x.Stream.Stream
+	return g
 }
 
 func TestOnlyAcksThatNobodyElseKeepsAreKept(t *testing.T) {
