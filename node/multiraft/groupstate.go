@@ -90,8 +90,9 @@ func (gs *Groups) markUnavailable(g *Group, e groupEvent, cause error) {
 	gs.repairs.Unavailable(g.ID, cause)
 }
 
-// markAbsent forgets why a stream without a replica was stopped, so that a replica can start.
+// markAbsent forgets a replica that is retired or has never started, and why it was stopped. Another replica can then start.
 func (gs *Groups) markAbsent(g *Group) {
+	g.hosted.drop() // a start that has failed may have left a state machine and an index
 	g.life.note(cleared)
 	gs.repairs.Watch(g.ID)
 }

@@ -27,7 +27,6 @@ func (gs *Groups) dropReplica(g *Group) {
 	keep := gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
 	gs.resign(g)
 	gs.retireReplica(g)
-	g.hosted.drop()
 	gs.markAbsent(g)
 	gs.usage.update(g)
 	gs.observer.ReplicaDropped(g)
