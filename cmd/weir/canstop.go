@@ -37,6 +37,10 @@ func canStopCommand() *cobra.Command {
 			monitoringAddressHelp,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
+			// The only server on this machine need not be the one at the address.
+			if signal != "" && !strings.Contains(signal, "=") {
+				return fmt.Errorf("name the process: --signal %s=<pid>, or the path of a PID file", signal)
+			}
 			address, err := monitoringURL(args, "stopz")
 			if err != nil {
 				return err

@@ -1,12 +1,15 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 )
 
 // signalsMax is how many signals may wait to be acted upon.
@@ -29,29 +32,16 @@ var signals = map[string]syscall.Signal{
 	"reload": syscall.SIGHUP, "reopen": signalReopen, "ldm": signalLameDuck,
 }
 
-// sendSignal implements --signal, whose argument is a signal name and a pid or pid file.
+// sendSignal implements --signal, whose argument is a signal name and, optionally, a pid or pid file.
 func sendSignal(order string) error {
-	word, target, _ := strings.Cut(order, "=")
+	word, _, _ := strings.Cut(order, "=")
 	signal, known := signals[word]
 	if !known {
 		return fmt.Errorf("unknown signal %q", word)
 	}
-	if target == "" {
-		return fmt.Errorf("name the process: --signal %s=<pid>, or the path of a PID file", word)
-	}
-	text := target
-	pid, err := strconv.Atoi(text)
+	pid, err := targetOf(order)
 	if err != nil {
-		content, readErr := os.ReadFile(target)
-		if readErr != nil {
-			return readErr
-		}
-		if pid, err = strconv.Atoi(strings.TrimSpace(string(content))); err != nil {
-			return fmt.Errorf("%s holds no process id: %w", target, err)
-		}
-	}
-	if pid <= 0 {
-		return fmt.Errorf("%d is no process id", pid)
+		return err
 	}
 	if signal == syscall.SIGHUP {
 		if asked, err := requestReload(pid); asked {
@@ -62,4 +52,35 @@ func sendSignal(order string) error {
 		return fmt.Errorf("signal %q to process %d: %w", word, pid, err)
 	}
 	return nil
+}
+
+// targetOf returns the process that an argument of --signal means.
+func targetOf(order string) (pid int, err error) {
+	word, target, named := strings.Cut(order, "=")
+	advice := fmt.Sprintf("name the process: --signal %s=<pid>, or the path of a PID file", word)
+	if !named {
+		if pid, err = findServer(procfs.DefaultMountPoint); err != nil {
+			return 0, fmt.Errorf("%w; %s", err, advice)
+		}
+		return pid, nil
+	}
+	// With an unset shell variable, stop=$PID must not kill whichever server is running.
+	if target == "" {
+		return 0, errors.New(advice)
+	}
+
+	pid, err = strconv.Atoi(target)
+	if err != nil {
+		content, readErr := os.ReadFile(target)
+		if readErr != nil {
+			return 0, readErr
+		}
+		if pid, err = strconv.Atoi(strings.TrimSpace(string(content))); err != nil {
+			return 0, fmt.Errorf("%s holds no process id: %w", target, err)
+		}
+	}
+	if pid <= 0 {
+		return 0, fmt.Errorf("%d is no process id", pid)
+	}
+	return pid, nil
 }

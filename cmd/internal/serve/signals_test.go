@@ -10,7 +10,7 @@ import (
 )
 
 func TestSignalNeedsAWordAndAProcess(t *testing.T) {
-	for _, order := range []string{"dance=1", "quit", "quit=/nonexistent", "quit=0", "quit=-1"} {
+	for _, order := range []string{"dance=1", "quit=", "quit=/nonexistent", "quit=0", "quit=-1"} {
 		if err := sendSignal(order); err == nil {
 			t.Errorf("%q is no error", order)
 		}

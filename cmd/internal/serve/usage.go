@@ -16,8 +16,9 @@ Server options:
     -c, --config <file>              Configuration file
     -t                               Test the configuration and exit; with --adopt, also rehearse the conversion
         --test_reload <file>         With -t, test whether a reload could change to this file (exit code 3 if not)
-    -sl,--signal <signal>=<pid>      Send signal to a weir process (ldm, stop, quit, term, reopen, reload)
+    -sl,--signal <signal>[=<pid>]    Send signal to a weir process (ldm, stop, quit, term, reopen, reload)
                                      <pid> is a process id (e.g. 1) or the path of a PID file
+                                     (default on Linux: the only server that runs this executable)
         --client_advertise <string>  Client URL to advertise
         --ports_file_dir <dir>       Create a ports file in the directory (<executable>_<pid>.ports)
         --hold_version <n>           Pin the server to this cluster version, so that an upgrade can be rolled back
