@@ -70,7 +70,7 @@ func (m *Mappings) destinations(literal []byte) (all [][]byte) {
 			if s.to == nil {
 				continue
 			}
-			if to, mapped := s.to.Append(nil, literal, 0); mapped && len(to) > 0 {
+			if to, mapped := s.appendMapped(nil, literal, 0); mapped && len(to) > 0 {
 				all = append(all, to)
 			}
 		}

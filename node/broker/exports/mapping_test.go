@@ -1,0 +1,27 @@
+package exports
+
+import "testing"
+
+func TestOnlyRequestsAreMappedWithWildcards(t *testing.T) {
+	for _, c := range []struct{ from, to, published, want string }{
+		{from: "$JS.API.>", to: "$JS.hub.API.>", published: "$JS.API.CONSUMER.CREATE.S.c.s.>", want: "$JS.hub.API.CONSUMER.CREATE.S.c.s.>"},
+		{from: "$JS.API.>", to: "imported.>", published: "$JS.API.CONSUMER.CREATE.S.c.*.a", want: "imported.CONSUMER.CREATE.S.c.*.a"},
+		{from: "alias.>", to: "$JS.API.>", published: "alias.CONSUMER.CREATE.S.c.s.*", want: "$JS.API.CONSUMER.CREATE.S.c.s.*"},
+		{from: "create.*", to: "$JS.API.CONSUMER.CREATE.S.c.s.$1", published: "create.*", want: "$JS.API.CONSUMER.CREATE.S.c.s.*"},
+		{from: "create.*", to: "$JS.API.CONSUMER.CREATE.S.c.$1.a", published: "create.>"},
+		{from: "orders.>", to: "shop.>", published: "orders.*"},
+	} {
+		m, err := NewMappings([]Mapping{{Subject: c.from, Destinations: []Destination{{Subject: c.to, Weight: 100}}}}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, mapped := m.Append(nil, []byte(c.published), 0)
+		if string(got) != c.want || mapped != (c.want != "") {
+			t.Errorf("%+v: got %q, %t", c, got, mapped)
+		}
+		// Otherwise a reply subject with a wildcard could make a responder send a request.
+		if isRequest := new(Services).AliasesRequest(nil, m, []byte(c.published)); isRequest != mapped {
+			t.Errorf("%+v: AliasesRequest is %t", c, isRequest)
+		}
+	}
+}
