@@ -23,7 +23,8 @@ const (
 	//
 	//	Publish, Copy, Fire        Seq, Duplicate, Total
 	//	PublishBatch, PublishFast  Seq (of the last message), Count, BatchID
-	//	Purge, DeleteMsg           Count
+	//	Purge                      Count, Seq (of the metadata, if the chunks of an object were spared)
+	//	DeleteMsg                  Count
 	//	PutStream                  ConfigVersion
 	//	PutConsumer                Consumer, Changed (only if it was created)
 	//	Ack, Nak, Progress, Term   Consumer, Confirm

@@ -155,7 +155,7 @@ func (w *writer) endSchedule(p *admit.Message) {
 	archived := w.config.Restoring() && w.entry.Rules.Has(rules.RestoreKeepsSchedules)
 	switch {
 	case finished && w.config.AllowRollup && !w.config.DenyPurge && !archived:
-		w.remover.PurgeFilter(string(f.Scheduler), 0, 0)
+		w.purgeSchedule(f.Scheduler)
 	case !w.entry.Rules.Has(rules.CopiedSchedulesEnd):
 	case finished:
 		w.setDue(f.Scheduler, deadline.Never)
@@ -163,5 +163,17 @@ func (w *writer) endSchedule(p *admit.Message) {
 		if next, ok := nextDue(f); ok {
 			w.setDue(f.Scheduler, next)
 		}
+	}
+}
+
+// purgeSchedule removes the schedule on a subject, if there is one. Later messages on that subject stay, because they are what other
+// schedules have published: any other message would have cancelled this schedule.
+func (w *writer) purgeSchedule(scheduler []byte) {
+	if !w.entry.Rules.Has(rules.ScheduleEndKeepsLater) {
+		w.remover.PurgeFilter(string(scheduler), 0, 0)
+		return
+	}
+	if seq := w.index.Schedules.SeqOf(w.index.Subjects.Find(scheduler)); seq != 0 {
+		w.remover.PurgeFilter(string(scheduler), seq+1, 0)
 	}
 }

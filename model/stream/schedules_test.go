@@ -9,6 +9,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/header"
+	"weir/model/rules"
 	"weir/model/schedule"
 )
 
@@ -149,4 +150,20 @@ func TestCopyWithoutRoomIsLeftOut(t *testing.T) {
 		}
 	}
 	s.want("a1 b1", 20)
+}
+
+// TestScheduleLeavesTheMessageOfAnother has the schedule a publish on the subject of the schedule b, which fires later.
+func TestScheduleLeavesTheMessageOfAnother(t *testing.T) {
+	for version, want := range map[rules.Version]string{rules.V13: "to1", rules.Latest: "b1 to1"} { // order-free: each by itself
+		s := newScheduling(t)
+		s.apply(command.RaiseVersionArgs{To: version}.Command())
+		s.publish("S.a", "Nats-Schedule: @at 1970-01-01T00:00:02Z", "Nats-Schedule-Target: S.b")
+		s.publish("S.b", "Nats-Schedule: @at 1970-01-01T00:00:05Z", "Nats-Schedule-Target: S.to")
+		s.now = 2
+		s.apply(s.fire()[0])
+		s.want("b2", 5)
+		s.now = 5
+		s.apply(s.fire()[0])
+		s.want(want, 0)
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/schedule"
 	"weir/spec/oracle"
 )
@@ -44,6 +45,9 @@ func startSchedules(t *rapid.T) *machineRun {
 	}
 	config.Retention = oneOf(t, "retention", jsapi.LimitsRetention, jsapi.LimitsRetention, jsapi.InterestRetention, jsapi.WorkQueueRetention)
 	r := newMachineRun(t, config)
+	if oneOf(t, "latest rules", false, true) {
+		r.raiseTo(rules.Latest)
+	}
 	for range 8 {
 		r.often = append(r.often, "schedule", "fire", "fire", "flush")
 	}

@@ -103,7 +103,7 @@ func newMachineRun(t *rapid.T, config *jsapi.StreamConfig) *machineRun {
 
 func (r *machineRun) birth() *stream.Machine {
 	return stream.New(stream.Options{
-		Account: "A", Name: "S", Config: r.first, ConfigVersion: 1, Created: 1, Incarnation: 7,
+		Account: "A", Name: r.first.Name, Config: r.first, ConfigVersion: 1, Created: 1, Incarnation: 7,
 		Slice: rapid.SampledFrom([]int{0, 1, 4}).Draw(r.t, "slice"),
 	})
 }

@@ -87,6 +87,7 @@ func (s *Stream) keep(m Message, fields map[string]string) {
 	if s.Config.Retention != jsapi.InterestRetention || s.wanted(m) {
 		s.republish(m)
 		s.schedule(&m, fields)
+		s.noteUpload(m)
 		s.Messages = append(s.Messages, m)
 	}
 	switch len(s.Messages) {
@@ -104,7 +105,7 @@ func (s *Stream) keep(m Message, fields map[string]string) {
 		s.purgedToFirst() // limits may have removed all that came before
 	}
 	if fields["Nats-Schedule-Next"] == "purge" && fields["Nats-Scheduler"] != "" && s.Config.AllowRollup && !s.Config.DenyPurge {
-		s.remove(func(old Message) bool { return matches(old.Subject, fields["Nats-Scheduler"]) })
+		s.purgeSchedule(fields["Nats-Scheduler"])
 	}
 	if s.Version.Has(rules.CopiedSchedulesEnd) {
 		s.noteNextDue(fields)

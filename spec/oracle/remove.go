@@ -92,7 +92,7 @@ func (s *Stream) Purge(filter string, seq, keep uint64) (removed uint64, err *js
 		return 0, jsapi.CodeStreamSealed.Err()
 	case s.Config.DenyPurge:
 		return 0, jsapi.CodeStreamPurgeFailed.With("stream purge not permitted")
-	case seq == 1:
+	case seq == 1, s.SparedObject(filter, seq, keep) != 0:
 		return 0, nil
 	}
 	before := len(s.Messages)

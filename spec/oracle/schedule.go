@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // zones are the time zones that the oracle knows. None of them changes its clocks.
@@ -155,6 +156,18 @@ func (s *Stream) schedule(m *Message, fields map[string]string) {
 			}
 		}
 	}
+}
+
+// purgeSchedule removes a finished schedule, and the earlier messages of its subject.
+func (s *Stream) purgeSchedule(subject string) {
+	var schedule uint64
+	for _, m := range s.Messages {
+		if m.Scheduled && m.Subject == subject {
+			schedule = m.Seq
+		}
+	}
+	laterToo := !s.Version.Has(rules.ScheduleEndKeepsLater)
+	s.remove(func(m Message) bool { return matches(m.Subject, subject) && (m.Seq <= schedule || laterToo) })
 }
 
 // noteNextDue ends or advances the schedule that a message names, whether or not the message is stored.

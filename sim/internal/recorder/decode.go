@@ -228,6 +228,13 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 	return history.Record{Kind: kind, Subject: removal.Filter, At: removal.Seq, Keep: removal.Keep}
 }
 
+// purgesOneUpload reports whether a record is a purge of exactly the chunks of one upload to an object store.
+func (st *Stream) purgesOneUpload(r *history.Record) bool {
+	bucket, isStore := strings.CutPrefix(st.name, jsapi.ObjectStorePrefix)
+	wholeSubject := r.Kind == history.Purge && r.At == 0 && r.Keep == 0 && !strings.ContainsAny(r.Subject, "*>")
+	return isStore && wholeSubject && strings.HasPrefix(r.Subject, "$O."+bucket+".C.")
+}
+
 // operation is a request in the history of a stream.
 type operation struct {
 	stream             *Stream
@@ -309,6 +316,9 @@ func (op *operation) decodeJSON(r *history.Record, payload []byte) history.Outco
 		r.Seq, r.First, r.Messages = answer.State.Last, answer.State.First, answer.State.Messages
 	case answer.Message != nil:
 		r.Seq, op.stream.contents[op.position].payload = answer.Message.Seq, checksum(answer.Message.Data)
+	case answer.Success && answer.Purged == 0 && op.stream.purgesOneUpload(r):
+		// The store may have spared a new object. The model knows no objects, so it only checks that this purge has removed nothing.
+		return history.Rejected
 	case answer.Success:
 		r.Messages = answer.Purged
 	default:

@@ -115,8 +115,9 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count, c.Span, c.Due)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
+		spared := o.SparedObject(c.Filter, c.Below, c.Keep)
 		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
-		s.expected.result(effect.Effect{Count: purged, Err: err})
+		s.expected.result(effect.Effect{Seq: spared, Count: purged, Err: err})
 	case command.DeleteMsg:
 		c := c.Args.(command.DeleteMsgArgs)
 		if c.NoErase {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -32,7 +33,8 @@ const (
 
 // Objects uses an object store as nats.go does (ADR-20). A put publishes chunks without waiting, rolls up the object's metadata and purges
 // the previous chunks; a get reads the chunks through an ordered consumer. It checks that a get returns the last put, and that the sealed
-// bucket finally holds the current objects and nothing of earlier ones.
+// bucket finally holds the current objects and nothing of earlier ones. It also purges the chunks of current objects, as a library
+// does that has missed the PubAck of the metadata, and checks that they stay.
 //
 // Unlike nats.go it publishes metadata with an expected sequence, so that a delayed attempt cannot overwrite a later put.
 type Objects struct {
@@ -44,6 +46,8 @@ type Objects struct {
 	ids int
 	// abandoned has the subjects of failed uploads, whose chunks may arrive after their purge.
 	abandoned map[string]bool
+	// sparesObjects is set if the servers must take every object of the run for a recent one, and spare its chunks.
+	sparesObjects bool
 }
 
 // version is one upload of an object. A deleted object has no chunks, and one that never existed has the ID 0.
@@ -67,6 +71,8 @@ func startObjects(e *scenario.Env) scenario.Running {
 		"name": objectStream, "subjects": []string{"$O.files.C.>", "$O.files.M.>"}, "num_replicas": p.SafeReplicas(),
 		"discard": "new", "allow_rollup_hdrs": true, "allow_direct": true,
 	}}
+	// An object is recent for a day, so a clock that leaps can end that time.
+	o.sparesObjects = !scenario.MixedVersions(p) && plan.ClocksOf(p).Leap(math.MaxInt64) < int64(12*time.Hour)
 	return o.run(o.story)
 }
 
@@ -82,6 +88,9 @@ func (o *Objects) story() {
 	}
 
 	o.client.AwaitSteady()
+	for _, v := range o.current {
+		o.purgeCurrent(v)
+	}
 	o.audit()
 }
 
@@ -93,6 +102,7 @@ func (o *Objects) step(r *keyed.Rand) {
 	o.expect(bytes.Equal(info.Message.Data, v.metadata()), "object", "object %d is %q, want %q", name, info.Message.Data, v.metadata())
 
 	if v.chunks > 0 && r.Chance(500) {
+		o.purgeCurrent(v)
 		o.download(v)
 		return
 	}
@@ -136,6 +146,16 @@ func (o *Objects) replace(name int, v version, seq uint64) {
 
 func (o *Objects) purge(v version) {
 	o.client.Ensure(apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()}))
+}
+
+// purgeCurrent sends the cleanup of an upload whose metadata was stored. Servers may have restarted since, and leaders changed.
+func (o *Objects) purgeCurrent(v version) {
+	if !o.sparesObjects || v.chunks == 0 {
+		return
+	}
+	purge := apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()})
+	purged := scenario.Query[struct{ Purged int }](o.client, purge).Purged
+	o.expect(purged == 0, "object-destroyed", "a purge has removed %d chunks of the current object %s", purged, v.metadata())
 }
 
 // download reads the chunks of a version, and starts over with a new consumer if deliveries were lost.
