@@ -59,7 +59,7 @@ func restartFirst(err error) string {
 	return ""
 }
 
-// failedWithoutDamage reports whether ReadFailed is due to a failed write or open, which has harmed nothing durable.
+// failedWithoutDamage reports whether ReadFailed is due to a failed write or open, which is no proof of damage.
 func (g *Group) failedWithoutDamage() bool {
 	err := g.ReadFailed
 	failedWrite := errors.Is(err, vfs.ErrIO) && !errors.Is(err, msgstore.ErrCorrupt) // a failed read has both
@@ -86,7 +86,7 @@ func (g *Group) unsaved() string {
 	case g.failedWithoutDamage() && errors.Is(g.ReadFailed, vfs.ErrExhausted):
 		return g.ReadFailed.Error() + "; " + monitor.ExhaustedAdvice
 	case g.failedWithoutDamage():
-		return g.ReadFailed.Error() + "; no data is lost: fix the disk, and restart the server if this error stays"
+		return g.ReadFailed.Error() + "; fix the disk, and restart the server if this error stays"
 	case g.SaveFailed == nil:
 		return ""
 	case g.lacksSpace():
