@@ -187,3 +187,37 @@ func TestWritebackCoversTheCellsOfItsRange(t *testing.T) {
 		t.Errorf("the bytes [%d, %d) are written back, want [%d, %d)", stored.from, stored.to, 2*storedPage, 5*storedPage)
 	}
 }
+
+// evictionFS records where the last eviction from any of its files has begun.
+type evictionFS struct {
+	vfs.FS
+	from int64
+}
+
+type evictionFile struct {
+	vfs.File
+	fs *evictionFS
+}
+
+func (e *evictionFS) Open(name string) (vfs.File, error) {
+	f, err := e.FS.Open(name)
+	return evictionFile{f, e}, err
+}
+
+func (f evictionFile) Evict(from, _ int64) { f.fs.from = from }
+
+// Linux keeps a unit of its cache that an eviction covers only in part, and the cells shift the contents against those units.
+func TestConfirmEvictsTheCacheUnitInWhichTheFileContinues(t *testing.T) {
+	const unitBytes = 2 << 20
+
+	stored := &evictionFS{FS: memfs.New(memfs.Options{})}
+	fs := newFS(stored, AES, 0)
+	must(must(fs.Create("f")).WriteAt(make([]byte, 2*unitBytes), 0))
+
+	for end := int64(0); end <= 2*unitBytes; end += unitBytes / 8 {
+		must(vfs.Confirm(fs, "f", "copy", end, end))
+		if unit := cellAt(end) * CellBytes / unitBytes * unitBytes; stored.from > unit {
+			t.Errorf("offset %d is cached in the unit at %d, but the eviction begins at %d", end, unit, stored.from)
+		}
+	}
+}

@@ -121,8 +121,9 @@ func confirmInPlace(f File, from, to int64) (sum uint32, err error) {
 		at += int64(len(piece))
 	}
 
-	// Later writes will continue the file, and the pages behind the range are in doubt too.
-	Evict(f, to-to%confirmBytes, EndOfFile)
+	// Later writes will continue the file, and the pages behind the range are in doubt too. The eviction begins a whole unit earlier,
+	// because the offsets of an encrypted file do not show where the units of the cache begin.
+	Evict(f, max(to-confirmBytes, 0), EndOfFile)
 	return sum, nil
 }
 
