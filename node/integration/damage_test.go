@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
@@ -121,5 +122,37 @@ func TestOnlyReplicaReplacesItsDamagedCheckpoint(t *testing.T) {
 	r.send(2, "SUB in.> 1\r\n")
 	if first, newest := r.get(2, "S", "1"), r.get(2, "S", "2"); !strings.Contains(first, "xxx") || !strings.Contains(newest, "yyy") {
 		t.Errorf("after a restart the first message is %.200q, the last %.200q", first, newest)
+	}
+}
+
+// An incremental checkpoint would build on the corrupt one that the full checkpoint is to replace.
+func TestFailedFullCheckpointIsRetriedInFull(t *testing.T) {
+	const directory = "data/groups/10/checkpoint"
+	r := newRigAtRest(t)
+	if err := r.disk.Damage(directory+"/0000000000000001.ckpt", memfs.RotNoise, 64); err != nil {
+		t.Fatal(err)
+	}
+	r.disk.Inject(memfs.Fault{On: memfs.OpCreate, Under: directory, Times: 1, Err: vfs.ErrNoSpace})
+
+	var whole []bool
+	r.submitted = func(ops []event.Op) {
+		for _, op := range ops {
+			if op.Kind == event.Save && op.Group == 0x10 {
+				whole = append(whole, op.Save.Update.Whole)
+			}
+		}
+	}
+	for seconds := 0; len(whole) < 2 && seconds < 100; seconds++ {
+		r.sleep(1e9)
+	}
+	if len(whole) != 2 || !whole[0] || !whole[1] {
+		t.Fatalf("which checkpoints are full: %v, want the failed one and its retry", whole)
+	}
+
+	r.restart()
+	r.open(2, `"headers":true`)
+	r.send(2, "SUB in.> 1\r\n")
+	if got := r.get(2, "S", "1"); !strings.Contains(got, strings.Repeat("x", 10<<10)) {
+		t.Errorf("direct get after a restart: %.200q", got)
 	}
 }
