@@ -10,6 +10,7 @@ import (
 // Audit asserts the invariants of the groups and their streams, and that witnesses will hear of those that have advanced.
 func (gs *Groups) Audit() {
 	for _, g := range gs.running {
+		g.Replica.Audit()
 		if g.Stream != nil && g.Replica.Broken() == nil {
 			g.Stream.Audit()
 			g.Index.Audit(g.Stream.State().Msgs)

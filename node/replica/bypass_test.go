@@ -91,6 +91,7 @@ func runSole(t *testing.T, seed uint64, disabled bool) *soleRun {
 			s.written++
 			r.Persisted(s.written, s)
 		}
+		r.Audit()
 		own, _ := r.Progress(r.ID())
 		s.note(r.status, own.Match, own.Next, r.MembersSettled())
 	}

@@ -12,6 +12,9 @@ import (
 func (w *world) step() {
 	h := w.hosts[w.rng.IntN(len(w.hosts))]
 	w.wall += int64(w.rng.IntN(1000)) - 200
+	if h.replica != nil {
+		h.replica.Audit()
+	}
 	w.steps++
 	if w.steps < h.paused {
 		return
