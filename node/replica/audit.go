@@ -35,13 +35,13 @@ func (r *Replica) Audit() {
 }
 
 func (r *Replica) auditBypass() {
-	if !r.bypass.active {
+	if !r.node.bypassed() {
 		return
 	}
 
 	assert.True(r.serving && r.members.sole, "only the leader of a group of one bypasses Raft", r.term)
 	// Nobody collects a Ready during the bypass, so the work that a message has caused is still there.
-	assert.True(!r.node.HasReady(), "Raft stands still during the bypass", r.term)
+	assert.True(!r.node.raw.HasReady(), "Raft stands still during the bypass", r.term)
 }
 
 func (p *Proposals) audit() {

@@ -11,7 +11,7 @@ func TestAuditFindsEachBrokenInvariant(t *testing.T) {
 		want  string
 		fault func(r *Replica)
 	}{
-		{want: "Raft stands still", fault: func(r *Replica) { r.node.ReadIndex(nil) }},
+		{want: "Raft stands still", fault: func(r *Replica) { r.node.raw.ReadIndex(nil) }},
 		{want: "a group of one", fault: func(r *Replica) { r.members.sole = false }},
 		{want: "only committed entries", fault: func(r *Replica) { r.applier.raftIndex++ }},
 		{want: "the log has the committed", fault: func(r *Replica) { r.commit++ }},

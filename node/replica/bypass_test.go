@@ -38,7 +38,7 @@ func (s *soleRun) Send(_ *Replica, _ Member, m *pb.Message) {
 
 func (s *soleRun) Applied(r *Replica, batch *Batch, _ *effect.List) {
 	s.note("applied", r.Applied(), batchLen(batch))
-	if r.bypass.active {
+	if r.node.bypassed() {
 		s.bypassed++
 	}
 	for s.rng.IntN(3) == 0 {
@@ -57,8 +57,10 @@ func (s *soleRun) act() {
 		r.Proposals.Propose(&command.Command{Kind: command.Tick}, nil)
 	case n < 45:
 		r.Reads.Read(func(ok bool) { s.note("read", ok) })
+	case n < 50:
+		r.node.endBypass()
 	case n < 55:
-		r.endBypass()
+		r.Unreachable(3) // any input ends the bypass
 	case n < 56 && !r.advancing:
 		r.CatchUp(s) // or this sink would call Flush after the end of the term
 		r.DropWaiting(s)
@@ -82,7 +84,7 @@ func runSole(t *testing.T, seed uint64, disabled bool) *soleRun {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.self, r.bypass.disabled = r, disabled
+	s.self, r.node.bypass.disabled = r, disabled
 	r.Start(s, s)
 
 	for range 400 {
@@ -143,8 +145,8 @@ func TestRoundBeforeBypassConfirmsNoRead(t *testing.T) {
 	change(Remove, 2)
 	a.propose()
 	w.work(1)
-	if !a.replica.bypass.active || len(late) != 1 || w.reads != 1 {
-		t.Fatalf("bypass %v, %d responses held, %d reads answered", a.replica.bypass.active, len(late), w.reads)
+	if !a.replica.node.bypassed() || len(late) != 1 || w.reads != 1 {
+		t.Fatalf("bypass %v, %d responses held, %d reads answered", a.replica.node.bypassed(), len(late), w.reads)
 	}
 	change(AddLearner, 2)
 	change(Promote, 2)

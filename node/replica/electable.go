@@ -70,7 +70,6 @@ func (r *Replica) skipForgottenTerms() bool {
 
 // enterTerm makes the replica a follower without a leader in a later term.
 func (r *Replica) enterTerm(term uint64) {
-	r.endBypass()
 	_ = r.node.Step(&pb.Message{Type: pb.MsgForgetLeader.Enum(), Term: &term}) // fails only for responses and local messages
 }
 

@@ -121,7 +121,6 @@ func (r *Replica) ChangeMembers(c Change, sink Sink) error {
 		return ErrChangePending
 	}
 	r.Wake(sink)
-	r.endBypass()
 	if err := r.node.ProposeConfChange(c.toRaft()); err != nil {
 		return ErrChangePending // leadership is being transferred
 	}

@@ -26,7 +26,7 @@ func (r *Replica) CanQuiesce() bool { return r.canQuiesce(nil) }
 
 func (r *Replica) canQuiesce(absent []ident.Server) bool {
 	// Only ticks end a transfer that has failed, and it can outlast the one that Raft knows.
-	transferring := r.Transferring() || r.node.BasicStatus().LeadTransferee != raft.None
+	transferring := r.Transferring() || r.node.transferring()
 	if !r.Serving() || r.members.sole || r.quiesced || !r.Idle() || r.members.pending != 0 ||
 		r.commit != r.last || r.applier.raftIndex != r.last || transferring {
 		return false

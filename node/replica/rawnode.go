@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
 
 	"weir/disk/wal"
 	"weir/node/replica/internal/raftlog"
@@ -21,11 +22,31 @@ const (
 	bytesInFlightMax    = 32 << 20 // to one follower
 )
 
-// startRaft creates the RawNode, in place of any earlier one.
-func (r *Replica) startRaft(store *storage, applied uint64) error {
+// raftNode owns the library's RawNode. It is in one of two modes:
+//
+//	               beginBypass
+//	through Raft ---------------> bypassed: a group of one commits by itself, and the RawNode falls behind (bypass.go)
+//	             <---------------
+//	            input for the RawNode
+//
+// The methods with capital names are those of the RawNode. Callers need not know the mode, except that Advance collects its work with Ready
+// in the first mode and with takeBypassed in the second.
+type raftNode struct {
+	config *Config
+	status *status
+	writer *logWriter
+	store  *storage // the durable log
+
+	raw             *raft.RawNode
+	electionTimeout *int // inside raw; nil without Config.Pin
+	bypass          bypass
+}
+
+// start creates the RawNode, in place of any earlier one.
+func (n *raftNode) start(store *storage, applied uint64) error {
 	node, err := raft.NewRawNode(&raft.Config{
-		ID:                        r.config.ID,
-		ElectionTick:              r.config.ElectionTicks,
+		ID:                        n.config.ID,
+		ElectionTick:              n.config.ElectionTicks,
 		HeartbeatTick:             1,
 		Storage:                   store,
 		Applied:                   applied,
@@ -42,15 +63,77 @@ func (r *Replica) startRaft(store *storage, applied uint64) error {
 		StepDownOnRemoval:         true,
 	})
 	if err != nil {
-		return fmt.Errorf("start replica %d of group %d: %w", r.config.ID, r.config.Group, err)
+		return fmt.Errorf("start replica %d of group %d: %w", n.config.ID, n.config.Group, err)
 	}
-	r.node = node
-	r.Rescue.node = node
-	if r.config.Pin != nil {
-		r.electionTimeout = hidden[int](node, "raft", "randomizedElectionTimeout")
+	n.raw = node
+	if n.config.Pin != nil {
+		n.electionTimeout = hidden[int](node, "raft", "randomizedElectionTimeout")
 	}
 	return nil
 }
+
+// current returns a RawNode that is up to date, and so can take input.
+func (n *raftNode) current() *raft.RawNode {
+	n.endBypass()
+	return n.raw
+}
+
+func (n *raftNode) Step(m *pb.Message) error                 { return n.current().Step(m) }
+func (n *raftNode) Campaign() error                          { return n.current().Campaign() }
+func (n *raftNode) ForgetLeader() error                      { return n.current().ForgetLeader() }
+func (n *raftNode) TransferLeader(to uint64)                 { n.current().TransferLeader(to) }
+func (n *raftNode) ReadIndex(context []byte)                 { n.current().ReadIndex(context) }
+func (n *raftNode) Propose(data []byte) error                { return n.current().Propose(data) }
+func (n *raftNode) ProposeConfChange(c pb.ConfChangeI) error { return n.current().ProposeConfChange(c) }
+func (n *raftNode) ApplyConfChange(c pb.ConfChangeI)         { n.current().ApplyConfChange(c) }
+func (n *raftNode) ReportUnreachable(id uint64)              { n.current().ReportUnreachable(id) }
+func (n *raftNode) Ready() raft.Ready                        { return n.current().Ready() }
+
+func (n *raftNode) ReportSnapshot(id uint64, s raft.SnapshotStatus) {
+	n.current().ReportSnapshot(id, s)
+}
+
+// Tick advances the library's clock.
+func (n *raftNode) Tick() {
+	raw := n.current()
+	if n.electionTimeout != nil {
+		// The library draws its timeouts from a random source that a simulation cannot seed, so Config.Pin overrides them.
+		role := Follower
+		switch {
+		case n.status.leader:
+			role = Leader
+		case n.status.leaderID == 0:
+			role = Candidate
+		}
+		*n.electionTimeout = n.config.Pin(n.status.term, role)
+	}
+	raw.Tick()
+}
+
+// HasReady reports whether Advance has work.
+func (n *raftNode) HasReady() bool {
+	if n.bypass.active {
+		return len(n.bypass.unwritten) > 0 || n.store.Last() > n.status.commit
+	}
+	return n.raw.HasReady()
+}
+
+// WithProgress visits a leader's view of each member.
+func (n *raftNode) WithProgress(visit func(id uint64, typ raft.ProgressType, p tracker.Progress)) {
+	n.raw.WithProgress(func(id uint64, typ raft.ProgressType, p tracker.Progress) {
+		if n.bypass.active {
+			// The library has not seen the entries that bypassed it.
+			p.Match, p.Next = n.store.Last(), n.store.Last()+1
+		}
+		visit(id, typ, p)
+	})
+}
+
+// follows reports whether the library is neither a leader nor a candidate.
+func (n *raftNode) follows() bool { return n.raw.BasicStatus().RaftState == raft.StateFollower }
+
+// transferring reports whether the library is transferring the leadership.
+func (n *raftNode) transferring() bool { return n.raw.BasicStatus().LeadTransferee != raft.None }
 
 // storage implements raft.Storage.
 type storage struct {

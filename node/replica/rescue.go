@@ -3,7 +3,6 @@ package replica
 import (
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/node/replica/internal/raftlog"
@@ -13,7 +12,7 @@ import (
 // Rescue lets a replica lead a group whose majority is lost. Between Begin and End, Raft treats the members on lost servers as learners, and
 // their messages are dropped. The logged membership is unchanged; the owner removes them with ChangeMembers. A restart ends the rescue.
 type Rescue struct {
-	node      *raft.RawNode
+	node      *raftNode
 	log       *raftlog.Log
 	members   *membership
 	survivors []ident.Server // nil outside a rescue

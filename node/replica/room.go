@@ -25,7 +25,6 @@ func (r *Replica) DropWaiting(sink Sink) {
 		return
 	}
 	r.Wake(sink)
-	r.endBypass()
 	self := r.config.ID
 	// Raft refuses the message only if this replica has been removed, and is about to step down anyway.
 	_ = r.node.Step(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: &self, To: &self, Term: new(r.term + 1)})
