@@ -16,7 +16,7 @@ func TestBufferedBytesAroundTheirBound(t *testing.T) {
 		w.create(foreignMirror(""), 1)
 		w.settle()
 		m := w.byName("M")
-		a := w.server(1).copier.followers[m.group][0].external
+		a := w.server(1).copier.followers(m.group)[0].external
 		a.withoutFlow = true
 		overhead := len(command.Append(nil, &command.Command{
 			Kind: command.Copy, Origin: command.Origin{Incarnation: a.incarnation, Seq: 1, Time: 10}, Subject: []byte("a"), Payload: payload,

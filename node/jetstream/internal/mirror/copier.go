@@ -12,6 +12,9 @@
 // A source differs from a mirror only in the proposed commands: its messages get new sequences and a Nats-Stream-Source header. Each source
 // is copied independently.
 //
+// To read the side of the copy, begin with lifecycle.go, which has the states of a mirror, and go on with task.go, ask.go and follower.go.
+// origin.go is the side that answers.
+//
 // The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed, OriginFound and
 // ReconcileFeeds on stream events; HandleRequest and
 // HandleResponse for frames; Flush and Tick for due work.
@@ -111,10 +114,10 @@ type Copier struct {
 	config Config
 	timers heap.Heap[timer]
 
-	followers map[ident.Group][]*follower // by the group of the mirror, or of the stream with sources
-	// unsettled counts, by group, the followers that have ended while they have open proposals.
+	tasks map[ident.Group][]task // by the group of the mirror, or of the stream with sources
+	// unsettled counts, by group, the followers that are settling.
 	unsettled map[ident.Group]int
-	requests  map[uint64]*follower // by the token of the open request
+	requests  map[uint64]requester // by the token of the open request
 	lastToken uint64
 	keptBytes int // in the buffers of all followers of external origins
 	// windowsBytes is the sum of the windows of all followers.
@@ -138,7 +141,7 @@ type Copier struct {
 func New(env Env, context *step.Context, config Config) *Copier {
 	return &Copier{
 		env: env, step: context, config: config, lastToken: config.Boot << 24,
-		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
+		tasks: map[ident.Group][]task{}, requests: map[uint64]requester{}, waiting: map[ident.Group][]*request{},
 		feeds: map[ident.Group]*feeds{}, unsettled: map[ident.Group]int{}, releases: map[ident.Group]int{},
 	}
 }
@@ -158,7 +161,8 @@ func (c *Copier) Configure(group ident.Group) {
 	}
 	c.Stored(group) // the requests for it may need feeds now
 	before := c.bySource(group)
-	var all, begin []*follower
+	var all []task
+	var begin []*follower
 	seen := make(map[string]bool)
 	config := c.env.Stream(group).Config()
 	for _, origin := range config.Copied() {
@@ -179,32 +183,48 @@ func (c *Copier) Configure(group ident.Group) {
 		f.config = origin
 		all = append(all, f)
 	}
-	for _, f := range c.followers[group] { // in a fixed order, since stopping one sends frames
+	for _, t := range c.tasks[group] { // in a fixed order, since stopping one sends frames
+		f, copies := t.(*follower)
+		if !copies {
+			c.end(t) // the stream's state says what is left of its work
+			continue
+		}
 		if before[f.source] == f {
 			c.end(f)
 			c.awaitProposals(f)
 		}
 		c.releaseConsumer(f)
 	}
-	if f := c.releaser(group); f != nil {
-		all, begin = append(all, f), append(begin, f)
+
+	releaser := c.newReleaser(group)
+	if releaser != nil {
+		all = append(all, releaser)
 	}
-	for i, f := range c.departures(group) {
-		all = append(all, f)
-		c.setAlarm(f, departureNanos+stagger(i))
+	for i, d := range c.departures(group) {
+		all = append(all, d)
+		c.setAlarm(d, departureNanos+stagger(i))
 	}
-	c.followers[group] = all
+	c.tasks[group] = all
 	if len(all) == 0 {
-		delete(c.followers, group)
+		delete(c.tasks, group)
 	}
+
 	others := 0
 	for _, f := range begin {
-		if delay := stagger(others); delay == 0 {
-			c.request(f)
-		} else {
-			c.setAlarm(f, delay)
-		}
+		c.start(f, stagger(others))
 		others += 1 + len(f.config.SubjectTransforms)/16 // a request indexes their filters
+	}
+	if releaser != nil {
+		c.start(releaser, stagger(others))
+	}
+}
+
+// start lets a new task ask after a delay, which may be 0.
+func (c *Copier) start(t task, nanos int64) {
+	if nanos == 0 {
+		c.request(t)
+	} else {
+		c.setAlarm(t, nanos)
 	}
 }
 
@@ -230,35 +250,31 @@ func (c *Copier) Stored(group ident.Group) {
 
 // Changed resumes a stream's stopped followers after a removal or a configuration change.
 func (c *Copier) Changed(group ident.Group) {
-	for _, f := range c.followers[group] {
-		if f.stopped {
-			f.stopped = false
-			c.request(f)
+	for _, t := range c.tasks[group] {
+		wasStopped := t.life().note(resumed)
+		if wasStopped {
+			c.request(t)
 		}
 	}
 }
 
-// OriginFound resumes a stream's followers after an origin was created or elected a leader.
+// OriginFound resumes a stream's tasks after an origin was created or elected a leader.
 func (c *Copier) OriginFound(group ident.Group) {
-	for _, f := range c.followers[group] {
-		if f.token != 0 && f.config.External == nil {
-			// A former leader that is frozen or cut off does not return the request.
-			if origin, leader := c.env.Origin(group, f.config.Name); leader != 0 && (leader != f.to || origin != f.origin) {
-				c.closeRequest(f)
-			}
+	for _, t := range c.tasks[group] {
+		if r := c.requests[t.life().token]; r != nil && r.misdirected(c) {
+			c.closeRequest(r) // a former leader that is frozen or cut off does not return the request
 		}
-		f.stopped = false
-		c.request(f)
+		t.life().note(resumed)
+		c.request(t)
 	}
 }
 
 // ServerLost drops a disconnected server's requests and resends those addressed to it.
 func (c *Copier) ServerLost(id ident.Server) {
-	for _, group := range slices.Sorted(maps.Keys(c.followers)) {
-		for _, f := range c.followers[group] {
-			if f.token != 0 && f.to == id {
-				f.scanned = 0 // it may come back without its last messages
-				c.retry(f)
+	for _, group := range slices.Sorted(maps.Keys(c.tasks)) {
+		for _, t := range c.tasks[group] {
+			if r := c.requests[t.life().token]; r != nil && r.life().to == id {
+				r.serverLost(c)
 			}
 		}
 	}
@@ -302,7 +318,7 @@ func (c *Copier) Tick() {
 type timer struct {
 	at     int64
 	group  ident.Group
-	source string // as in follower
+	source string // as in lifecycle
 }
 
 // postponed is the group of the timer for postponed requests: no stream has it.

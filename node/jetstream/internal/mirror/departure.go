@@ -26,35 +26,40 @@ import (
 // departureNanos is the delay before the first step. The update itself has sent a deletion, and requests of the ended source may be under way.
 const departureNanos = int64(1e9)
 
-// departure is the state of the follower that takes these steps at one origin.
+// departure is the task that takes these steps at one origin.
 type departure struct {
+	lifecycle
+	origin *jsapi.StreamSource
 	// version is that of the last departure.
 	version uint64
 	// undeleted are the consumers of the ended links. idle is set once the first is known to serve no other source.
 	undeleted []string
 	idle      bool
-	// sources are the index names of the sources whose spans have yet to move to follower.unreleased.
-	sources []string
+	// sources are the index names of the sources whose spans have yet to move to unreleased.
+	sources    []string
+	unreleased []stream.SourceSpan
 	// inbox takes the responses to all repetitions of one request, until unsubscribe is called. That is nil between requests.
 	inbox       string
 	unsubscribe func()
 }
 
-// cancel stops waiting for a response. d may be nil.
+// cancel stops waiting for a response.
 func (d *departure) cancel() {
-	if d != nil && d.unsubscribe != nil {
+	if d.unsubscribe != nil {
 		d.unsubscribe()
 		d.unsubscribe = nil
 	}
 }
+
+func (d *departure) cleanUp(*Copier) { d.cancel() }
 
 // originOf returns the origin of an ended link.
 func originOf(ended stream.Departure) *jsapi.StreamSource {
 	return &jsapi.StreamSource{Name: ended.Stream, External: &jsapi.ExternalStream{APIPrefix: ended.API}}
 }
 
-// departures returns a follower for each origin that has yet to confirm a departure of the stream.
-func (c *Copier) departures(group ident.Group) (all []*follower) {
+// departures returns a task for each origin that has yet to confirm a departure of the stream.
+func (c *Copier) departures(group ident.Group) (all []*departure) {
 	into := c.env.Stream(group)
 	copier := jsapi.Copier{Account: into.Account(), Domain: c.config.Domain, Config: into.Config()}
 	nameFor := func(api, stream string) string { return api + "\n" + stream } // no source has such a name
@@ -63,8 +68,8 @@ func (c *Copier) departures(group ident.Group) (all []*follower) {
 	for _, ended := range into.Departures() {
 		name := nameFor(ended.API, ended.Stream)
 		if byName[name] == nil {
-			byName[name] = &departure{}
-			all = append(all, &follower{group: group, source: name, config: originOf(ended), departure: byName[name]})
+			byName[name] = &departure{lifecycle: lifecycle{group: group, source: name}, origin: originOf(ended)}
+			all = append(all, byName[name])
 		}
 		d := byName[name]
 		d.version = ended.Version
@@ -97,73 +102,73 @@ func (c *Copier) departures(group ident.Group) (all []*follower) {
 	return all
 }
 
-// depart takes the next step of a departure, or repeats the present one.
-func (c *Copier) depart(f *follower) {
-	d, into, copier := f.departure, c.env.Stream(f.group), c.copierOf(f.group)
-	if copier == nil || !c.env.CanPropose(f.group) {
-		c.retry(f)
+// ask takes the next step of a departure, or repeats the present one.
+func (d *departure) ask(c *Copier) {
+	if c.heldBack(d.group) {
+		return
+	}
+	into, copier := c.env.Stream(d.group), c.copierOf(d.group)
+	if copier == nil || !c.env.CanPropose(d.group) {
+		c.backOff(d)
 		return
 	}
 	if len(d.undeleted) > 0 {
-		c.deleteDeparted(f, copier)
+		d.deleteNext(c, copier)
 		return
 	}
 
 	anonymous := func(s stream.SourceSpan) bool { return !isIdentity(binary.BigEndian.AppendUint64(nil, s.Incarnation)) }
-	for ; len(f.unreleased) == 0 && len(d.sources) > 0; d.sources = d.sources[1:] {
+	for ; len(d.unreleased) == 0 && len(d.sources) > 0; d.sources = d.sources[1:] {
 		if into.FollowedLineage(d.sources[0]) != "" {
-			f.unreleased = slices.DeleteFunc(into.SourceSpans(d.sources[0]), anonymous)
+			d.unreleased = slices.DeleteFunc(into.SourceSpans(d.sources[0]), anonymous)
 		}
 	}
-	if len(f.unreleased) > 0 {
-		c.tell(f, releaseRequest(copier, f.config, f.unreleased[0]), func(*consumerResponse) { f.unreleased = f.unreleased[1:] })
+	if len(d.unreleased) > 0 {
+		d.tell(c, releaseRequest(copier, d.origin, d.unreleased[0]), func(*consumerResponse) { d.unreleased = d.unreleased[1:] })
 		return
 	}
 
-	confirm := command.ConfirmDepartureArgs{API: f.config.External.APIPrefix, Stream: f.config.Name, Version: d.version}
-	c.env.Propose(f.group, new(confirm.Command()), func(result *effect.Effect) {
+	confirm := command.ConfirmDepartureArgs{API: d.origin.External.APIPrefix, Stream: d.origin.Name, Version: d.version}
+	c.env.Propose(d.group, new(confirm.Command()), func(result *effect.Effect) {
 		if result == nil || result.Err != nil {
-			c.retry(f)
+			c.backOff(d)
 			return
 		}
-		c.end(f)
+		c.end(d)
 	})
 }
 
-// deleteDeparted deletes the consumer of the next ended link, unless a source uses it.
-func (c *Copier) deleteDeparted(f *follower, copier *jsapi.Copier) {
-	d := f.departure
+// deleteNext deletes the consumer of the next ended link, unless a source uses it.
+func (d *departure) deleteNext(c *Copier, copier *jsapi.Copier) {
 	name := d.undeleted[0]
 	next := func(*consumerResponse) { d.undeleted, d.idle = d.undeleted[1:], false }
 
-	namesakes := slices.DeleteFunc(slices.Clone(c.followers[f.group]), func(o *follower) bool {
-		return o.departure != nil || o.releases() || o.config.Name != f.config.Name
-	})
+	namesakes := slices.DeleteFunc(c.followers(d.group), func(o *follower) bool { return o.config.Name != d.origin.Name })
 	var heir *follower
 	for _, o := range namesakes {
 		own := copier.ConsumerAmong(o.config, len(namesakes)).Name
 		if own == name {
 			heir = o
 		}
-		awaited := sameAPI(o.config, f.config) || o == heir && o.config.External != nil
+		awaited := sameAPI(o.config, d.origin) || o == heir && o.config.External != nil
 		if awaited && !o.external.hasConsumer(own) {
-			c.retry(f)
+			c.backOff(d)
 			return
 		}
 	}
 
 	switch {
 	case heir == nil || d.idle:
-		c.tell(f, bridge.Message{Subject: consumerAPI(f.config, "DELETE", name)}, next)
-	case sameAPI(heir.config, f.config):
+		d.tell(c, bridge.Message{Subject: consumerAPI(d.origin, "DELETE", name)}, next)
+	case sameAPI(heir.config, d.origin):
 		next(nil)
-		c.setAlarm(f, 1)
+		c.setAlarm(d, 1)
 	case heir.external != nil && !heir.external.ready:
-		c.retry(f)
+		c.backOff(d)
 	default:
 		// Another prefix, or none, may lead to the same stream, and so to the same consumer.
-		c.tell(f, bridge.Message{Subject: consumerAPI(f.config, "INFO", name)}, func(r *consumerResponse) {
-			local := strings.HasPrefix(r.Config.DeliverSubject, jsapi.SourcingSubject(name, f.config.Name))
+		d.tell(c, bridge.Message{Subject: consumerAPI(d.origin, "INFO", name)}, func(r *consumerResponse) {
+			local := strings.HasPrefix(r.Config.DeliverSubject, jsapi.SourcingSubject(name, d.origin.Name))
 			external := heir.external != nil && heir.external.deliver == r.Config.DeliverSubject
 			if r.Error != nil || r.PushBound || local || external {
 				next(r)
@@ -201,24 +206,23 @@ func releaseRequest(copier *jsapi.Copier, origin *jsapi.StreamSource, span strea
 }
 
 // tell sends a request of a departure. answered gets the response, unless that is an error which may pass.
-func (c *Copier) tell(f *follower, m bridge.Message, answered func(*consumerResponse)) {
-	d := f.departure
+func (d *departure) tell(c *Copier, m bridge.Message, answered func(*consumerResponse)) {
 	if d.unsubscribe == nil {
 		d.inbox = "$JS.M." + c.token()
-		d.unsubscribe = c.env.Listen(f.group, d.inbox, func(m *bridge.Message) {
+		d.unsubscribe = c.env.Listen(d.group, d.inbox, func(m *bridge.Message) {
 			d.cancel()
 			var r consumerResponse
 			if json.Unmarshal(m.Payload, &r) == nil && r.final() {
 				answered(&r)
-				f.failures = 0
+				d.noteSuccess()
 			}
-			c.retry(f)
+			c.backOff(d)
 		})
 	}
 
 	m.Reply = []byte(d.inbox)
-	c.setAlarm(f, silenceNanos)
-	c.env.Publish(f.group, &m)
+	c.setAlarm(d, silenceNanos)
+	c.env.Publish(d.group, &m)
 }
 
 // final reports whether repeating the request would be of no use.

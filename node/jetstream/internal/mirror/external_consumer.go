@@ -237,7 +237,7 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 
 // subscribe begins to take the deliveries of a consumer that the origin has confirmed.
 func (c *Copier) subscribe(a *external, deliver string) {
-	if c.mustRewind(a.f) {
+	if c.mustRewind(a.f, a.f.origin) {
 		a.succession = notChecking
 		c.reconnect(a)
 		return
@@ -266,9 +266,10 @@ func isIdentity(text []byte) bool {
 
 // originRecreated starts over with a new stream of the same name, unless a mirror still holds messages of the old one.
 func (c *Copier) originRecreated(a *external) {
-	if c.stopAtRecreation(a.f) {
+	if a.f.role.stopAtRecreation(c.env.Stream(a.f.group)) {
 		c.closeRequest(a.f)
-		a.waiting, a.f.alarm = nil, 0
+		a.f.clearAlarm()
+		a.waiting = nil
 		a.disconnect()
 		return
 	}
@@ -289,13 +290,14 @@ func (c *Copier) failExternal(a *external, reason string) {
 // Deleted removes the durable consumers that a stream has at external origins. Call it before Lost. Like nats-server it tries once; an
 // origin that is unreachable keeps the consumer.
 func (c *Copier) Deleted(group ident.Group) {
-	for _, f := range c.followers[group] {
-		c.deleteConsumer(f, f.external.durableName())
-		if f.departure == nil {
-			continue
-		}
-		for _, name := range f.departure.undeleted {
-			c.env.Publish(group, &bridge.Message{Subject: consumerAPI(f.config, "DELETE", name)})
+	for _, t := range c.tasks[group] {
+		switch t := t.(type) {
+		case *follower:
+			c.deleteConsumer(t, t.external.durableName())
+		case *departure:
+			for _, name := range t.undeleted {
+				c.env.Publish(group, &bridge.Message{Subject: consumerAPI(t.origin, "DELETE", name)})
+			}
 		}
 	}
 }
@@ -314,7 +316,7 @@ func (c *Copier) releaseConsumer(f *follower) {
 	}
 	switch {
 	case copier == nil || slices.ContainsFunc(copier.Config.Copied(), usesIt):
-	case f.ended:
+	case f.hasEnded():
 		c.deleteConsumer(f, name)
 	default:
 		c.reconnect(a)

@@ -59,7 +59,7 @@ func (c *Copier) usableReplica(f *follower, seq uint64) *stream.Machine {
 // continueAtReplica hands a round over to the replica on this server, if that has messages beyond the leader's only response. It reports
 // whether it did.
 func (c *Copier) continueAtReplica(f *follower, r *response) bool {
-	if r.last == 0 || r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation {
+	if r.last == 0 || r.incarnation != f.role.copied(c.env.Stream(f.group)).Incarnation {
 		return false
 	}
 	f.replica.staleThrough = cmp.Or(f.replica.staleThrough, r.last)
@@ -70,7 +70,7 @@ func (c *Copier) continueAtReplica(f *follower, r *response) bool {
 
 	window := c.growWindow(f, max(c.backlogWindow(f), c.fullResponse(f)))
 	filters := f.config.Filters()
-	f.to = c.config.Server
+	c.openRequest(f, f.token, c.config.Server)
 	f.round.besideBefore = c.lastBeside(f)
 	c.rounds = append(c.rounds, &request{
 		from: c.config.Server, mirror: f.group, source: f.source, token: f.token, group: f.origin, incarnation: r.incarnation,
@@ -88,8 +88,8 @@ func (c *Copier) awaitsReplica(q *request) bool {
 	if q.replica == nil || !c.hasOrigin(q) {
 		return false
 	}
-	f := c.requests[q.token]
-	if f == nil {
+	f, open := c.requests[q.token].(*follower)
+	if !open {
 		return false
 	}
 	unapplied := f.round.unapplied(f.proposed)

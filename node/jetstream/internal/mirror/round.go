@@ -40,8 +40,8 @@ func furtherBytes(window int) int { return min(max(window/windowResponses, least
 // respondInRound sends a response with messages. If the origin has further messages ready and the window has room, another one follows.
 func (c *Copier) respondInRound(q *request, r *response, messages int, hasMore bool) {
 	if q.from == c.config.Server {
-		f := c.requests[q.token]
-		if f == nil {
+		f, open := c.requests[q.token].(*follower)
+		if !open {
 			return // the follower has given the round up
 		}
 		if q.follows == 0 && f.round.through != 0 {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"weir/model/jsapi"
-	"weir/spec/ident"
 )
 
 const (
@@ -27,7 +26,7 @@ func (c *Copier) stall(f *follower) *jsapi.Error {
 		waited = since(max(f.heard, f.external.began))
 		silent = min(waited, since(c.env.LeafReceivedAt(f.group)))
 	case f.leaderlessSince != 0 && since(f.leaderlessSince) >= stalledAfter:
-		return f.failure(fmt.Sprintf("stream '%s' has had no reachable leader for %v; check its servers", f.config.Name, since(f.leaderlessSince)))
+		return f.role.failure(fmt.Sprintf("stream '%s' has had no reachable leader for %v; check its servers", f.config.Name, since(f.leaderlessSince)))
 	case f.token != 0:
 		if f.lag > 0 { // otherwise the request waits for a publish
 			waited = since(f.askedAt)
@@ -40,11 +39,5 @@ func (c *Copier) stall(f *follower) *jsapi.Error {
 	if silent < stalledAfter && waited < starvedAfter {
 		return nil
 	}
-	return f.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; check its server and the link to it", f.config.Name, max(waited, silent)))
-}
-
-// Diverged reports whether a mirror has stopped because its origin was recreated.
-func (c *Copier) Diverged(group ident.Group) bool {
-	followers := c.followers[group]
-	return len(followers) == 1 && followers[0].err != nil && followers[0].err == followers[0].recreation
+	return f.role.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; check its server and the link to it", f.config.Name, max(waited, silent)))
 }
