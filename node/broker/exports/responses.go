@@ -17,7 +17,7 @@ import (
 )
 
 // ReplyPrefix begins the reply subjects that a service sees in place of those of clients in other accounts.
-const ReplyPrefix = "_R_."
+const ReplyPrefix = subs.ReturnPrefix
 
 const (
 	// ResponsesMax bounds the open responses of one import. Beyond it the oldest request loses its response.
@@ -176,6 +176,12 @@ func (in *inbox) lookup(subject []byte) *response {
 		return r
 	}
 	return nil
+}
+
+// Owns implements subs.ReturnPaths. A path that is open in another account may be reached through a leaf node that joins both accounts.
+func (in *inbox) Owns(to []byte) bool {
+	r := in.owner.pending[string(to)]
+	return r == nil || r.from == in.routes
 }
 
 // Reaches implements subs.Forwarder.

@@ -1,6 +1,7 @@
 package subs
 
 import (
+	"bytes"
 	"math"
 	"slices"
 
@@ -112,8 +113,17 @@ func (x *index) AnyOverlapping(pattern []byte, is func(*Sub) bool) bool {
 }
 
 // HasInterest reports whether any subscription matches the subject, here or at another server. It may err towards true for a subject that
-// very many patterns match in part.
+// very many patterns match in part. On a return path of this server, only the requester counts.
 func (x *index) HasInterest(to []byte) bool {
+	// Otherwise a subscriber to ">" would keep a pull request alive whose messages no longer reach the importer.
+	if bytes.HasPrefix(to, []byte(ReturnPrefix)) {
+		for _, s := range x.Internal(to) {
+			if paths, ok := s.Through.(ReturnPaths); ok && paths.Owns(to) {
+				return paths.Reaches(to)
+			}
+		}
+	}
+
 	result := x.lookup(to, quickMax)
 	return result == nil || len(result.Groups)+len(result.Peers) > 0 || slices.ContainsFunc(result.Plain, func(s *Sub) bool {
 		return s.Through == nil || s.Through.Reaches(to)

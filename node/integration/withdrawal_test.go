@@ -1,0 +1,44 @@
+package integration
+
+import (
+	"fmt"
+	"testing"
+
+	"weir/node/broker/exports"
+)
+
+func TestAWithdrawnPullEndsAlthoughTheExporterObservesEverything(t *testing.T) {
+	const importer, observer = 2, 3
+	shared := importing(nextW)
+	shared[0].Exports[0].Responses = exports.Streamed
+
+	for server := range 3 { // one of them leads the consumer
+		t.Run(fmt.Sprint("importer on n", server+1), func(t *testing.T) {
+			f := newFailoverOn(newClusterOf(t, 3, rightsConfig(t, "GUEST", nil, shared...)), `,"max_deliver":1`)
+			for _, r := range f.rigs {
+				r.open(observer, `"headers":true`)
+				r.send(observer, "SUB > 1\r\n")
+			}
+			home := f.rigs[server]
+			home.open(importer, `"user":"sender","headers":true`)
+			home.send(importer, "SUB inbox 1\r\n")
+			home.pub(importer, "far."+nextW, "inbox", "100")
+			f.store("before")
+			if got := home.read(importer); !ackSubjects.MatchString(got) {
+				t.Fatalf("before the withdrawal, the importer has got %q", got)
+			}
+
+			for _, r := range f.rigs {
+				r.node.Engine().SetAccounts(r.config.Accounts, nil)
+			}
+			f.store("a")
+			f.store("b")
+			f.run(2)
+			if got, waiting := home.read(importer), f.consumerInfo().NumWaiting; got != "" || waiting != 0 {
+				t.Errorf("the importer has got %q, and %d pull requests wait", got, waiting)
+			}
+			f.pull("5")
+			f.expectDeliveryCounts(1, 1)
+		})
+	}
+}
