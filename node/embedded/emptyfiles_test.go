@@ -23,6 +23,8 @@ func TestReloadOfAnEmptyFileDoesNotEndAuthentication(t *testing.T) {
 		"include":                 {main: include, more: users, rewritten: "more.conf", with: " \n", refused: true},
 		"no_auth_user":            {main: users + "no_auth_user: a", rewritten: "server.conf", refused: true},
 		"only a system user left": {main: system, more: "A { users: [{ user: a, password: p }] }", rewritten: "more.conf", refused: true},
+		"system_account":          {main: system, more: "A { users: [{ user: a, password: p }] }", rewritten: "server.conf", refused: true},
+		"included system_account": {main: include, more: users + "accounts { S {} }\nsystem_account: S", rewritten: "more.conf", refused: true},
 		"routes":                  {main: routes, more: "authorization { user: r, password: p }", rewritten: "more.conf", refused: true},
 		"comment":                 {main: users, rewritten: "server.conf", with: "# open\n"},
 		"empty before":            {main: users + include, rewritten: "server.conf", with: include},

@@ -36,11 +36,12 @@ func (p *process) reload() error {
 		p.log.Warn(w.Error())
 	}
 	keepResolved(next, p.settings)
-	difference, err := config.Compare(&was.Config, &next.Config)
-	if err != nil {
+	// This comes first, because an error of Compare asks for a restart, and a restart with the empty file would admit everybody.
+	if err := checkEmptyFiles(was, next); err != nil {
 		return err
 	}
-	if err := checkEmptyFiles(was, next); err != nil {
+	difference, err := config.Compare(&was.Config, &next.Config)
+	if err != nil {
 		return err
 	}
 	removed := removedAccounts(was, next)
