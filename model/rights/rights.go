@@ -6,6 +6,7 @@ package rights
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 
 	"weir/model/header"
@@ -48,6 +49,8 @@ type Need struct {
 	Right Right
 	// Subject is what the right must cover. It may alias the message.
 	Subject []byte
+	// Stream is the stream that the need was last checked for, and API the prefix of its domain. Rule names them if they are known.
+	Stream, API string
 	// MetElsewhere is set in an unmet need to pull, if the ack also leads to a consumer of the same name from which its sender may pull.
 	// The ack may then be routed, but not to the consumer in the sender's own account.
 	MetElsewhere bool
@@ -146,23 +149,31 @@ func (n *Need) Concerns(stream *jsapi.StreamConfig) bool {
 
 // Rule returns the rule that a sender without the right has broken, and the remedy. It is one line.
 func (n *Need) Rule() string {
-	const remedy = "; grant that by permissions and imports, or "
-	quoted := strconv.Quote(string(n.Subject[:min(len(n.Subject), 128)]))
-	var required string
-	switch {
-	case n.Right == Pull:
-		return n.Cause + " needs the right to publish to the consumer's CONSUMER.MSG.NEXT subject" + remedy + "send +ACK"
-	case n.Right == Write:
-		required = "publish to " + quoted
-	case n.Right == Read:
-		required = "read " + quoted
-	case string(n.Subject) == Everything:
-		required = "purge the stream or to publish to all its subjects"
+	const grantAffected = "; give the sender a permission or an import for that subject"
+	const orOmit = ", or leave the header field out"
+	needs, affected := n.Cause+" needs the right to ", quote(string(n.Subject))
+	switch n.Right {
+	case Pull:
+		ack, _ := jsapi.ParseAckReply(string(n.Subject))
+		return needs + "pull from the consumer" + n.grant("CONSUMER.MSG.NEXT."+ack.Stream+"."+ack.Consumer) + ", or send +ACK"
+	case Write:
+		return needs + "publish to " + affected + grantAffected + orOmit
+	case Read:
+		return needs + "read " + affected + grantAffected + orOmit
 	default:
-		required = "purge the stream or to publish to all of " + quoted
+		if string(n.Subject) != Everything {
+			return needs + "purge the stream or to publish to all of " + affected + grantAffected + orOmit
+		}
+		return needs + "purge the stream or to publish to all its subjects" + n.grant("STREAM.PURGE."+cmp.Or(n.Stream, "*")) + orOmit
 	}
-	return n.Cause + " needs the right to " + required + remedy + "leave the header field out"
 }
+
+// grant returns the advice to allow a call of the JetStream API.
+func (n *Need) grant(call string) string {
+	return "; let the sender publish to " + quote(cmp.Or(n.API, "$JS.API.")+call)
+}
+
+func quote(s string) string { return strconv.Quote(s[:min(len(s), 128)]) }
 
 // WithoutNeeds returns a header without the fields that can need a right from a stream.
 func WithoutNeeds(hdr []byte) []byte {

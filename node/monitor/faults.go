@@ -26,7 +26,8 @@ const catalogRemedy = "Start a majority of the servers with their data directori
 	"Until a majority of the servers runs, none can be removed or replaced. If their data is permanently lost, see weir help lost-majority."
 
 // ExhaustedAdvice is what to do if files cannot be opened. The server then waits as it does on a full disk, but freeing space would not help.
-const ExhaustedAdvice = "raise the limit on open files (ulimit -n) or free some memory, and the server resumes automatically"
+const ExhaustedAdvice = "raise the limit on open files (on Linux: prlimit --pid PID --nofile=N) or free some memory, " +
+	"and the server resumes automatically"
 
 // runbooks names the page of the manual that has the steps to recover from a kind of problem.
 var runbooks = map[ProblemKind]string{

@@ -235,8 +235,9 @@ func (r *reach) mayPullElsewhere(pull string) bool {
 	return slices.ContainsFunc(renamed, covers)
 }
 
-// meets reports whether the sender has the right that a header field needs in a stream.
+// meets reports whether the sender has the right that a header field needs in a stream. It notes the stream in n, for the refusal.
 func (r *reach) meets(n *rights.Need, t *target) bool {
+	n.Stream, n.API = t.name, t.api
 	switch {
 	case n.Right == rights.Read:
 		return r.mayRead(t, n.Subject)

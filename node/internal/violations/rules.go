@@ -15,8 +15,9 @@ const (
 		"to the subject in it; let the publisher use another name for its field"
 	LoginIsSecret Rule = "a login that is not encrypted reaches no stream and passes no stream export, because it shows credentials; " +
 		"set xkey for the authorization callout, or narrow the subjects of the stream or export"
-	FieldsExceedImport Rule = "a stream stores an imported message without its rollup or schedule if that reaches beyond the subjects which " +
-		"its publisher can write; capture the import in a stream of its own, or let the publisher leave these header fields out"
+	FieldsExceedImport Rule = "the rollup or schedule of an imported message would affect subjects that its publisher may not use, " +
+		"so the stream gets the message without those header fields; capture the import in a stream of its own, " +
+		"or let the publisher leave these header fields out"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
 )
 

@@ -39,10 +39,14 @@ func (d *diagnosis) checkStorage(g *Group) {
 	}
 
 	if since, full := d.refuses(g.ServerRoom, g.Refusals.Server); full {
+		remedy := "Raise " + serverOption + ", move streams to other servers, " + makeRoom
+		if g.Entry.Config.Storage != jsapi.MemoryStorage {
+			remedy += " If max_file_store is not set and you have freed disk space, restart the server, which computes the default again."
+		}
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemServerFull, Server: d.env.Self().Server.Name, Item: storage, Since: since,
 			What:   fmt.Sprintf("the server is full: its streams have reached %s (%d bytes), so it refuses publishes", serverOption, g.ServerRoom.Limit),
-			Remedy: "Raise " + serverOption + ", move streams to other servers, " + makeRoom, Command: "nats server report jetstream",
+			Remedy: remedy, Command: "nats server report jetstream",
 		})
 	}
 	if since, full := d.refuses(g.AccountRoom, g.Refusals.Account); full {

@@ -25,7 +25,8 @@ const (
 var refusalProblems = [refusalCount]monitor.Problem{
 	NotAccepted: {
 		Kind: monitor.ProblemConnectionsFull, Item: "open files", What: "clients are refused because the server cannot accept their connections",
-		Remedy:  "Raise the limit of open files (ulimit -n) and restart, or find the application that leaks connections.",
+		Remedy: "Raise the limit of open files (ulimit -n) and restart, or find the application that leaks connections. " +
+			"On Linux, prlimit --pid PID --nofile=N raises the limit of the running server.",
 		Command: "nats server report connections",
 	},
 	CertificateRejected: {
