@@ -38,3 +38,42 @@ func TestRewriteThatCannotFitLeavesTheFreeSpaceAlone(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestWholeRewriteNeedsRoomOnlyForTheNewState(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s := newStore(fs, "c")
+	large := []Section{filled(1, 8<<20)}
+	must(t, s.Write(Update{Index: 1, Put: large}))
+
+	fs.SetCapacity(fs.Used() + fs.Used()/2)
+	writes := 0
+	fs.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpWrite {
+			writes++
+		}
+	})
+	if err := s.Write(Update{Index: 2, Put: large, Whole: true, Rewrite: true}); !errors.Is(err, vfs.ErrNoSpace) || writes > 0 {
+		t.Errorf("a state that cannot fit: %v after %d writes", err, writes)
+	}
+
+	// The checkpoint after a purge is the one that frees space.
+	must(t, s.Write(Update{Index: 3, Put: []Section{filled(1, 100)}, Whole: true, Rewrite: true}))
+}
+
+func TestRewriteRemovesTheOldFileDurably(t *testing.T) {
+	for _, whole := range []bool{false, true} {
+		fs := memfs.New(memfs.Options{})
+		s := newStore(fs, "c")
+		must(t, s.Write(Update{Index: 1, Put: []Section{{ID: 1, Data: []byte("erased")}}}))
+
+		removed, synced := false, false
+		fs.OnOp(func(op memfs.Op) {
+			removed = removed || op.Kind == memfs.OpRemove
+			synced = synced || removed && op.Kind == memfs.OpSyncDir
+		})
+		must(t, s.Write(Update{Index: 2, Put: []Section{filled(1, 100)}, Whole: whole, Rewrite: true}))
+		if !synced {
+			t.Errorf("whole: %t: a power loss can bring the old file back", whole)
+		}
+	}
+}

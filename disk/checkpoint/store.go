@@ -109,7 +109,7 @@ func list(fs vfs.FS, dir string) ([]uint64, error) {
 // usable, and the next update must include this one's changes. A whole state works like Replace.
 func (s *Store) Write(u Update) error {
 	if u.Whole {
-		return s.Replace(u.replacement())
+		return s.writeWhole(&u)
 	}
 	if !s.loaded {
 		if _, err := s.Load(); err != nil {
@@ -131,11 +131,8 @@ func (s *Store) write(u *Update) error {
 	if err := s.syncAndPrune(); err != nil {
 		return err
 	}
-	if u.Rewrite || s.failed {
-		// The owner keeps asking, and each attempt would fill the disk for all other groups.
-		if free, err := s.fs.Free(); err == nil && free < s.live {
-			return fmt.Errorf("copy the %d bytes of checkpoint %d: %w", s.live, s.generation, vfs.ErrNoSpace)
-		}
+	if err := s.checkRoomToRewrite(u, s.live); err != nil {
+		return err
 	}
 	if u.Rewrite || s.failed || s.generation == 0 || s.key.Old() || s.mostlyGarbage(u) {
 		return s.rewrite(u)
@@ -161,6 +158,18 @@ func (s *Store) write(u *Update) error {
 	}
 	s.accept(c, w.bufAt, w.changes, nil)
 	s.buf = w.buf
+	return nil
+}
+
+// checkRoomToRewrite fails if an erasure or a failed device requires a new file, and the disk lacks that many bytes for it. The owner keeps
+// asking, and each attempt would fill the disk for all other groups.
+func (s *Store) checkRoomToRewrite(u *Update, bytes int64) error {
+	if !u.Rewrite && !s.failed {
+		return nil
+	}
+	if free, err := s.fs.Free(); err == nil && free < bytes {
+		return fmt.Errorf("copy the %d bytes of checkpoint %d: %w", bytes, s.generation, vfs.ErrNoSpace)
+	}
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/node/storage"
 )
 
 // newRigAtRest returns a rig with a stream S whose message is on disk but not in memory.
@@ -154,5 +155,49 @@ func TestFailedFullCheckpointIsRetriedInFull(t *testing.T) {
 	r.send(2, "SUB in.> 1\r\n")
 	if got := r.get(2, "S", "1"); !strings.Contains(got, strings.Repeat("x", 10<<10)) {
 		t.Errorf("direct get after a restart: %.200q", got)
+	}
+}
+
+// A full checkpoint needs a new file, and only a checkpoint removes the blocks of purged messages.
+func TestPurgeFreesAFullDiskWhileAFullCheckpointFails(t *testing.T) {
+	r := newRigAtRest(t)
+	r.storage = storage.Options{ReserveBytes: 128 << 10, LogReserveBytes: 256 << 10}
+	r.restart()
+	r.open(1, `"headers":true`)
+	for range 100 {
+		r.pub(1, "s", "", strings.Repeat("y", 10<<10))
+	}
+	for range 3 {
+		r.sleep(10e9)
+	}
+	if err := r.disk.Damage(r.disk.Files("data/groups/10/checkpoint")[0], memfs.RotNoise, 64); err != nil {
+		t.Fatal(err)
+	}
+	r.disk.SetCapacity(r.disk.Used())
+
+	attempts := 0
+	r.submitted = func(ops []event.Op) {
+		for _, op := range ops {
+			if op.Kind == event.Save && op.Save.Update.Whole {
+				attempts++
+			}
+		}
+	}
+	for seconds := 0; attempts < 2 && seconds < 300; seconds++ {
+		r.sleep(1e9)
+		r.disk.SetCapacity(r.disk.Used()) // another program takes what the log gives back
+	}
+	if attempts < 2 {
+		t.Fatalf("%d full checkpoints, want a failed one and its retry", attempts)
+	}
+
+	r.pub(1, "$JS.API.STREAM.PURGE.S", "in.x", "")
+	for range 3 {
+		r.sleep(10e9)
+	}
+	for _, name := range r.disk.Files("data/groups/10") {
+		if strings.HasSuffix(name, ".blk") {
+			t.Errorf("%s is left after the purge", name)
+		}
 	}
 }
