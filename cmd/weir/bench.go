@@ -29,12 +29,8 @@ type benchFlags struct {
 	bench.Options
 }
 
-// rounds and clusterRounds are how often each work is measured: on a cluster more often, as rounds differ in whether the client is
-// at the leader or at a follower, and rows of single messages vary by a fifth with how the machine places the processes.
-const (
-	rounds        = 3
-	clusterRounds = 5
-)
+// rounds is how often each work is measured by default. Single rounds vary by a fifth with how the machine places the processes.
+const rounds = 7
 
 func benchCommand() *cobra.Command { return new(benchFlags).command() }
 
@@ -44,8 +40,9 @@ func (f *benchFlags) command() *cobra.Command {
 		Short: "Benchmark Weir against nats-server",
 		Long: "Starts this server and the reference server (nats-server, built from its Go module) in turn on fresh\n" +
 			"directories, drives both with the same client code, and prints a table with ratios. A ratio above 1\n" +
-			"means that this server is the better one. The figures are medians of several alternating rounds,\n" +
-			"followed by the lowest and the highest round. Long workloads get one round unless --rounds is given.\n" +
+			"means that this server is the better one. After a round that is discarded, each round measures all\n" +
+			"servers in random order, and yields its own ratios. The table has the medians of the rounds, followed\n" +
+			"by the lowest and the highest round. Long workloads get one round unless --rounds is given.\n" +
 			"\"always\" is the reference server with sync_interval: always, and \"lazy\" is Weir with the sync_interval\n" +
 			"that the reference server has by default: both pairs give equal guarantees.\n\n" +
 			"Workloads:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorkloads with --replicas 3, on three servers:\n  " +
@@ -57,14 +54,14 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().IntVar(&f.Port, "port", 0, "first port to use (default: any free ones)")
 	c.Flags().IntVar(&f.Streams, "streams", 2_000, "streams of the row about many streams")
 	c.Flags().IntVar(&f.Missed, "missed", 1_000_000, "messages that the follower of the catch-up row misses")
-	c.Flags().StringVar(&f.peer, "peer", "reference", "server to compare with: reference, none, or the path of a nats-server")
+	c.Flags().StringVar(&f.peer, "peer", "reference", "server to compare with: reference, none, or the path of a nats-server or of another Weir")
 	c.Flags().StringVar(&f.json, "json", "", "also write the rows to this file as a JSON array")
 	c.Flags().StringVar(&f.binary, "weir", "", "measure this binary of Weir (default: the one that runs)")
 	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each fsync of all servers, as on a cloud volume: 2ms, for example (Linux only)")
 	c.Flags().BoolVar(&f.TLS, "tls", false, "use TLS for clients and routes; leaves out memory-limit and the workloads of MQTT")
-	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds for each workload and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
+	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds for each workload and server (default: %d)", rounds))
 	c.Flags().BoolVar(&f.DefaultsOnly, "defaults-only", false, "leave out the columns \"always\" and \"lazy\", which take most of the time")
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
@@ -94,12 +91,7 @@ func (f *benchFlags) run() error {
 		return fmt.Errorf("--replicas %d is not supported: it is 1 or %d", f.Replicas, bench.ReplicasOfClusters)
 	}
 	f.RepeatLong = f.Rounds != 0
-	if f.Rounds == 0 {
-		f.Rounds = rounds
-		if f.Replicas > 1 {
-			f.Rounds = clusterRounds
-		}
-	}
+	f.Rounds = cmp.Or(f.Rounds, rounds)
 	if f.quick {
 		f.Rounds, f.Span, f.Stored, f.Streams, f.Missed = 1, f.Span/4, f.Stored/10, f.Streams/10, f.Missed/10
 	}

@@ -36,7 +36,7 @@ const (
 	storedPerFetch = 1000
 )
 
-var applicationPayload = make([]byte, 256)
+var applicationPayload = randomBytes(256)
 
 // repeat times one client that does the same again and again.
 func (t *trial) repeat(do func() error) (sample, error) {
@@ -80,7 +80,7 @@ func (t *trial) storeObject(size int) (get func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := store.PutBytes(t.ctx, objectName, make([]byte, size)); err != nil {
+	if _, err := store.PutBytes(t.ctx, objectName, randomBytes(size)); err != nil {
 		return nil, err
 	}
 

@@ -47,7 +47,7 @@ func bareLoop(dir string, span time.Duration, fill int) (float64, error) {
 		return 0, err
 	}
 	defer f.Close()
-	record := make([]byte, bareRecord)
+	record := randomBytes(bareRecord)
 	n, begin := 0, time.Now()
 	for ; n == 0 || time.Since(begin) < span; n++ {
 		offset := int64(n) * int64(bareRecord)

@@ -3,8 +3,8 @@
 // Package bench measures Weir beside the reference server.
 //
 // It promises that both servers are driven by the same client code in the same run, each on a fresh directory and alone
-// on the machine while it is measured, that the rounds of the servers alternate, and that the figure of a row is the
-// median of its rounds. It judges nothing: the table shows the medians, the spread of the rounds, and ratios.
+// on the machine while it is measured, and that each round measures all servers, in random order. It judges nothing: the
+// table shows the median and the spread of the rounds, both for each server and for the ratios within a round.
 package bench
 
 import (
@@ -22,7 +22,7 @@ import (
 
 // Options says what to measure and how long.
 type Options struct {
-	// Binary is the Weir executable. It is started as `Binary serve -c FILE`.
+	// Binary is the Weir executable. It is started as `Binary -c FILE`, like the reference server.
 	Binary string
 	// Fleet is a command that calls RunFleet with the one argument that is appended to it. The works with a fleet need it.
 	Fleet []string
@@ -42,7 +42,7 @@ type Options struct {
 	TLS bool
 	// Only limits the run to the works of these names. Empty means all.
 	Only []string
-	// Rounds is how often each work is measured on each server.
+	// Rounds is how often each work is measured on each server. Several rounds are preceded by one more, which is discarded.
 	Rounds int
 	// RepeatLong gives the long works as many rounds as the others, instead of one.
 	RepeatLong bool
@@ -62,7 +62,7 @@ type Options struct {
 	Watch func([]*testbed.Server) (end func())
 }
 
-// Row is one line of the table: the medians of a work, in its unit, and the ratios, which are above 1 when Weir is the
+// Row is one line of the table: the medians of a work, in its unit, and their ratios, which are above 1 when Weir is the
 // better one. A figure that was not measured is nil.
 type Row struct {
 	Work         string   `json:"work"`
@@ -93,6 +93,11 @@ type Row struct {
 	PeerDefaultSpread *Spread `json:"peer_default_spread,omitempty"`
 	PeerAlwaysSpread  *Spread `json:"peer_always_spread,omitempty"`
 	WeirLazySpread    *Spread `json:"weir_lazy_spread,omitempty"`
+	// These compare the same servers as the ratios of the same name, but round by round. The table shows them.
+	PairedDefault   *Paired `json:"paired_default,omitempty"`
+	PairedAlways    *Paired `json:"paired_always,omitempty"`
+	PairedLazy      *Paired `json:"paired_lazy,omitempty"`
+	PairedMosquitto *Paired `json:"paired_mosquitto,omitempty"`
 }
 
 // Spread is the lowest and the highest figure among the rounds of a work.
@@ -184,60 +189,6 @@ type run struct {
 	certificate *certificate // nil without Options.TLS
 }
 
-// sampler measures a work once on a fresh server, and gives up after limit.
-type sampler func(w work, server *contender, round int, limit time.Duration) (sample, error)
-
-// measure runs all rounds of a work and returns its rows.
-func (r *run) measure(w work, take sampler) ([]Row, error) {
-	rounds := r.Rounds
-	if w.once && !r.RepeatLong {
-		rounds = 1
-	}
-	servers := r.servers
-	if !w.always || r.DefaultsOnly {
-		servers[alwaysColumn] = nil
-	}
-	if w.unsynced || r.DefaultsOnly {
-		servers[lazyColumn] = nil
-	}
-	if !w.mqtt || r.Replicas > 1 { // Mosquitto has no clusters
-		servers[mosquittoColumn] = nil
-	}
-	var samples [columnCount][]sample
-	limit := sampleMax
-	for round := range rounds {
-		for i := range columnCount {
-			column := (i + round) % columnCount
-			server := servers[column]
-			if server == nil {
-				continue
-			}
-			fmt.Fprintf(r.Progress, "%-24s round %d of %d, %s: ", w.name, round+1, rounds, server.name)
-			began, ticks := time.Now(), readProcessorTicks()
-			s, err := take(w, server, round, limit)
-			switch {
-			case err == nil:
-				fmt.Fprintln(r.Progress, s.text()+stealNote(ticks, readProcessorTicks()))
-				samples[column] = append(samples[column], s)
-			case column == weirColumn || column == lazyColumn || r.ctx.Err() != nil:
-				fmt.Fprintln(r.Progress, "failed")
-				return nil, fmt.Errorf("%s: %w", server.name, err)
-			default:
-				fmt.Fprintf(r.Progress, "failed, and is left out of this work: %v\n", err)
-				servers[column] = nil
-				samples[column] = nil
-				if column == defaultColumn {
-					servers[alwaysColumn] = nil // it would hang as well
-				}
-			}
-			if round == 0 && column == weirColumn && !w.slowPeer {
-				limit = max(patienceMin, patienceFactor*time.Since(began))
-			}
-		}
-	}
-	return rowsOf(w, samples), nil
-}
-
 // sample is the sampler of real servers.
 func (r *run) sample(w work, server *contender, round int, limit time.Duration) (s sample, err error) {
 	r.count++
@@ -277,6 +228,7 @@ type figure struct {
 	busiest float64 // the share of lock of the busiest server
 	syncs   float64 // of Weir's log per operation, if counted is set
 	counted bool
+	written float64 // bytes that all servers wrote to storage per operation
 }
 
 // quantity picks a number from a figure, and reports whether it was measured.
@@ -323,6 +275,10 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.RatioLazy = ratio(row.WeirLazy, row.PeerDefault, more)
 		row.Mosquitto = median(samples[mosquittoColumn], i, valueOf)
 		row.RatioMosquitto = ratio(row.Weir, row.Mosquitto, more)
+		row.PairedDefault = paired(samples[weirColumn], samples[defaultColumn], i, more)
+		row.PairedAlways = paired(samples[weirColumn], samples[alwaysColumn], i, more)
+		row.PairedLazy = paired(samples[lazyColumn], samples[defaultColumn], i, more)
+		row.PairedMosquitto = paired(samples[weirColumn], samples[mosquittoColumn], i, more)
 		rows = append(rows, row)
 	}
 	if w.worst {

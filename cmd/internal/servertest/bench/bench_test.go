@@ -106,18 +106,18 @@ func TestMediansHaveTheirSpread(t *testing.T) {
 	}
 }
 
-func TestServersTakeTurns(t *testing.T) {
+func TestEachRoundMeasuresTheServersOfTheWork(t *testing.T) {
 	for _, c := range []struct {
 		options Options
 		work    work
-		want    string
+		want    string // the servers of each round, sorted; the discarded round counts towards the first
 	}{
-		{Options{}, work{always: true}, "wlda ldaw dawl"},
-		{Options{DefaultsOnly: true}, work{always: true}, "wd dw dw"},
-		{Options{}, work{once: true}, "wld"},
-		{Options{RepeatLong: true}, work{once: true}, "wld ldw dwl"},
-		{Options{Replicas: 1}, work{once: true, mqtt: true}, "wldm"},
-		{Options{Replicas: 3}, work{once: true, mqtt: true}, "wld"},
+		{Options{}, work{always: true}, "aaddllww adlw adlw"},
+		{Options{DefaultsOnly: true}, work{always: true}, "ddww dw dw"},
+		{Options{}, work{once: true}, "dlw"},
+		{Options{RepeatLong: true}, work{once: true}, "ddllww dlw dlw"},
+		{Options{Replicas: 1}, work{once: true, mqtt: true}, "dlmw"},
+		{Options{Replicas: 3}, work{once: true, mqtt: true}, "dlw"},
 	} {
 		r := &run{Options: c.options, ctx: context.Background()}
 		r.Rounds, r.Progress = 3, io.Discard
@@ -127,11 +127,11 @@ func TestServersTakeTurns(t *testing.T) {
 
 		rounds := make([]string, r.Rounds)
 		_, err := r.measure(c.work, func(_ work, server *contender, round int, _ time.Duration) (sample, error) {
-			rounds[round] += server.name
+			rounds[round] = string(slices.Sorted(slices.Values([]byte(rounds[round] + server.name))))
 			return sample{{}}, nil
 		})
 		if got := strings.TrimSpace(strings.Join(rounds, " ")); err != nil || got != c.want {
-			t.Errorf("%+v: the order is %q, want %q: %v", c.options, got, c.want, err)
+			t.Errorf("%+v: the rounds are %q, want %q: %v", c.options, got, c.want, err)
 		}
 	}
 }
@@ -266,7 +266,7 @@ func TestSlowReferenceGetsAsLongAsWeir(t *testing.T) {
 		return sample{{unit: "ms", value: 1}}, nil
 	})
 
-	if want := slices.Repeat([]time.Duration{sampleMax}, 4); err != nil || !slices.Equal(limits, want) {
+	if want := slices.Repeat([]time.Duration{sampleMax}, 6); err != nil || !slices.Equal(limits, want) {
 		t.Errorf("the rounds may take %v, want %v; error: %v", limits, want, err)
 	}
 }

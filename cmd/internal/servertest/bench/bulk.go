@@ -35,7 +35,7 @@ func (size backlogOf) drive(t *trial) (sample, error) {
 		return nil, err
 	}
 	count := t.bulkCount(int(size))
-	if err := publishCopies(js, count, make([]byte, size)); err != nil {
+	if err := publishCopies(js, count, randomBytes(int(size))); err != nil {
 		return nil, err
 	}
 
@@ -70,7 +70,7 @@ func driveMirror(t *trial) (sample, error) {
 	count := t.bulkCount(mirroredBytes)
 	var lag time.Duration
 	s, err := t.once(t.work, func() (int, error) {
-		if err := publishCopies(js, count, make([]byte, mirroredBytes)); err != nil {
+		if err := publishCopies(js, count, randomBytes(mirroredBytes)); err != nil {
 			return 0, err
 		}
 		published := time.Now()

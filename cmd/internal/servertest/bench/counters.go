@@ -24,15 +24,17 @@ func (c *counters) lockSince(before *counters) (sum, busiest float64) {
 	return sum, busiest
 }
 
-// counters returns zeros for other servers than Weir with its defaults.
+// counters returns zeros for a server without Weir's metrics. Answering costs a server time and memory, and any column may hold a
+// Weir, so the servers of all columns are asked.
 func (t *trial) counters() (sum counters, err error) {
-	if t.server != t.servers[weirColumn] {
+	if t.server.mosquitto { // it has no monitoring port
 		return sum, nil
 	}
 
 	for i, n := range t.nodes {
 		text, err := n.Read(t.ctx, "/metrics?jsz=accounts")
-		if err != nil {
+		// nats-server has no such page, and only the counters of the first column are reported.
+		if err != nil && t.server == t.servers[weirColumn] {
 			return sum, fmt.Errorf("read the metrics of %s: %w", n.Name, err)
 		}
 		sum.logSyncs += seriesValue(string(text), "weir_log_sync_seconds_count{")

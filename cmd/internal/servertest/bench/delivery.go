@@ -82,7 +82,7 @@ func publishSteadily(js jetstream.JetStream, began time.Time, count int) error {
 func sendSteadily(began time.Time, count int, send func(message []byte) error) error {
 	for n := range count {
 		time.Sleep(time.Until(began.Add(time.Duration(n) * deliveryEvery)))
-		message := make([]byte, payloadSize)
+		message := slices.Clone(payload)
 		binary.BigEndian.PutUint64(message, uint64(time.Since(began)))
 		if err := send(message); err != nil {
 			return err

@@ -55,7 +55,7 @@ func (t *trial) diskAtRest(row string, spans int) figure {
 
 // publishBytes publishes messages of a kilobyte until they have so many bytes, and waits for all acknowledgements.
 func publishBytes(js jetstream.JetStream, to string, bytes int) error {
-	w := &window{js: js, payload: make([]byte, kilobyte)}
+	w := &window{js: js, payload: randomBytes(kilobyte)}
 	for range bytes / kilobyte {
 		if err := w.publish(to); err != nil {
 			return err

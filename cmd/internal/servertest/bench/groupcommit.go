@@ -33,6 +33,10 @@ var groupCommitWorks = []work{
 		drive: syncPublish{publishers: clients, connections: clients, streams: 1, bytes: large4K.bytes}.drive, always: true,
 	},
 	{
+		name: "publish-sync-16-64k", about: "synchronous publish of 65536 B, 16 clients",
+		drive: syncPublish{publishers: clients, connections: clients, streams: 1, bytes: large64K.bytes}.drive, always: true,
+	},
+	{
 		name: "publish-sync-256", about: "synchronous publish, 256 clients",
 		drive: syncPublish{publishers: 256, connections: 256, streams: 1, bytes: payloadSize}.drive, always: true,
 	},
@@ -69,7 +73,7 @@ func (p syncPublish) drive(t *trial) (sample, error) {
 		return nil, err
 	}
 
-	message := make([]byte, p.bytes)
+	message := randomBytes(p.bytes)
 	return t.together(t.work, p.publishers, func(publisher int) error {
 		_, err := connections[publisher%p.connections].Publish(t.ctx, names[publisher%p.streams], message)
 		return err

@@ -27,7 +27,6 @@ const (
 type contender struct {
 	name   string
 	binary string
-	args   []string
 	extra  string // lines of its jetstream block
 	// mosquitto is set for that broker, which speaks only MQTT.
 	mosquitto bool
@@ -36,8 +35,8 @@ type contender struct {
 }
 
 func contenders(ctx context.Context, o Options) (servers [columnCount]*contender, err error) {
-	servers[weirColumn] = &contender{name: "weir", binary: o.Binary, args: []string{"serve"}, profile: o.Profile}
-	servers[lazyColumn] = &contender{name: "weir, sync every 2m", binary: o.Binary, args: []string{"serve"}, extra: "sync_interval: 2m"}
+	servers[weirColumn] = &contender{name: "weir", binary: o.Binary, profile: o.Profile}
+	servers[lazyColumn] = &contender{name: "weir, sync every 2m", binary: o.Binary, extra: "sync_interval: 2m"}
 	if !o.Peer {
 		return servers, nil
 	}

@@ -89,7 +89,7 @@ func (p spreadPublish) drive(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	windows, err := t.windows(p.clients, inFlight, make([]byte, p.bytes))
+	windows, err := t.windows(p.clients, inFlight, randomBytes(p.bytes))
 	if err != nil {
 		return nil, err
 	}

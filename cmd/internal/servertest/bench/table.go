@@ -23,13 +23,13 @@ func WriteTable(out io.Writer, rows []Row) error {
 			notes += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
 		}
 		if row.Mosquitto != nil {
-			notes += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), times(row.RatioMosquitto))
+			notes += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), ratioText(row.PairedMosquitto, row.RatioMosquitto))
 		}
 		cells := []string{
 			row.Work, row.Unit, withSpread(row.Weir, row.WeirSpread),
-			withSpread(row.PeerDefault, row.PeerDefaultSpread), times(row.RatioDefault),
-			withSpread(row.PeerAlways, row.PeerAlwaysSpread), times(row.RatioAlways),
-			withSpread(row.WeirLazy, row.WeirLazySpread), times(row.RatioLazy),
+			withSpread(row.PeerDefault, row.PeerDefaultSpread), ratioText(row.PairedDefault, row.RatioDefault),
+			withSpread(row.PeerAlways, row.PeerAlwaysSpread), ratioText(row.PairedAlways, row.RatioAlways),
+			withSpread(row.WeirLazy, row.WeirLazySpread), ratioText(row.PairedLazy, row.RatioLazy),
 			times(row.WeirCPU), times(row.PeerCPU), fraction(row.WeirSyncs), times(row.WeirLock), notes,
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t"))
@@ -42,6 +42,14 @@ func withSpread(median *float64, s *Spread) string {
 		return number(median)
 	}
 	return fmt.Sprintf("%s (%s-%s)", number(median), format(s.Min), format(s.Max))
+}
+
+// ratioText prints the ratios of the rounds, or the plain ratio for a row that does not have several pairs.
+func ratioText(p *Paired, plain *float64) string {
+	if p == nil || p.Rounds < 2 {
+		return times(plain)
+	}
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", p.Median, p.Min, p.Max)
 }
 
 func number(v *float64) string {

@@ -168,9 +168,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks, mqttWorks)
+		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks)
 	}
-	return slices.Concat(clusterWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, fleetWorks)
+	return slices.Concat(clusterWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
