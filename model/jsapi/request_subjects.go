@@ -51,6 +51,14 @@ func IsAck(subject []byte) bool { return hasPrefix(subject, ackPrefix) }
 // IsFlowControl reports whether a subject is one on which a client answers a flow control request.
 func IsFlowControl(subject []byte) bool { return hasPrefix(subject, "$JS.FC.") && !isRequest(subject) }
 
+// ListEndSuffix ends the reply subject of the flow control request that follows a list of nats.js. The consumer soon goes on without an answer.
+const ListEndSuffix = "-end"
+
+// AnswersListEnd reports whether a subject is one on which a client answers such a request.
+func AnswersListEnd(subject []byte) bool {
+	return IsFlowControl(subject) && bytes.HasSuffix(subject, []byte(ListEndSuffix))
+}
+
 func hasPrefix(subject []byte, prefix string) bool {
 	return len(subject) >= len(prefix) && string(subject[:len(prefix)]) == prefix
 }
