@@ -101,3 +101,41 @@ func TestGetDoesNotWaitBehindReplays(t *testing.T) {
 		t.Errorf("the replays have got %d messages, want %d", got, replays*each)
 	}
 }
+
+// The disk serves a consumer's reads by sequence, but its redeliveries leave in the order in which they fell due.
+func TestColdRedeliveriesKeepTheirOrder(t *testing.T) {
+	const messages = 8
+	r := coldRig(t, 1000, 1)
+	r.mustAPI("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
+	pull := func() (acks, seqs []string) {
+		r.pub(2, "$JS.API.CONSUMER.MSG.NEXT.S.C", "to", fmt.Sprint(messages))
+		for _, word := range strings.Fields(r.read(2)) {
+			if strings.HasPrefix(word, "$JS.ACK.") {
+				tokens := strings.Split(word, ".")
+				acks, seqs = append(acks, word), append(seqs, tokens[len(tokens)-4])
+			}
+		}
+		return acks, seqs
+	}
+	acks, want := pull()
+	slices.Reverse(acks)
+	slices.Reverse(want)
+	for _, ack := range acks {
+		r.pub(2, ack, "", "-NAK")
+	}
+
+	var read []uint64
+	r.submitted = func(ops []event.Op) {
+		for i := range ops {
+			if ops[i].Kind == event.Fetch {
+				read = append(read, ops[i].Loc.Seq)
+			}
+		}
+	}
+	if _, got := pull(); !slices.Equal(got, want) {
+		t.Errorf("the redeliveries are %v, want %v", got, want)
+	}
+	if len(read) != messages || slices.Index(read, 1) > slices.Index(read, 2) {
+		t.Errorf("the disk has read %v, want %d messages, and message 1 before message 2", read, messages)
+	}
+}
