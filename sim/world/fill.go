@@ -17,6 +17,15 @@ func (w *World) FillDisks(rival int64) {
 	}
 }
 
+// fitRestoredFiles keeps a filled disk from holding more than its capacity after a crash. The crash can restore files whose removal was
+// not synced, and whose space the other writer has taken. No file system gives the same space to both, so the other writer loses it, and
+// the disk is exactly full.
+func (m *machine) fitRestoredFiles() {
+	if m.filled && m.Disk.Used() > m.Disk.Capacity() {
+		m.Disk.SetCapacity(m.Disk.Used())
+	}
+}
+
 // EmptyDisks ends FillDisks.
 func (w *World) EmptyDisks() {
 	for _, m := range w.machines {
