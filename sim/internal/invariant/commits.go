@@ -2,10 +2,12 @@ package invariant
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"weir/model/command"
 	"weir/model/fields"
+	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/model/stream"
 	"weir/node/replica"
@@ -29,6 +31,8 @@ type Commits struct {
 	// lastSeqs has the highest sequence that each stream has had. copied has, by origin, the highest position that each copy has had.
 	lastSeqs map[string]uint64
 	copied   map[string]map[copyName]uint64
+	// sources has the sources that each stream had when its positions were last recorded.
+	sources map[string][]*jsapi.StreamSource
 	// passedBelow has, for deleted feeds, the sequence below which they owed nothing.
 	passedBelow map[feedName]uint64
 	// formerFilters has the filters that feeds had before an update or a deletion, by origin and consumer.
@@ -54,7 +58,7 @@ const unlogged command.Kind = 0
 func NewCommits(now func() int64) *Commits {
 	return &Commits{
 		now: now, latest: map[change]uint64{}, lastSeqs: map[string]uint64{}, copied: map[string]map[copyName]uint64{},
-		passedBelow: map[feedName]uint64{}, formerFilters: map[[2]string][][]string{},
+		sources: map[string][]*jsapi.StreamSource{}, passedBelow: map[feedName]uint64{}, formerFilters: map[[2]string][][]string{},
 	}
 }
 
@@ -144,9 +148,12 @@ func (c *Commits) notePositions(s *stream.Machine) {
 	if origin := s.Config().Mirror; origin != nil {
 		c.noteCopied(s.Name(), origin, max(s.Copied().Through, s.LastSeq()))
 	}
-	for _, origin := range s.Config().Sources {
+
+	// One entry can copy messages of a source and then remove that source, or change its filter. The stream keeps the position.
+	for _, origin := range slices.Concat(c.sources[s.Name()], s.Config().Sources) {
 		c.noteCopied(s.Name(), origin, s.Sourced(origin.IndexName()).Through)
 	}
+	c.sources[s.Name()] = s.Config().Sources
 }
 
 // noteRecovered records the positions of the streams of a server that has just started.
