@@ -14,6 +14,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/fields"
+	"weir/spec/ident"
 )
 
 // EntryReference is the wal.Entry.Type of a normal entry whose payloads are in a draft. Its data consists of uvarints and
@@ -101,7 +102,7 @@ func ResolveReferences(fsys vfs.FS, dir string, log *wal.Group, checkpoint uint6
 		if e.Type, e.Data = 0, nil; e.Index <= checkpoint {
 			continue
 		}
-		id := msgstore.DraftID{Group: log.ID, Block: msgstore.BlockID(r.Uvarint()), LastEntry: r.Uvarint(), Nonce: r.Uvarint()}
+		id := readDraftID(&r, log.ID)
 		var err error
 		if n := len(drafts); n == 0 || drafts[n-1].DraftID != id {
 			drafts = append(drafts, FoundDraft{DraftID: id})
@@ -115,6 +116,11 @@ func ResolveReferences(fsys vfs.FS, dir string, log *wal.Group, checkpoint uint6
 		}
 	}
 	return drafts, nil
+}
+
+// readDraftID reads the beginning of an EntryReference.
+func readDraftID(r *fields.Reader, group ident.Group) msgstore.DraftID {
+	return msgstore.DraftID{Group: group, Block: msgstore.BlockID(r.Uvarint()), LastEntry: r.Uvarint(), Nonce: r.Uvarint()}
 }
 
 // read locates the draft and returns its content. Its own path comes first: while that exists, the block is another file.

@@ -1,8 +1,6 @@
 package journal
 
 import (
-	"cmp"
-
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/model/command"
@@ -21,25 +19,31 @@ const (
 	messagesMax = 1024
 )
 
-// planPrewrite returns a draft for entries that r is about to append, or nil. bytesMin is the size from which that pays; 0 means
-// PrewriteBytesDefault.
+// planPrewrite returns a draft for entries that r is about to append, or nil. bytesMin is the size from which that pays.
 //
-// Only a stream with one replica is drafted. A draft ends a block where an append ends, which differs between replicas, and a
-// follower that catches up can reuse only blocks that are equal to the leader's.
+// It serves streams with one replica, whose backlog comes as one write. gather.go serves the others.
 func planPrewrite(r *replica.Replica, index *msgstore.Index, entries []wal.Entry, bytesMin int) *msgstore.Draft {
-	bytesMin = cmp.Or(bytesMin, PrewriteBytesDefault)
-	bytes := 0
-	for i := range entries {
-		bytes += len(entries[i].Data)
-	}
+	bytes := dataBytes(entries)
 	s, isStream := r.Machine().(*stream.Machine)
 	if bytes < bytesMin || !isStream || len(r.Members()) != 1 || !r.Serving() {
 		return nil
 	}
 	messages := published(entries, bytes/bytesMin*messagesMax)
-	bytes = 0
 	// Assume that every proposed message is stored. These are the newest ones.
 	seq := s.State().LastSeq + uint64(r.Proposals.ProposedMessages()-len(messages))
+	return draftAfter(seq, messages, index, bytesMin)
+}
+
+func dataBytes(entries []wal.Entry) (bytes int) {
+	for i := range entries {
+		bytes += len(entries[i].Data)
+	}
+	return bytes
+}
+
+// draftAfter returns a draft in which messages follow the sequence seq, or nil if their payloads have less than bytesMin.
+func draftAfter(seq uint64, messages []msgstore.DraftMsg, index *msgstore.Index, bytesMin int) *msgstore.Draft {
+	bytes := 0
 	for i := range messages {
 		seq++
 		messages[i].Seq = seq
