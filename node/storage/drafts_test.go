@@ -72,3 +72,32 @@ func FuzzExpandReference(f *testing.F) {
 		}
 	})
 }
+
+func TestDraftStaysExactlyAsLongAsTheLogRefersToIt(t *testing.T) {
+	data := []byte("before PAYLOAD after")
+	replacement := func(data []byte) wal.Write {
+		return wal.Write{Group: 7, Entries: []wal.Entry{{Term: 2, Index: 2, Data: data}}}
+	}
+	for _, c := range []struct {
+		name  string
+		next  wal.Write
+		stays bool
+	}{
+		{"a later entry", wal.Write{Group: 7, Entries: []wal.Entry{{Term: 1, Index: 3}}}, true},
+		{"replaced", replacement([]byte("other")), false},
+		{"replaced by the same payload", replacement(data), true},
+		{"a snapshot", wal.Write{Group: 7, Reset: true, HasHardState: true, Meta: []byte("m"), Compact: 1}, false},
+	} {
+		index := msgstore.NewIndex(msgstore.IndexOptions{Group: 7})
+		d := index.Draft([]msgstore.DraftMsg{{Msg: msgstore.Msg{Seq: 1, Payload: data[7:14]}, Entry: 2, EntryOffset: 7}})
+		first := wal.Write{Group: 7, Meta: []byte("m"), Entries: []wal.Entry{{Term: 1, Index: 1}, {Term: 1, Index: 2, Data: data}}}
+
+		fs := memfs.New(memfs.Options{})
+		s, _ := open(t, fs)
+		must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{first, c.next}, Drafts: []*msgstore.Draft{d}}))
+		must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: 7, Compact: 1}}}))
+		if _, err := fs.Open(d.Path); (err == nil) != c.stays {
+			t.Errorf("%s: opening the draft gives %v", c.name, err)
+		}
+	}
+}

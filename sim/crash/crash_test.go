@@ -72,6 +72,20 @@ func TestWorkloadsThatFailedOnce(t *testing.T) {
 	}
 }
 
+// TestWorkloadOfAFollower runs a workload in which drafted entries are replaced.
+func TestWorkloadOfAFollower(t *testing.T) {
+	gate.Only(t, "recovers thousands of disks")
+
+	t.Parallel()
+	const workload = 10
+	if !follows(memfs.Hash(workload, "crash")) {
+		t.Fatal("the workload replaces no entries")
+	}
+	for _, f := range Run(Options{Workloads: 1, From: workload}).Failures {
+		t.Error(f)
+	}
+}
+
 // TestWorkloadWithDrafts runs the first workload that writes payloads once.
 func TestWorkloadWithDrafts(t *testing.T) {
 	gate.Only(t, "recovers thousands of disks")

@@ -1,6 +1,8 @@
 package crash
 
 import (
+	"slices"
+
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/wal"
@@ -9,6 +11,25 @@ import (
 
 // usesDrafts reports whether the workload with the given seed writes payloads once (msgstore.Draft). The others compress.
 func usesDrafts(seed uint64) bool { return memfs.Hash(seed, "drafts")%2 == 0 }
+
+// follows reports whether the workload with the given seed also has drafts whose entries are never applied, as a follower does.
+func follows(seed uint64) bool { return usesDrafts(seed) && memfs.Hash(seed, "follower")%3 == 0 }
+
+// appendUnapplied appends the entries of a write with a draft, and does not apply them. The caller then replaces them, as a new leader or
+// a snapshot would.
+func (s *script) appendUnapplied(w wal.Write) error {
+	n, g := s.node, s.node.group(w.Group)
+	if !n.drafts || !follows(n.seed) || g.last == 0 || g.behind || s.draw("unapplied", 3) == 0 {
+		return nil
+	}
+
+	a := s.ledger.of(g.id)
+	a.pending = max(a.pending, g.last+uint64(len(w.Entries)))
+	writes := []wal.Write{{Group: g.id, Entries: slices.Clone(w.Entries)}}
+	drafts := s.draft(writes)
+	g.index.AbandonDrafts(g.last + 1)
+	return n.persist(writes, drafts...)
+}
 
 // draft puts the payloads of most writes into their entries and returns drafts of them. Some predictions are wrong on purpose.
 func (s *script) draft(writes []wal.Write) []*msgstore.Draft {

@@ -111,6 +111,9 @@ func (s *script) publish() error {
 		w := &writes[i]
 		s.ledger.of(w.Group).pending = n.group(w.Group).last + uint64(len(w.Entries))
 	}
+	if err := s.appendUnapplied(writes[0]); err != nil {
+		return err
+	}
 	drafts := s.draft(writes)
 	if s.disk != nil && len(drafts) == 0 {
 		if err := s.forge(writes); err != nil {

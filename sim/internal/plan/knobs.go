@@ -2,14 +2,20 @@ package plan
 
 import "weir/sim/internal/keyed"
 
+// confirmsBeforeDraft is the planted bug that needs followers with prewritten blocks.
+const confirmsBeforeDraft = "confirms-before-draft"
+
 // drawKnobs draws the settings of the servers, the network and the disks.
 func (g *generator) drawKnobs(r *keyed.Rand) {
 	g.Tie = keyed.Pick(r, "fifo", "random", "priorities")
 	g.Node.drawSizes(r)
-	if g.Plant == "" { // plants of drafts are left to the crash enumerator
+	if g.Plant == "" { // most plants of drafts are left to the crash enumerator
 		g.Node.DraftBytes = keyed.Pick(g.rand("drafts"), 0, 0, 0, 0, 1, 100)
 		g.Node.Slice = keyed.Pick(g.rand("slices"), 0, 0, 0, 0, 2, 16)
 		g.Node.Scale = g.drawScale()
+	}
+	if g.Plant == confirmsBeforeDraft {
+		g.Node.DraftBytes = 1
 	}
 	if r.Chance(300) {
 		g.Node.DriftPPM = int64(r.Between(-200_000, 200_000))

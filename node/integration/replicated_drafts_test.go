@@ -1,0 +1,108 @@
+package integration
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/disk/memfs"
+	"weir/node/engine"
+	"weir/node/event"
+)
+
+// newDraftCluster returns three servers with the stream S, on which that many payloads make a draft. The leader has client 1.
+func newDraftCluster(t *testing.T, payloads int) (c *cluster, leader int) {
+	c = newClusterOf(t, 3, func(c *engine.Config) { c.JetStream.DraftBytes = payloads * draftedBytes })
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s"],"num_replicas":3}`, `"did_create":true`)
+	c.expect(0, "s", "first", `"seq":1`)
+	leader = int(c.leaderOf("S")[1] - '1')
+	c.rigs[leader].open(1, `"headers":true`)
+	c.rigs[leader].send(1, "SUB in.> 1\r\n")
+	return c, leader
+}
+
+func TestFollowerGathersOnlyBehindABusyDisk(t *testing.T) {
+	c, leader := newDraftCluster(t, 2)
+	follower := c.rigs[(leader+1)%3]
+	written := 0
+	follower.disk.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpWrite {
+			written += int(op.Len)
+		}
+	})
+
+	follower.delays = func(c *event.Completion) bool { return c.Kind == event.Persist }
+	for _, id := range "abcdef" {
+		c.rigs[leader].publishDrafted(string(id))
+		c.run(1)
+		if len(follower.delayed) != 1 {
+			t.Fatalf("after message %c the follower has begun %d appends, want only that of the first message", id, len(follower.delayed))
+		}
+	}
+	follower.delays = nil
+	follower.node.StepAll(follower.delayed)
+	c.run(5)
+	if payloads := written / draftedBytes; payloads != 7 {
+		t.Errorf("the follower has written %d payloads, want the first twice and the other five once", payloads)
+	}
+}
+
+func TestReplicatedDraftsSurviveABlackout(t *testing.T) {
+	c, leader := newDraftCluster(t, 1)
+	c.rigs[leader].publishDrafted("abc")
+	c.run(1)
+	if got := c.rigs[leader].read(1); !strings.Contains(got, `"seq":4`) {
+		t.Fatalf("the messages are not acknowledged: %s", got)
+	}
+
+	for i, r := range c.rigs {
+		r.disk = r.disk.Crash(memfs.LoseAll, 0)
+		r.forgetRequestConn()
+		c.down[i] = true
+	}
+	for _, follower := range []int{(leader + 1) % 3, (leader + 2) % 3} {
+		c.restart(follower)
+		if len(c.rigs[follower].disk.Files("data/drafts")) == 0 {
+			t.Fatalf("the log of follower n%d refers to no draft", follower+1)
+		}
+	}
+	c.run(60)
+	for i, id := range "abc" {
+		got := c.request((leader+1)%3, "$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, i+2))
+		if !strings.Contains(got, base64.StdEncoding.EncodeToString([]byte(draftedPayload(id)))) {
+			t.Errorf("message %c is lost: %.200s", id, got)
+		}
+	}
+}
+
+func TestDraftsOfReplacedEntriesAreRemoved(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		c, leader := newDraftCluster(t, 2)
+		old := c.rigs[leader]
+		for i := range c.rigs {
+			c.cut[[2]int{leader, i}], c.cut[[2]int{i, leader}] = true, true
+		}
+		for _, ids := range []string{"abc", "def", "ghi", "jkl"} {
+			old.publishDrafted(ids)
+			c.run(1)
+		}
+		c.run(60)
+		if len(old.disk.Files("data/drafts")) == 0 {
+			t.Fatal("the leader that is cut off has no draft")
+		}
+
+		clear(c.cut)
+		if restarts {
+			c.kill(leader)
+			c.restart(leader)
+		}
+		c.run(60)
+		c.expect((leader+1)%3, "s", draftedPayload('z'), `"seq":`) // enough for a checkpoint, which is still before the last draft
+		c.runFor(time.Minute)
+		if left := old.disk.Files("data/drafts"); len(left) > 0 {
+			t.Errorf("restart %v: %v outlive their entries", restarts, left)
+		}
+	}
+}
