@@ -81,22 +81,24 @@ func TestDraftsOfReplacedEntriesAreRemoved(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		c, leader := newDraftCluster(t, 2)
 		old := c.rigs[leader]
-		for i := range c.rigs {
-			c.cut[[2]int{leader, i}], c.cut[[2]int{i, leader}] = true, true
-		}
+		c.kill(leader) // for the others; it goes on taking publishes
 		for _, ids := range []string{"abc", "def", "ghi", "jkl"} {
 			old.publishDrafted(ids)
-			c.run(1)
+			old.sleep(engine.TickNanosDefault)
 		}
 		c.run(60)
 		if len(old.disk.Files("data/drafts")) == 0 {
 			t.Fatal("the leader that is cut off has no draft")
 		}
 
-		clear(c.cut)
 		if restarts {
-			c.kill(leader)
 			c.restart(leader)
+		} else {
+			c.down[leader] = false
+			for _, other := range []int{(leader + 1) % 3, (leader + 2) % 3} {
+				old.node.Step(event.Input{Kind: event.PeerDown, Peer: c.rigs[other].config.Server})
+				c.connect(leader, other)
+			}
 		}
 		c.run(60)
 		c.expect((leader+1)%3, "s", draftedPayload('z'), `"seq":`) // enough for a checkpoint, which is still before the last draft
