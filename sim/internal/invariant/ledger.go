@@ -94,12 +94,13 @@ type ledgers struct {
 	entries   map[entryKey]entryFacts
 	committed map[applied]committedEntry
 	newest    map[ident.Group]uint64 // the highest index applied anywhere
+	drafted   map[entryKey][]byte    // the entries of appends with drafts
 }
 
 func newLedgers() ledgers {
 	return ledgers{
 		logs: map[ledgerKey]*ledger{}, dropped: map[ledgerKey]*ledger{}, entries: map[entryKey]entryFacts{},
-		committed: map[applied]committedEntry{}, newest: map[ident.Group]uint64{},
+		committed: map[applied]committedEntry{}, newest: map[ident.Group]uint64{}, drafted: map[entryKey][]byte{},
 	}
 }
 
@@ -152,6 +153,7 @@ func (m *Monitor) Votes(op *event.Op) bool {
 // Submitted records a log operation that the server has handed to its disk.
 func (m *Monitor) Submitted(op *event.Op) {
 	m.checkSubmittedVersion(op)
+	m.noteDrafted(op)
 	// An append that is retried on a full disk was compared with its predecessor the first time. By now the ledger may hold later
 	// appends, which have failed too and are retried after it.
 	retried := m.newest.life == uint64(m.Gen) && op.Ticket <= m.newest.ticket
@@ -248,7 +250,7 @@ func (m *Monitor) recovered() {
 				g.ID, m.Index, l.hard.Term, l.hard.Vote, g.HardState.Term, g.HardState.Vote)
 		}
 		l.hard, l.meta = g.HardState, string(g.Meta)
-		l.resolveReferences(g.Entries)
+		m.resolveReferences(g.ID, l, g.Entries)
 		old.Stamp(g)
 		l.base, l.entries = max(g.Compact, l.base), l.entries[:0]
 		for k := range g.Entries {
@@ -268,12 +270,28 @@ func (m *Monitor) recovered() {
 	m.Forgot = m.Forgot && m.Disk.Deceived(Dir+"/wal")
 }
 
+// noteDrafted keeps the entries that an operation may write as references to a draft.
+func (m *Monitor) noteDrafted(op *event.Op) {
+	if len(op.Drafts) == 0 {
+		return
+	}
+	for i := range op.Writes {
+		for _, e := range op.Writes[i].Entries {
+			m.checker.ledgers.drafted[entryKey{op.Writes[i].Group, e.Index, e.Term}] = e.Data
+		}
+	}
+}
+
 // resolveReferences replaces recovered entries that refer to a draft with the entries that were submitted.
-func (l *ledger) resolveReferences(entries []wal.Entry) {
+func (m *Monitor) resolveReferences(group ident.Group, l *ledger, entries []wal.Entry) {
 	for i := range entries {
 		e := &entries[i]
 		if submitted := l.at(e.Index); e.Type == storage.EntryReference && submitted != nil && submitted.term == e.Term {
 			e.Type, e.Data = submitted.kind, submitted.data
+		}
+		// A disk that is restored from a copy can bring back an entry that its ledger has dropped.
+		if data, ok := m.checker.ledgers.drafted[entryKey{group, e.Index, e.Term}]; ok && e.Type == storage.EntryReference {
+			e.Type, e.Data = 0, data
 		}
 	}
 }
