@@ -156,6 +156,30 @@ func TestNothingOvertakesAnAppendThatFailed(t *testing.T) {
 	}
 }
 
+func TestOperationsWithSeveralWritesOfAGroupShareOneAppend(t *testing.T) {
+	diskCalls := func(ops ...event.Op) uint64 {
+		fs := memfs.New(memfs.Options{})
+		s, _ := open(t, fs)
+		before := fs.Ops()
+		for _, done := range s.Do(ops, nil) {
+			must(t, done.Err)
+		}
+		return fs.Ops() - before
+	}
+	persist := func(indexes ...uint64) event.Op {
+		op := event.Op{Kind: event.Persist}
+		for _, index := range indexes {
+			op.Writes = append(op.Writes, wal.Write{Group: 3, Entries: entries(index, index)})
+		}
+		return op
+	}
+
+	want := diskCalls(persist(1, 2, 3, 4, 5))
+	if got := diskCalls(persist(1), persist(2, 3), persist(4, 5)); got != want {
+		t.Errorf("three operations took %d disk calls, and one operation with the same entries %d", got, want)
+	}
+}
+
 func TestCompactionMarksOfMergedAppendsCount(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	s, _ := open(t, fs)
