@@ -99,7 +99,7 @@ func (gs *Groups) writeReplayed(g *Group) {
 // recordNewStreams lets the next Open start the streams that the catalog has just placed here. Without the commit of that entry they would
 // have to wait for its leader, with all their entries in memory.
 func (gs *Groups) recordNewStreams() {
-	if gs.recovery.commitDue && gs.journal.Gathering() {
+	if gs.recovery.commitDue && gs.journal.HasWrites() {
 		gs.writeCatalogCommit()
 	}
 }
