@@ -120,6 +120,7 @@ func simCommand() *cobra.Command {
 	flags.StringVar(&o.Plant, "plant", "", "run a server with this planted bug (see --list-plants); \"known\" tries every bug until it is caught, \"all\" on all seeds")
 	flags.StringVar(&o.Profile, "profile", "", "use this mix of operations and faults in every seed; an unknown name prints the list")
 	flags.StringVar(&o.Scenario, "scenario", "", "include this scenario in every seed; see --list-scenarios")
+	flags.StringVar(&o.Buggify, "buggify", "", "switch on these buggify `sites` in every seed: all, none, or a list with commas; an unknown name prints the list")
 	flags.BoolVar(&o.ListScenarios, "list-scenarios", false, "list the scenarios, the seeds that include each, and what each checks; runs nothing")
 	flags.StringVar(&swarm, "swarm", "on", "on: half of the seeds use a random subset of the kinds of faults; off: all seeds use predefined profiles")
 	flags.BoolVar(&o.Details, "details", false, "count the faults, checks and tolerated anomalies of random runs in the summary")
@@ -140,7 +141,7 @@ func simCommand() *cobra.Command {
 	addSearchFlags(c, o)
 	c.MarkFlagsMutuallyExclusive("seed", "seeds")
 	c.MarkFlagsMutuallyExclusive("seed", "from")
-	for _, other := range []string{"nodes", "profile", "scenario", "swarm", "replay", "duration", "campaign", "exhaust", "list-scenarios"} {
+	for _, other := range []string{"nodes", "profile", "scenario", "buggify", "swarm", "replay", "duration", "campaign", "exhaust", "list-scenarios"} {
 		c.MarkFlagsMutuallyExclusive("plan", other)
 	}
 	hideMaintainerFlags(c, "", "hash", "panic", "renew", "site", "states", "swarm", "twice")

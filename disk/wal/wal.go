@@ -66,6 +66,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/spec/assert"
+	"weir/spec/buggify"
 	"weir/spec/ident"
 )
 
@@ -143,6 +144,8 @@ type Options struct {
 	Patient bool
 	// Seed is the source of the segments' secrets: random bytes that no client knows, unique to each start.
 	Seed record.Seed
+	// Buggify is nil, except in simulations.
+	Buggify *buggify.Local
 }
 
 // ErrCorrupt means that data which was durable is damaged. It is record.ErrCorrupt.

@@ -16,6 +16,7 @@ import (
 	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/spec/assert"
+	"weir/spec/buggify"
 )
 
 const (
@@ -54,8 +55,9 @@ type Batch struct {
 	Index uint64
 	// Rules is the version by which the command is applied.
 	Rules rules.Version
-	// Scale is that of the stream. Unlike the other fields it is also valid between entries.
-	Scale Scale
+	// Scale and Buggify are those of the stream. Unlike the other fields they are also valid between entries.
+	Scale   Scale
+	Buggify *buggify.Replicated
 	// Cmd is the ordinal of the command in its batch.
 	Cmd int32
 	// Out collects the effects.

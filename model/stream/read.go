@@ -10,6 +10,7 @@ import (
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/source"
+	"weir/spec/buggify"
 )
 
 // Types that the machine's read methods take and return.
@@ -50,6 +51,9 @@ func (m *Machine) Name() string { return m.name }
 
 // Scale returns the scale of its thresholds.
 func (m *Machine) Scale() consumer.Scale { return m.entry.Scale }
+
+// Buggify returns the setting of its buggify sites.
+func (m *Machine) Buggify() *buggify.Replicated { return m.entry.Buggify }
 
 // Created returns when the stream was created, in Unix nanoseconds.
 func (m *Machine) Created() int64 { return m.created }

@@ -10,6 +10,8 @@ package plan
 //go:generate go test -run TestAliasesAreDocumented -rewrite
 
 import (
+	"slices"
+
 	"weir/sim/internal/plan"
 	"weir/sim/internal/table"
 )
@@ -39,6 +41,9 @@ func Scenarios() (names []string) {
 	}
 	return names
 }
+
+// BuggifySites returns the names that Options.Buggify and Plan.Buggify take.
+func BuggifySites() []string { return slices.Clone(table.BuggifySites) }
 
 // ScenariosOf returns the names of the scenarios that a plan has.
 func ScenariosOf(p *Plan) (names []string) {

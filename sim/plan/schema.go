@@ -609,6 +609,8 @@ type Op = plan.Op
 //		Swarm bool
 //		// Scenario makes every seed draw the scenario with the name, and have the number of servers that it is written for.
 //		Scenario string
+//		// Buggify chooses the buggify sites: "all", "none", or names with commas between them. With "" and Swarm, each seed draws its own.
+//		Buggify string
 //	}
 type Options = plan.Options
 
@@ -641,6 +643,8 @@ type Options = plan.Options
 //		Node    Node    `json:"node"`
 //		Net     Net     `json:"net"`
 //		Disk    Disk    `json:"disk"`
+//		// Buggify names the sites at which the servers often do what they may do at any time, but seldom do.
+//		Buggify []string `json:"buggify,omitempty"`
 //		// Streams and Consumers are created before the first operation, by the API.
 //		Streams   []Stream   `json:"streams"`
 //		Consumers []Consumer `json:"consumers,omitempty"`

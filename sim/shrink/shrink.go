@@ -38,6 +38,7 @@ func Shrink(p *plan.Plan, class string, budget int, judge func(*plan.Plan) strin
 	}
 
 	s.isolate()
+	s.buggify()
 	s.cutAll(coarse)
 	s.nodes()
 	for _, tighten := range tighteners {
@@ -55,6 +56,7 @@ func Shrink(p *plan.Plan, class string, budget int, judge func(*plan.Plan) strin
 	s.budget = budget // The rest is for making the plan easier to read.
 	s.consumers()
 	s.clients()
+	s.buggify()
 	s.knobs()
 	return s.best, s.runs
 }

@@ -1,6 +1,10 @@
 package shrink
 
-import "weir/sim/plan"
+import (
+	"slices"
+
+	"weir/sim/plan"
+)
 
 // quorumNodes is the smallest cluster that can lose a server.
 const quorumNodes = 3
@@ -75,6 +79,17 @@ func (s *shrinker) consumers() {
 		candidate.Ops = ops
 		if !s.try(candidate) {
 			return
+		}
+	}
+}
+
+// buggify switches off the sites that the failure does not need: all at once if it can, else ever fewer at a time.
+func (s *shrinker) buggify() {
+	for n := len(s.best.Buggify); n > 0; n /= 2 {
+		for end := len(s.best.Buggify); end >= n; end -= n {
+			candidate := s.best.Clone()
+			candidate.Buggify = slices.Delete(candidate.Buggify, end-n, end)
+			s.try(candidate)
 		}
 	}
 }

@@ -116,6 +116,7 @@ func (m *machine) findCatalogByte(fault int) (catalogDamage, bool) {
 func (m *machine) lacksCatalog(disk *memfs.FS) bool {
 	options := m.config().Storage
 	options.Patient = false
+	options.Buggify = nil
 	s, groups, err := storage.Open(disk.Crash(memfs.KeepAll, 0), Dir, options)
 	if err != nil {
 		return false

@@ -111,6 +111,7 @@ func (m *machine) tryCut(at moment) {
 func (m *machine) promiseRecovered(c *node.Config) {
 	t := &m.trials
 	t.options = c.Storage
+	t.options.Buggify = nil // a trial must not use up decisions of the server
 
 	// During a disk fault, the start may have been unable to read or to sync what a copy of its disk shows.
 	var groups []event.Group

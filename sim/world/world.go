@@ -20,6 +20,7 @@ import (
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
+	"weir/spec/buggify"
 	"weir/spec/ident"
 )
 
@@ -152,6 +153,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	w.machines = make([]*machine, p.Machines())
 	for i := range w.machines {
 		w.machines[i] = newMachine(w, i)
+		w.machines[i].buggify = buggify.New(p.Seed, p.Buggify...).ForServer(uint64(i))
 		w.machines[i].absent = i >= max(p.Nodes, 1)
 	}
 	if len(w.machines) > 1 {
@@ -212,12 +214,13 @@ func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rot
 // Crashes returns how many server processes have crashed so far, or were stopped while their disk was failing.
 func (w *World) Crashes() int { return w.crashes }
 
-// Heal cancels the plan's faults that wait for disk work or for a trigger, and ends random network faults.
+// Heal cancels the plan's faults that wait for disk work or for a trigger, and ends random network faults and local buggify sites.
 func (w *World) Heal() {
 	w.healed = true
 	w.awaiting = nil
 	for _, m := range w.machines {
 		m.armed = slices.DeleteFunc(m.armed, func(fault int) bool { return !w.injected(fault) })
+		m.buggify.Stop()
 	}
 	if w.mesh != nil {
 		w.mesh.Calm()

@@ -39,6 +39,7 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 	}
 
 	printCounterexample(stdout, recorded)
+	printBuggify(stdout, small)
 	if err != nil {
 		return
 	}

@@ -34,6 +34,8 @@ type Options struct {
 	// Scenario makes every seed draw one scenario. ListScenarios prints which of the seeds draw each, and runs none.
 	Scenario      string
 	ListScenarios bool
+	// Buggify chooses the buggify sites of every seed; see plan.Options.
+	Buggify string
 	// Plant names a planted bug, "" is none; "all" and "known" survey them.
 	Plant string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
@@ -130,7 +132,7 @@ func simulate(o *Options, stdout io.Writer) int {
 			strings.Join(plan.Profiles(o.Nodes), ", "))
 		return 2
 	}
-	if err := checkScenario(o); err != nil {
+	if err := cmp.Or(checkBuggify(o.Buggify), checkScenario(o)); err != nil {
 		fmt.Fprintf(stdout, "weir sim: %v\n", err)
 		return 2
 	}
@@ -168,7 +170,10 @@ func (r *outcome) failed() bool { return r.differs || r.result.Class() != "" }
 
 // generate is how the options make plans of seeds.
 func (o *Options) generate() plan.Options {
-	return plan.Options{Plant: o.Plant, Ordinary: o.ordinary, Swarm: o.Swarm, Nodes: max(o.Nodes, 1), Profile: o.Profile, Scenario: o.Scenario}
+	return plan.Options{
+		Plant: o.Plant, Ordinary: o.ordinary, Swarm: o.Swarm, Nodes: max(o.Nodes, 1), Profile: o.Profile, Scenario: o.Scenario,
+		Buggify: o.Buggify,
+	}
 }
 
 // planOf returns the plan of a seed.
@@ -293,6 +298,7 @@ func sweep(o *Options, stdout io.Writer) int {
 			repeats := o.question != nil && first != &out && (out.missed() || out.result.Class() == first.result.Class())
 			if !repeats {
 				fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
+				printBuggify(stdout, out.result.Plan)
 			}
 		}
 		if done := passed + failed; done < o.Seeds && time.Since(said) >= progressEvery {
@@ -370,6 +376,9 @@ func command(o *Options, seed uint64) string {
 	}
 	if o.Scenario != "" {
 		text += " --scenario " + o.Scenario
+	}
+	if o.Buggify != "" {
+		text += " --buggify " + o.Buggify
 	}
 	if !o.Swarm {
 		text += " --swarm off"

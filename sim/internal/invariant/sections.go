@@ -90,6 +90,6 @@ func blankLike(machine replica.Machine) replica.Machine {
 	}
 	return stream.New(stream.Options{
 		Account: s.Account(), Name: s.Name(), Config: s.Config(), ConfigVersion: s.ConfigVersion(), Created: s.Created(),
-		Incarnation: s.Incarnation(), Scale: s.Scale(),
+		Incarnation: s.Incarnation(), Scale: s.Scale(), Buggify: s.Buggify(),
 	})
 }

@@ -23,6 +23,8 @@ type Options struct {
 	Swarm bool
 	// Scenario makes every seed draw the scenario with the name, and have the number of servers that it is written for.
 	Scenario string
+	// Buggify chooses the buggify sites: "all", "none", or names with commas between them. With "" and Swarm, each seed draws its own.
+	Buggify string
 }
 
 // profile holds the relative weights of faults and operations in a plan.

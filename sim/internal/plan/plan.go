@@ -54,6 +54,8 @@ type Plan struct {
 	Node    Node    `json:"node"`
 	Net     Net     `json:"net"`
 	Disk    Disk    `json:"disk"`
+	// Buggify names the sites at which the servers often do what they may do at any time, but seldom do.
+	Buggify []string `json:"buggify,omitempty"`
 	// Streams and Consumers are created before the first operation, by the API.
 	Streams   []Stream   `json:"streams"`
 	Consumers []Consumer `json:"consumers,omitempty"`

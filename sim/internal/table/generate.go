@@ -37,7 +37,7 @@ func Of(p *plan.Plan) []*scenario.Row {
 	})
 }
 
-// Validate returns an error that wraps plan.ErrInvalid if a plan has a scenario that cannot be run.
+// Validate returns an error that wraps plan.ErrInvalid if a plan has a scenario that cannot be run, or an unknown buggify site.
 func Validate(p *plan.Plan) error {
 	for _, s := range p.Scenarios {
 		switch row := Find(s.Name); {
@@ -51,7 +51,7 @@ func Validate(p *plan.Plan) error {
 			return fmt.Errorf("%w: the scenario %q needs %d servers", plan.ErrInvalid, s.Name, row.Nodes)
 		}
 	}
-	return nil
+	return validateBuggify(p)
 }
 
 // attempts is how many plans are tried for one that a requested row can be part of.
@@ -76,6 +76,7 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 	for i := uint64(1); i < attempts && lacking(p); i++ {
 		p = generate(seed+i<<32, options)
 	}
+	p.Buggify = append(p.Buggify, drawBuggify(p, options)...)
 	p.Plant = plant
 	return p
 }

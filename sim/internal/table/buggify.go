@@ -1,0 +1,56 @@
+package table
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+)
+
+// BuggifySites are the names of all sites in the server; see package buggify. Stored plans contain these names, so they do not change.
+var BuggifySites = []string{
+	// The log, message blocks and checkpoint files.
+
+	// Replication and forwarding.
+
+	// Consumers and deliveries.
+
+	// MQTT and backups.
+}
+
+// drawBuggify returns the sites that a plan switches on.
+func drawBuggify(p *plan.Plan, options plan.Options) (sites []string) {
+	switch {
+	case options.Buggify == "none":
+		return nil
+	case p.TakenOver() && (options.Buggify == "" || options.Scenario == ""):
+		return nil // its checker measures the pace of production servers
+	case options.Buggify == "all":
+		return slices.Clone(BuggifySites)
+	case options.Buggify != "":
+		return strings.Split(options.Buggify, ",")
+	case !options.Swarm || options.Plant != "" || options.Profile == "hour":
+		return nil
+	}
+
+	// Each site has a draw of its own, so a new site changes only the seeds that switch it on.
+	key := keyed.Key(p.Seed)
+	perMille := keyed.Pick[uint64](key.Rand("buggify"), 0, 100, 200, 300)
+	for _, site := range BuggifySites {
+		if key.Chance(perMille, "buggify "+site) {
+			sites = append(sites, site)
+		}
+	}
+	return sites
+}
+
+func validateBuggify(p *plan.Plan) error {
+	for _, site := range p.Buggify {
+		if !slices.Contains(BuggifySites, site) {
+			return fmt.Errorf("%w: there is no buggify site %q; the sites are %s", plan.ErrInvalid, site, strings.Join(BuggifySites, ", "))
+		}
+	}
+	return nil
+}
