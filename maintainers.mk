@@ -14,7 +14,7 @@
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make natsdata [ARGS="-seeds 12"]                     adopt and restore random histories of nats-server 2.9 to 2.15
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
-#   make unreached [ROUNDS=20]                           list the branches of the server that ordinary seeds never take
+#   make unreached [ROUNDS=20] [FROM=1] [SINCE=]         list the conditions of the server that ordinary seeds never fire; ARGS=-h has more
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
 #
 # Real servers under load and faults:
@@ -103,7 +103,8 @@ coverage:
 	@$(GO) tool cover -func bin/model.cover | awk 'END { print $$NF, "with the tests of model" }'
 
 unreached:
-	.ci/unreached $(ROUNDS)
+	$(GO) run ./cmd/internal/unreached $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(filter file,$(origin FROM)),,-from $(FROM)) \
+		$(if $(SINCE),-since $(SINCE)) $(ARGS)
 
 torture: build
 	bin/weir torture --nodes $(NODES) --duration $(DURATION) $(ARGS)

@@ -11,11 +11,12 @@ import (
 	"strconv"
 	"time"
 
+	"weir/cmd/internal/overlay"
 	"weir/spec/mutant"
 )
 
-// buildDirectory gets the rewritten files and the program. Go ignores a directory whose name begins with an underscore.
-const buildDirectory = "bin/_mutants"
+// mutatedBuild gets the rewritten files and the program.
+const mutatedBuild overlay.Overlay = "bin/_mutants"
 
 // program is a build of the command in the directory trial, with mutants.
 type program struct {
@@ -25,52 +26,24 @@ type program struct {
 
 // build compiles the checkout in the working directory with the mutants. It changes no source file.
 func build(mutants []site) (program, error) {
-	if err := os.RemoveAll(buildDirectory); err != nil {
-		return program{}, err
-	}
-	overlay, err := writeOverlay(mutants)
-	if err != nil {
-		return program{}, err
-	}
-	p := program{path: filepath.Join(buildDirectory, "trial"), mutants: len(mutants)}
-	output, err := exec.Command("go", "build", "-overlay", overlay, "-o", p.path, "./cmd/internal/mutants/trial").CombinedOutput()
-	if err != nil {
-		return program{}, fmt.Errorf("go build with the files in %s: %w\n%s", buildDirectory, err, output)
-	}
-	return p, nil
-}
-
-// writeOverlay writes the files that have mutants, and returns the name of their list for `go build -overlay`.
-func writeOverlay(mutants []site) (string, error) {
-	replacements := map[string]string{}
+	texts := map[string]string{}
 	for _, m := range mutants {
-		if replacements[m.file] != "" {
+		if texts[m.file] != "" {
 			continue
 		}
 		source, err := os.ReadFile(m.file)
 		if err != nil {
-			return "", err
+			return program{}, err
 		}
-		text, err := rewrite(m.file, string(source), mutants)
-		if err != nil {
-			return "", err
+		if texts[m.file], err = rewrite(m.file, string(source), mutants); err != nil {
+			return program{}, err
 		}
-		name := filepath.Join(buildDirectory, m.file)
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			return "", err
-		}
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			return "", err
-		}
-		replacements[m.file] = name
 	}
-
-	list, err := json.Marshal(struct{ Replace map[string]string }{replacements})
-	if err != nil {
-		return "", err
+	if err := mutatedBuild.Write(texts); err != nil {
+		return program{}, err
 	}
-	name := filepath.Join(buildDirectory, "overlay.json")
-	return name, os.WriteFile(name, list, 0o644)
+	p := program{path: filepath.Join(string(mutatedBuild), "trial"), mutants: len(mutants)}
+	return p, mutatedBuild.Build("./cmd/internal/mutants/trial", p.path)
 }
 
 // run carries out a trial in a process of its own. An error means that the trial says nothing about its mutants.

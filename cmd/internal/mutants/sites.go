@@ -3,12 +3,13 @@ package main
 import (
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"io/fs"
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"weir/cmd/internal/overlay"
 )
 
 // change is what a mutant does to its code. Its value is the wording for the report.
@@ -23,17 +24,14 @@ const (
 	skipAssignment change = "skip the assignment"
 )
 
-// span is a range of the bytes of a file.
-type span struct{ from, to int }
-
 // site is a place in the source, with the change that a mutant makes there.
 type site struct {
 	file, function string
 	line           int
 	change         change
-	code           span
+	code           overlay.Span
 	// part is the operator of moveBoundary, or the variable of skipAssignment.
-	part span
+	part overlay.Span
 	// excerpt is the beginning of the code, on one line.
 	excerpt string
 }
@@ -72,13 +70,12 @@ func sample(checkout fs.FS, seed uint64, n int) (chosen []site, total int, err e
 
 // findSites returns the sites of one file. A condition is one site, which is negated if negates says so, and otherwise made constant.
 func findSites(name, source string, negates func() bool) ([]site, error) {
-	files := token.NewFileSet()
-	file, err := parser.ParseFile(files, name, source, parser.SkipObjectResolution)
+	file, err := overlay.Parse(name, source)
 	if err != nil {
 		return nil, err
 	}
-	s := &search{file: files.File(file.Pos()), source: source, negates: negates}
-	for _, declaration := range file.Decls {
+	s := &search{Source: file, negates: negates}
+	for _, declaration := range file.Syntax.Decls {
 		if f, ok := declaration.(*ast.FuncDecl); ok && f.Body != nil && !isSparedFunction(f.Name.Name) {
 			s.function = f.Name.Name
 			ast.Inspect(f.Body, s.enter)
@@ -89,24 +86,16 @@ func findSites(name, source string, negates func() bool) ([]site, error) {
 
 // search is the state of findSites.
 type search struct {
-	file     *token.File
-	source   string
+	*overlay.Source
 	negates  func() bool
 	function string
 	found    []site
 }
 
-func (s *search) spanOf(n ast.Node) span { return span{s.file.Offset(n.Pos()), s.file.Offset(n.End())} }
-
-func (s *search) codeOf(n ast.Node) string {
-	at := s.spanOf(n)
-	return s.source[at.from:at.to]
-}
-
-func (s *search) add(n ast.Node, c change, part span) {
+func (s *search) add(n ast.Node, c change, part overlay.Span) {
 	s.found = append(s.found, site{
-		file: s.file.Name(), function: s.function, line: s.file.Line(n.Pos()),
-		change: c, code: s.spanOf(n), part: part, excerpt: oneLine(s.codeOf(n)),
+		file: s.Name(), function: s.function, line: s.Line(n.Pos()),
+		change: c, code: s.SpanOf(n), part: part, excerpt: oneLine(s.CodeOf(n)),
 	})
 }
 
@@ -121,7 +110,7 @@ func (s *search) enter(node ast.Node) bool {
 	case *ast.GenDecl:
 		return n.Tok == token.VAR // a constant or a type cannot call a switch
 	case *ast.AssignStmt, *ast.CallExpr:
-		return !isBookkeeping(s.codeOf(n))
+		return !isBookkeeping(s.CodeOf(n))
 	case *ast.BlockStmt:
 		s.addStatements(n.List)
 	case *ast.CaseClause:
@@ -140,7 +129,7 @@ func (s *search) enter(node ast.Node) bool {
 }
 
 func (s *search) onlyKeepsBooks(body []ast.Stmt) bool {
-	matters := func(statement ast.Stmt) bool { return !isBookkeeping(s.codeOf(statement)) }
+	matters := func(statement ast.Stmt) bool { return !isBookkeeping(s.CodeOf(statement)) }
 	return len(body) > 0 && !slices.ContainsFunc(body, matters)
 }
 
@@ -165,32 +154,32 @@ func (s *search) addOperation(n *ast.BinaryExpr) {
 		s.addCondition(n.X, forceFalse)
 		s.addCondition(n.Y, forceFalse)
 	case token.LSS, token.LEQ, token.GTR, token.GEQ:
-		operator := s.file.Offset(n.OpPos)
-		s.add(n, moveBoundary, span{operator, operator + len(n.Op.String())})
+		operator := s.Offset(n.OpPos)
+		s.add(n, moveBoundary, overlay.Span{From: operator, To: operator + len(n.Op.String())})
 	}
 }
 
 // addCondition adds a condition unless it consists of others. omission is the change that has the effect of forgetting the condition.
 func (s *search) addCondition(condition ast.Expr, omission change) {
-	if b, ok := ast.Unparen(condition).(*ast.BinaryExpr); ok && (b.Op == token.LAND || b.Op == token.LOR) {
+	if overlay.IsCompound(condition) {
 		return
 	}
 	if s.negates() {
-		s.add(condition, negate, span{})
+		s.add(condition, negate, overlay.Span{})
 	} else {
-		s.add(condition, omission, span{})
+		s.add(condition, omission, overlay.Span{})
 	}
 }
 
 // addStatements adds the statements of a block that can be left out without a complaint of the compiler.
 func (s *search) addStatements(block []ast.Stmt) {
 	for _, statement := range block {
-		if isBookkeeping(s.codeOf(statement)) {
+		if isBookkeeping(s.CodeOf(statement)) {
 			continue
 		}
 		switch n := statement.(type) {
 		case *ast.ExprStmt, *ast.DeferStmt, *ast.IncDecStmt:
-			s.add(n, skipStatement, span{})
+			s.add(n, skipStatement, overlay.Span{})
 		case *ast.AssignStmt:
 			s.addAssignment(n)
 		}
@@ -200,10 +189,10 @@ func (s *search) addStatements(block []ast.Stmt) {
 func (s *search) addAssignment(n *ast.AssignStmt) {
 	switch {
 	case n.Tok == token.DEFINE:
-	case len(n.Lhs) == 1 && !mayHaveSideEffects(n) && !strings.Contains(s.codeOf(n.Lhs[0]), "\n"):
-		s.add(n, skipAssignment, s.spanOf(n.Lhs[0]))
+	case len(n.Lhs) == 1 && !mayHaveSideEffects(n) && !strings.Contains(s.CodeOf(n.Lhs[0]), "\n"):
+		s.add(n, skipAssignment, s.SpanOf(n.Lhs[0]))
 	default:
-		s.add(n, skipStatement, span{})
+		s.add(n, skipStatement, overlay.Span{})
 	}
 }
 
