@@ -22,11 +22,13 @@ type result struct {
 	seq, count uint64
 	duplicate  bool
 	errCode    int
+	// errText matters too: clients read the last sequence of a failed conditional publish from it.
+	errText string
 }
 
 func resultOf(e *effect.Effect) result {
 	if e.Err != nil {
-		return result{errCode: int(e.Err.ErrCode)}
+		return result{errCode: int(e.Err.ErrCode), errText: e.Err.Description}
 	}
 	return result{seq: e.Seq, count: e.Count, duplicate: e.Duplicate}
 }

@@ -120,11 +120,11 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		s.expected.result(effect.Effect{Seq: spared, Count: purged, Err: err})
 	case command.DeleteMsg:
 		c := c.Args.(command.DeleteMsgArgs)
+		remove := o.Erase
 		if c.NoErase {
-			_ = o.Delete(c.Seq)
-		} else {
-			_ = o.Erase(c.Seq)
+			remove = o.Delete
 		}
+		s.expected.result(effect.Effect{Count: 1, Err: remove(c.Seq)})
 	case command.PutStream:
 		return s.update(c.Args.(command.PutStreamArgs))
 	case command.Follow, command.Copy, command.FollowSource, command.CopySource:
