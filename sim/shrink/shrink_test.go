@@ -129,3 +129,16 @@ func TestScenariosShrinkToTheStepThatFails(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNeededSitesAreLeft(t *testing.T) {
+	p := plan.Generate(2, plan.Options{Buggify: "a,b,c,d,e,f,g"})
+	small, _ := Shrink(p, "x", 600, func(p *plan.Plan) string {
+		if slices.Contains(p.Buggify, "b") && slices.Contains(p.Buggify, "f") {
+			return "x"
+		}
+		return ""
+	})
+	if !slices.Equal(small.Buggify, []string{"b", "f"}) {
+		t.Errorf("the sites %v are left, want b and f", small.Buggify)
+	}
+}
