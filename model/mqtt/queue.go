@@ -127,6 +127,12 @@ func (o *outbox) findPacketID(id uint16) (at int, found bool) {
 // nextNumber returns the number for a new delivery, or 0 if that has to wait for a packet id.
 func (t *Table) nextNumber(s *Session) uint64 {
 	number := s.lastNumber + 1
+	if t.buggify.At("wrap-packet-ids", 20, number) && t.has(rules.MQTTSkipsPacketIDs) {
+		// As if the client had answered all deliveries of a whole cycle of packet ids, but not the one before them.
+		if _, unanswered := s.find(s.lastNumber); unanswered {
+			number = s.lastNumber + packetIDs
+		}
+	}
 	if len(s.flight) == 0 || number-s.flight[0].Number < packetIDs {
 		return number
 	}

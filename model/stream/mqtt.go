@@ -10,6 +10,7 @@ import (
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/section"
+	"weir/spec/buggify"
 )
 
 // MQTTPrefix precedes the subject of a message that is stored for MQTT sessions.
@@ -65,6 +66,9 @@ type sessionStore struct {
 func (s *sessionStore) Now() int64 { return s.machine.clock }
 
 func (s *sessionStore) Rules() rules.Version { return s.machine.version }
+
+// Buggify implements mqtt.Stream.
+func (s *sessionStore) Buggify() *buggify.Replicated { return s.machine.Buggify() }
 
 func (s *sessionStore) Emit(kind effect.Kind) *effect.Effect { return s.machine.entry.Emit(kind) }
 

@@ -287,6 +287,8 @@ type Addition = plan.Addition
 //		Count       int   `json:"count"`
 //		AtMillis    int64 `json:"at_ms"`
 //		EveryMillis int64 `json:"every_ms"`
+//		// Tailed adds a consumer that gets each message as soon as it is stored.
+//		Tailed bool `json:"tailed,omitempty"`
 //	}
 type Backup = plan.Backup
 
@@ -682,6 +684,8 @@ type Options = plan.Options
 //		RoundTrip *RoundTrip `json:"round_trip,omitempty"`
 //		// MQTT is what the MQTT clients do; nil is none.
 //		MQTT *Script `json:"mqtt,omitempty"`
+//		// MQTTReusesIDs makes the MQTT publishers take the lowest free packet id, and sometimes forget to release it.
+//		MQTTReusesIDs bool `json:"mqtt_reuses_ids,omitempty"`
 //		// LastByte fills the disks at the end; nil does not.
 //		LastByte *LastByte `json:"last_byte,omitempty"`
 //		// Quiet is a stream that only a timer can wake; nil is none.

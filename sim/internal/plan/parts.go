@@ -254,6 +254,8 @@ type Backup struct {
 	Count       int   `json:"count"`
 	AtMillis    int64 `json:"at_ms"`
 	EveryMillis int64 `json:"every_ms"`
+	// Tailed adds a consumer that gets each message as soon as it is stored.
+	Tailed bool `json:"tailed,omitempty"`
 }
 
 // The bounds of the numbers in Jobs and Backup.

@@ -93,6 +93,8 @@ type Plan struct {
 	RoundTrip *RoundTrip `json:"round_trip,omitempty"`
 	// MQTT is what the MQTT clients do; nil is none.
 	MQTT *Script `json:"mqtt,omitempty"`
+	// MQTTReusesIDs makes the MQTT publishers take the lowest free packet id, and sometimes forget to release it.
+	MQTTReusesIDs bool `json:"mqtt_reuses_ids,omitempty"`
 	// LastByte fills the disks at the end; nil does not.
 	LastByte *LastByte `json:"last_byte,omitempty"`
 	// Quiet is a stream that only a timer can wake; nil is none.

@@ -30,6 +30,8 @@ type Row struct {
 	AvoidsDamage bool
 	// Excludes are the plans that it cannot be part of.
 	Excludes []Condition
+	// Buggify names the sites that matter mostly in this scenario. Its seeds switch them on three times as often as other seeds do.
+	Buggify []string
 
 	// Draw fills in its part of the plan, and may change the rest. It may be nil.
 	Draw func(*Draw)

@@ -18,6 +18,10 @@ var BuggifySites = []string{
 	// Consumers and deliveries.
 
 	// MQTT and backups.
+	"wrap-packet-ids",     // the packet ids of a session wrap around while deliveries are in flight
+	"short-mqtt-commands", // a command of the MQTT sessions leaves most of its work to ticks
+	"short-mqtt-runs",     // even a short queue of a session takes several sections of a checkpoint
+	"slow-backups",        // a backup needs many slices to record the consumers
 }
 
 // drawBuggify returns the sites that a plan switches on.
@@ -38,8 +42,16 @@ func drawBuggify(p *plan.Plan, options plan.Options) (sites []string) {
 	// Each site has a draw of its own, so a new site changes only the seeds that switch it on.
 	key := keyed.Key(p.Seed)
 	perMille := keyed.Pick[uint64](key.Rand("buggify"), 0, 100, 200, 300)
+	var favoured []string
+	for _, row := range Of(p) {
+		favoured = append(favoured, row.Buggify...)
+	}
 	for _, site := range BuggifySites {
-		if key.Chance(perMille, "buggify "+site) {
+		chance := perMille
+		if slices.Contains(favoured, site) {
+			chance *= 3
+		}
+		if key.Chance(chance, "buggify "+site) {
 			sites = append(sites, site)
 		}
 	}

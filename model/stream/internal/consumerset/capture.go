@@ -10,8 +10,9 @@ type Captures struct {
 	// All are sorted by name. They can be read once Step has reported that they are complete.
 	All []*consumer.Capture
 
-	set  *Set
-	done int // length of the complete prefix of All
+	set   *Set
+	done  int // length of the complete prefix of All
+	steps uint64
 }
 
 // Capture starts to record the consumers. They must not change until Capturing is false.
@@ -43,6 +44,11 @@ func (c *Captures) Step() (done bool) {
 	if s.capturing != c {
 		return true
 	}
+	c.steps++
+	if s.entry.Buggify.At("slow-backups", 99, s.index.Last()<<32+c.steps) {
+		return false // as if there were many more pending messages
+	}
+
 	budget := s.index.Slice * capturesPerVisit
 	defer func(before int) { s.entry.Visits += uint64(before-budget) / capturesPerVisit }(budget)
 	for ; c.done < len(c.All); c.done++ {

@@ -19,6 +19,7 @@ import (
 //   - After the faults the stream is backed up, deleted and restored. A sleeper then gets its queue, and a newcomer the retained messages.
 var SessionsRow = scenario.Row{
 	Name: "sessions", PerMille: 100,
+	Buggify:  buggifySites,
 	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, func(p *plan.Plan) bool { return p.MQTT != nil }},
 	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(15, 30)) },
 	Start:    startSessions,

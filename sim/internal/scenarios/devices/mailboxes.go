@@ -23,6 +23,7 @@ import (
 //   - In the end nothing is queued or stored but what is in flight, and a session that has expired is gone.
 var MailboxesRow = scenario.Row{
 	Name: "mailboxes", PerMille: 250,
+	Buggify: buggifySites,
 	Excludes: []scenario.Condition{
 		scenario.Growth, scenario.Blackout,
 		func(p *plan.Plan) bool { return plan.ClocksOf(p).Jump }, // it waits for messages to expire

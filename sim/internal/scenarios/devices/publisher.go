@@ -12,7 +12,8 @@ import (
 type publisher struct {
 	*device
 	// flight is in the order of publishing.
-	flight []*outgoing
+	flight    []*outgoing
+	reusesIDs bool // see plan.Plan.MQTTReusesIDs
 }
 
 type outgoing struct {
@@ -23,7 +24,7 @@ type outgoing struct {
 }
 
 func newPublisher(f *Fleet, name string) *publisher {
-	p := &publisher{}
+	p := &publisher{reusesIDs: f.plan.MQTTReusesIDs}
 	p.device = newDevice(f, name, p)
 	p.durable = true
 	p.connect()
@@ -41,11 +42,23 @@ func (p *publisher) publishUnder(prefix string, qos uint8) {
 }
 
 func (p *publisher) add(m *message) {
-	o := &outgoing{message: m, id: p.nextID()}
+	o := &outgoing{message: m, id: p.freeID()}
 	p.flight = append(p.flight, o)
 	if p.open {
 		p.transmit(o)
 	}
+}
+
+// freeID returns the packet id for a new message.
+func (p *publisher) freeID() uint16 {
+	if !p.reusesIDs {
+		return p.nextID()
+	}
+	id := uint16(1)
+	for slices.ContainsFunc(p.flight, func(o *outgoing) bool { return o.id == id }) {
+		id++
+	}
+	return id
 }
 
 func (p *publisher) transmit(o *outgoing) {
@@ -79,7 +92,11 @@ func (p *publisher) received(packet *mqttwire.Packet) {
 	if !o.due && !packet.Reason.Failed() {
 		o.due, o.ackedAt = true, p.fleet.client.Now()
 	}
-	if packet.Type == mqttwire.PUBREC && !packet.Reason.Failed() {
+	owesRelease := packet.Type == mqttwire.PUBREC && !packet.Reason.Failed()
+	if owesRelease && p.reusesIDs && p.random.Chance(150) {
+		// The device restarts without its state. The server still holds the packet id, and must not take its next use for a repetition.
+		p.drop()
+	} else if owesRelease {
 		o.taken = true
 		p.transmit(o)
 		return

@@ -10,9 +10,17 @@ import (
 var Row = scenario.Row{
 	Name: "mqtt", PerMille: 200, Profile: "mqtt",
 	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
+	Buggify:  buggifySites,
 	In:       func(p *plan.Plan) bool { return p.MQTT != nil },
-	Draw:     func(d *scenario.Draw) { d.Plan.MQTT = new(d.Spread(d.Rand.Between(20, 60))) },
+	Draw:     draw,
 	Start:    start,
+}
+
+var buggifySites = []string{"wrap-packet-ids", "short-mqtt-commands", "short-mqtt-runs"}
+
+func draw(d *scenario.Draw) {
+	d.Plan.MQTT = new(d.Spread(d.Rand.Between(20, 60)))
+	d.Plan.MQTTReusesIDs = d.Plan.Plant == "" && d.Rand.Chance(500)
 }
 
 // firstDevice is the client number of the first MQTT client, above those of all others.

@@ -18,6 +18,7 @@ var BackupRow = scenario.Row{
 	Name: "backup", PerMille: 200,
 	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Plants:   []string{"restore-"},
+	Buggify:  []string{"slow-backups"},
 	In:       func(p *plan.Plan) bool { return p.Backup != nil },
 	Draw:     drawBackup,
 	Start:    startBackup,
@@ -28,6 +29,7 @@ func drawBackup(d *scenario.Draw) {
 	p.Backup = &plan.Backup{
 		Name: "BACKUP", Replicas: p.SafeReplicas(), Count: r.Between(plan.BackupCountMin, 24),
 		AtMillis: int64(r.Below(int(p.HealMillis)/2 + 1)), EveryMillis: int64(r.LogBetween(5, 500)),
+		Tailed: p.Plant == "" && r.Chance(700),
 	}
 }
 
@@ -69,6 +71,9 @@ func (b *backupRun) story() {
 	b.client.Ensure(apiRequest("STREAM.CREATE."+name, b.config(name)))
 	b.client.Await(ensureConsumer(b.client, name+".c", second, ""))
 	b.client.Await(ensureConsumer(b.client, name+".idle", second, ""))
+	if b.spec.Tailed {
+		b.client.Await(ensureConsumer(b.client, name+".tail", 60*second, ""))
+	}
 	b.publishShare(0)
 	b.consume()
 
@@ -112,7 +117,17 @@ func (b *backupRun) round(n int) {
 			part()
 		}
 	}
+	if b.spec.Tailed {
+		parts = append(parts, b.tail)
+	}
 	b.client.All(parts...)
+}
+
+// tail waits for the messages of a round. If a backup records this consumer later than the messages, the consumer is ahead of them.
+func (b *backupRun) tail() {
+	b.client.Fetch(scenario.Pull{
+		Consumer: b.spec.Name + ".tail", Inbox: "_B.tail", Batch: b.spec.Count, ExpiresNanos: second / 4, Each: func(*scenario.Answer) {},
+	})
 }
 
 // message returns the publish for a sequence. Its payload is incompressible, so that an archive takes several chunks.

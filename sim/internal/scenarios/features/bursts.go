@@ -2,6 +2,7 @@ package features
 
 import (
 	"fmt"
+	"strings"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -22,6 +23,9 @@ var BurstsRow = scenario.Row{
 		d.Values["replicated"] = keyed.Pick[int64](d.Rand, 0, 0, 1)
 		d.Script = d.Spread(d.Rand.Between(10, 24))
 		d.EveryMillis = max(d.EveryMillis, burstStepMillisMin)
+		if d.Plan.Plant == "" && d.Rand.Chance(400) {
+			d.Values["wildcards"] = 1
+		}
 	},
 	Start: startBursts,
 }
@@ -86,6 +90,9 @@ func startBursts(e *scenario.Env) scenario.Running {
 	b.drawStream(r)
 	b.drawFields(r)
 	b.drawActions(r)
+	if e.Values["wildcards"] != 0 {
+		b.actions = append(b.actions, burstAction{perform: b.expectOnWildcard, weight: 5, repeats: 2})
+	}
 
 	progress := script{client: b.client}
 	create := ensure(b.client, "STREAM.CREATE."+spec.Name, "%s", encodeObject(b.config))
@@ -197,6 +204,21 @@ func (b *bursts) write(r *keyed.Rand) {
 		return
 	}
 	b.send(b.subject(r), b.drawHeader(r), make([]byte, r.LogBetween(1, 200)-1), nil)
+}
+
+// expectOnWildcard publishes with a condition on the last sequence of a pattern, then removes messages, and publishes so again. The server
+// caches that sequence.
+func (b *bursts) expectOnWildcard(r *keyed.Rand) {
+	tokens := strings.Split(b.subject(r), ".")
+	tokens[keyed.Pick(r, 0, r.Below(len(tokens)))] = "*"
+	publish := func(answered func(*scenario.Answer)) {
+		const fields = "Nats-Expected-Last-Subject-Sequence: %d\r\nNats-Expected-Last-Subject-Sequence-Subject: %s\r\n"
+		b.send(b.subject(r), fmt.Sprintf(fields, b.recentSeq(r), strings.Join(tokens, ".")), nil, answered)
+	}
+
+	publish(func(*scenario.Answer) { publish(nil) })
+	remove := keyed.Pick(r, b.deleteMessage, b.purge)
+	remove(r)
 }
 
 // writeObject uploads an object, gives an earlier upload a name, or deletes an object. Like nats.go, it sends the metadata right behind the

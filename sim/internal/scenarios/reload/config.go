@@ -56,6 +56,7 @@ func (p powers) subjects() []string {
 // logins returns the users of the ledger and the counter.
 func (p powers) logins() []auth.User {
 	return []auth.User{
+		login(porter, shop.String(), p.porterRules()),
 		login(courier, partner.String(), auth.PermissionsConfig{}),
 		login(cashier, shop.String(), auth.PermissionsConfig{Responses: &auth.DefaultResponses}),
 		login(teller, shop.String(), auth.PermissionsConfig{
@@ -90,7 +91,7 @@ func (g grant) rules() (c auth.PermissionsConfig) {
 // login returns a user. Without rules it has no permissions at all, so that the server takes its paths for unrestricted clients.
 func login(name, account string, rules auth.PermissionsConfig) auth.User {
 	user := auth.User{Name: name, Password: name, Account: account}
-	if rules.Publish.Deny != nil || rules.Subscribe.Deny != nil || rules.Responses != nil {
+	if rules.Publish.Allow != nil || rules.Publish.Deny != nil || rules.Subscribe.Deny != nil || rules.Responses != nil {
 		var err error
 		user.Permissions, err = auth.NewPermissions(rules)
 		assert.True(err == nil, "the permissions are valid")

@@ -60,7 +60,11 @@ func (s *subscription) receives(subject int, in account) rule {
 }
 
 // powers are what the configuration lets the agents do in the ledger, beyond using their own keys and sending acks.
-type powers struct{ purge, allKeys, pull bool }
+type powers struct {
+	purge, allKeys, pull bool
+	// responses is how often the porter may respond to a request. With 0, it lacks allow_responses.
+	responses int
+}
 
 func anyPowers(powers) bool { return true }
 

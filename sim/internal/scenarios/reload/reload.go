@@ -8,7 +8,7 @@
 //
 // Most runs have two accounts. The same rules then hold for what streams store and consumers deliver (streams.go), and no user can borrow
 // the rights of another by naming a subject (vault.go and linked.go), by a header field or an ack (ledger.go), or by answering its own
-// request (counter.go).
+// request (counter.go). A reload also applies to the requests that a user has yet to answer (porter.go).
 package reload
 
 import (
@@ -56,6 +56,9 @@ func draw(d *scenario.Draw) {
 	small := scenario.SingleServer(d.Plan) && d.Rand.Chance(500)
 	if !small && !scenario.Growth(d.Plan) {
 		d.Values["partner"] = 1
+		if d.Plan.Plant == "" {
+			d.Values["porter"] = 1
+		}
 	}
 }
 
