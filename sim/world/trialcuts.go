@@ -85,9 +85,14 @@ func (m *machine) trial() trialcut.Trial {
 	return trialcut.Trial{Disk: m.Disk, Dir: Dir, Options: m.trials.options, Key: key}
 }
 
-// endTrial counts a trial, and reports the promise that it has found broken, if any.
+// endTrial reports a trial, and gives the next trial another key.
 func (m *machine) endTrial(at moment, broken error) {
 	m.trials.made++
+	m.reportTrial(at, broken)
+}
+
+// reportTrial counts a trial, and reports the promise that it has found broken, if any.
+func (m *machine) reportTrial(at moment, broken error) {
 	m.w.trace.CountTrialCut()
 	if broken == nil {
 		return

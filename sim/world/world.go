@@ -94,6 +94,8 @@ type World struct {
 
 	events int // so far
 
+	rareCounter *uint64 // see CutAfterRareConditions
+
 	site  *SiteConfig // nil unless the world is one of Sites
 	edges []*machine  // the servers of other sites that dial this one
 

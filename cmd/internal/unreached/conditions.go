@@ -57,7 +57,7 @@ func survey(checkout fs.FS) (all []condition, rewritten map[string]string, err e
 			return err
 		})
 		if err != nil {
-			return nil, nil, fmt.Errorf("%w; run this command in the root of a checkout of Weir", err)
+			return nil, nil, err
 		}
 	}
 

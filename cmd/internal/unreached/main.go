@@ -40,7 +40,7 @@ const (
 // options are the flags of the command.
 type options struct {
 	rounds, seeds, from uint64
-	nodes, procs        int
+	nodes, procs, cuts  int
 	// planFlags are handed on to each seed.
 	planFlags             []string
 	packages, counts, out string
@@ -54,6 +54,7 @@ func main() {
 	flag.Uint64Var(&o.from, "from", 1, "the first seed")
 	flag.IntVar(&o.nodes, "nodes", 0, "the only cluster size; by default, each seed runs with one server and with three")
 	flag.IntVar(&o.procs, "procs", runtime.GOMAXPROCS(0), "the number of seeds that run at a time")
+	flag.IntVar(&o.cuts, "cuts", 0, "try a power cut after each of the first `N` firings of a condition of the storage in a run")
 	for _, name := range []string{"scenario", "profile", "buggify"} {
 		flag.Func(name, "as for weir sim", func(value string) error {
 			o.planFlags = append(o.planFlags, "--"+name, value)
@@ -80,7 +81,7 @@ func (o *options) run() error {
 	}
 	all, rewritten, err := survey(os.DirFS("."))
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; run this command in the root of a checkout of Weir", err)
 	}
 	for _, tree := range o.trees() {
 		if len(within(all, tree)) == 0 {
@@ -139,9 +140,13 @@ func (o *options) jobs() (jobs []job) {
 	if o.seeds != 0 {
 		seeds = o.seeds
 	}
+	flags := slices.Clip(o.planFlags)
+	if o.cuts > 0 {
+		flags = append(flags, "--cuts", fmt.Sprint(o.cuts))
+	}
 	for i := range seeds {
 		for _, nodes := range sizes {
-			jobs = append(jobs, append(job{"--replay", fmt.Sprint(o.from + i), "--nodes", fmt.Sprint(nodes)}, o.planFlags...))
+			jobs = append(jobs, append(job{"--replay", fmt.Sprint(o.from + i), "--nodes", fmt.Sprint(nodes)}, flags...))
 		}
 	}
 	return jobs
@@ -163,6 +168,9 @@ func (o *options) runSeeds() (*sweep, error) {
 	fmt.Fprintln(log, "flags\thash\tprocessor seconds\tfailure")
 
 	s := &sweep{workers: o.procs, replay: "weir sim", progress: os.Stderr, log: log}
+	if o.cuts > 0 {
+		s.replay = program // weir sim does not make these cuts
+	}
 	s.run = func(j job) (result, error) { return runProcess(program, j) }
 	err = s.runAll(o.jobs())
 	return s, errors.Join(err, log.Close())

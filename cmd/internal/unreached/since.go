@@ -36,7 +36,10 @@ func conditionsAt(commit string) ([]condition, error) {
 		return nil, err
 	}
 	conditions, _, err := survey(checkout)
-	return conditions, err
+	if err != nil {
+		return nil, fmt.Errorf("in the commit %s: %w", commit, err)
+	}
+	return conditions, nil
 }
 
 var qualifiers = regexp.MustCompile(`\b([A-Za-z_]\w*\.)+`)

@@ -17,7 +17,7 @@ import (
 
 const progressEvery = 10 * time.Second
 
-// job holds the flags that choose one seed. They mean the same to the counting build and to `weir sim`.
+// job holds the flags that choose one seed. Except for --cuts, they mean the same to the counting build and to `weir sim`.
 type job []string
 
 func (j job) String() string { return strings.Join(j, " ") }
@@ -30,7 +30,7 @@ type result struct {
 
 // runProcess runs a job in a process of its own, because the counters are global. An error means that the seed could not be run.
 func runProcess(program string, j job) (r result, err error) {
-	process := exec.Command(program, j...)
+	process := exec.Command(program, append(job{"--json"}, j...)...)
 	process.Env = append(os.Environ(), "GOMAXPROCS=1")
 	var complaint bytes.Buffer
 	process.Stderr = &complaint

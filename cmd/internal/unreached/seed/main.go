@@ -1,4 +1,4 @@
-// Command seed runs one seed as `weir sim` does, and prints a census.Outcome as JSON. The command in the parent directory builds it with
+// Command seed runs one seed as `weir sim` does, and prints its census.Outcome. The command in the parent directory builds it with
 // a counter around each condition of the server.
 package main
 
@@ -15,6 +15,8 @@ import (
 
 	"weir/sim"
 	"weir/sim/plan"
+	"weir/sim/trace"
+	"weir/sim/world"
 	"weir/spec/census"
 )
 
@@ -34,6 +36,8 @@ func run() error {
 	flag.StringVar(&o.Scenario, "scenario", "", "as for weir sim")
 	flag.StringVar(&o.Profile, "profile", "", "as for weir sim")
 	flag.StringVar(&o.Buggify, "buggify", "", "as for weir sim")
+	asJSON := flag.Bool("json", false, "print the whole outcome as JSON, and succeed even if the seed fails")
+	cuts := flag.Int("cuts", 0, "the number of firings in a run for which a condition is rare, and causes a trial power cut")
 	flag.Parse()
 	p, err := generate(*seed, o)
 	if err != nil {
@@ -46,16 +50,34 @@ func run() error {
 	runtime.MemProfileRate = 0
 
 	var outcome census.Outcome
+	var rareFirings uint64
+	firings := map[*census.Condition]int{}
 	census.Observe = func(c *census.Condition) {
-		c.Muted = true
-		outcome.Fired = append(outcome.Fired, c.ID)
+		if firings[c] == 0 {
+			outcome.Fired = append(outcome.Fired, c.ID)
+		}
+		firings[c]++
+		rareFirings++
+		c.Muted = firings[c] >= *cuts
 	}
-	result := sim.Run(p, sim.Options{})
+	var options sim.Options
+	if *cuts > 0 {
+		options.Watch = func(w *world.World, _ *trace.Trace) { world.CutAfterRareConditions(w, &rareFirings) }
+	}
+
+	result := sim.Run(p, options)
 	outcome.Hash = result.Hash
 	if result.Class() != "" {
 		outcome.Failure = result.Class() + ": " + result.Findings[0].Detail
 	}
-	return json.NewEncoder(os.Stdout).Encode(outcome)
+	if *asJSON {
+		return json.NewEncoder(os.Stdout).Encode(outcome)
+	}
+	fmt.Printf("%d conditions fired, %d trial power cuts, hash %016x\n", len(outcome.Fired), result.Trace.Tally.TrialCuts, outcome.Hash)
+	if outcome.Failure != "" {
+		return errors.New(outcome.Failure)
+	}
+	return nil
 }
 
 // generate returns the plan of a seed. It refuses names that plan.Generate would ignore.
