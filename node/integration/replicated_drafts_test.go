@@ -49,6 +49,41 @@ func TestFollowerGathersOnlyBehindABusyDisk(t *testing.T) {
 	}
 }
 
+func TestSmallMessageDoesNotWaitForTheDraftOfAnotherStream(t *testing.T) {
+	c, leader := newDraftCluster(t, 2)
+	c.expect(leader, "$JS.API.STREAM.CREATE.T", `{"name":"T","subjects":["t"],"num_replicas":3}`, `"did_create":true`)
+	c.expect(leader, "t", "first", `"seq":1`)
+	follower := c.rigs[(leader+1)%3]
+	drafts := 0
+	follower.disk.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpCreate && strings.HasSuffix(op.Name, ".draft") {
+			drafts++
+		}
+	})
+	publishLarge := func(ids string) {
+		for _, id := range ids {
+			c.rigs[leader].publishDrafted(string(id))
+			c.run(1)
+		}
+	}
+
+	follower.delays = func(c *event.Completion) bool { return c.Kind == event.Persist }
+	publishLarge("abcd")
+	c.rigs[leader].send(1, "PUB t in.t 1\r\nx\r\n")
+	c.run(1)
+	if appends := len(follower.delayed); appends != 2 || drafts != 0 {
+		t.Fatalf("the follower has begun %d appends with %d drafts, want 2 with none", appends, drafts)
+	}
+
+	publishLarge("efg")
+	follower.delays = nil
+	follower.node.StepAll(follower.delayed)
+	c.run(5)
+	if drafts != 1 {
+		t.Errorf("the large messages after the small one got %d drafts, want 1", drafts)
+	}
+}
+
 func TestReplicatedDraftsSurviveABlackout(t *testing.T) {
 	c, leader := newDraftCluster(t, 1)
 	c.rigs[leader].publishDrafted("abc")
