@@ -159,6 +159,43 @@ func TestCatchUpFetchesWhatWasMissed(t *testing.T) {
 	}
 }
 
+// Prewritten blocks make the blocks of all replicas end at different messages. The price must not grow with the length of the stream.
+func TestRepairFetchesOnlyTheBlocksThatOverlapCorruptOnes(t *testing.T) {
+	leader, follower := newLived(t, 1, false), newLived(t, 2, false)
+	for range 1000 {
+		leader.publish(0)
+		follower.publish(0)
+	}
+	follower.index.SealTail()
+	must(t, follower.save())
+
+	corrupt := map[msgstore.BlockID]bool{}
+	for _, seq := range []uint64{200, 500, 800} {
+		loc, _ := follower.index.Lookup(seq)
+		corrupt[loc.Block] = true
+		file, err := follower.fs.Open("data/" + GroupDir(theGroup) + "/" + blocksDir + "/" + msgstore.FileName(loc.Block))
+		must(t, err)
+		size, err := file.Size()
+		must(t, err)
+		_, err = file.WriteAt([]byte("rot"), size/2)
+		must(t, errors.Join(err, file.Close()))
+	}
+
+	overlapping := map[msgstore.BlockID]bool{}
+	for seq := range follower.messages {
+		if own, _ := follower.index.Lookup(seq); corrupt[own.Block] {
+			theirs, _ := leader.index.Lookup(seq)
+			overlapping[theirs.Block] = true
+		}
+	}
+	if len(overlapping) <= len(corrupt) {
+		t.Fatal("the blocks of the replicas do not differ")
+	}
+	if fetched, limit := follower.catchUp(leader, true), len(overlapping)*livedBlockBytes*5/4; fetched > limit {
+		t.Errorf("fetched %d bytes, want at most %d for %d blocks", fetched, limit, len(overlapping))
+	}
+}
+
 func TestCatchUpRewritesNoBlockForPlainRemovals(t *testing.T) {
 	for _, compress := range []bool{false, true} {
 		leader, follower := newLived(t, 1, compress), newLived(t, 2, compress)
