@@ -32,23 +32,58 @@ type benchFlags struct {
 // rounds is how often each work is measured by default. Single rounds vary by a fifth with how the machine places the processes.
 const rounds = 7
 
+const benchHelp = `Compare Weir with nats-server on your own disk, for example:
+
+  weir bench --defaults-only --only publish-async,consume                        # two workloads on one server
+  weir bench --defaults-only --only publish-async --replicas 3 --sync-delay 2ms  # three servers with slow disks
+
+The command starts Weir and the reference server (nats-server, built from its Go module) in turn on fresh
+directories, drives both with the same client code, and prints a table with ratios. A ratio above 1
+means that Weir is better. After a round that is discarded, each round measures all servers in random
+order, and yields its own ratios. The table has the medians of the rounds, followed by the lowest and
+the highest round. Long workloads get one round unless --rounds is given.
+
+The column "always" is the reference server with sync_interval: always, and "lazy" is Weir with the
+sync_interval that the reference server has by default: both pairs give equal guarantees.
+The workloads are listed below the flags.`
+
+// printBenchHelp puts the flags before the long list of workloads.
+func printBenchHelp(c *cobra.Command, _ []string) {
+	out := c.OutOrStdout()
+	fmt.Fprintf(out, "%s\n\n%s", cmp.Or(c.Long, c.Short), c.UsageString())
+	if c.Name() == fleetName {
+		return // a subcommand inherits this function
+	}
+
+	single := bench.Works(1)
+	fmt.Fprintf(out, "\nWorkloads:\n  %s\n", strings.Join(single, "\n  "))
+
+	var shared []string
+	fmt.Fprint(out, "\nWorkloads with --replicas 3, on three servers:\n")
+	for _, line := range bench.Works(bench.ReplicasOfClusters) {
+		if slices.Contains(single, line) {
+			shared = append(shared, strings.Fields(line)[0])
+		} else {
+			fmt.Fprintf(out, "  %s\n", line)
+		}
+	}
+
+	const namesPerLine = 5
+	fmt.Fprint(out, "\nThese workloads of the first list also run with --replicas 3:\n")
+	for names := range slices.Chunk(shared, namesPerLine) {
+		fmt.Fprintf(out, "  %s\n", strings.Join(names, "  "))
+	}
+}
+
 func benchCommand() *cobra.Command { return new(benchFlags).command() }
 
 func (f *benchFlags) command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark Weir against nats-server",
-		Long: "Starts this server and the reference server (nats-server, built from its Go module) in turn on fresh\n" +
-			"directories, drives both with the same client code, and prints a table with ratios. A ratio above 1\n" +
-			"means that this server is the better one. After a round that is discarded, each round measures all\n" +
-			"servers in random order, and yields its own ratios. The table has the medians of the rounds, followed\n" +
-			"by the lowest and the highest round. Long workloads get one round unless --rounds is given.\n" +
-			"\"always\" is the reference server with sync_interval: always, and \"lazy\" is Weir with the sync_interval\n" +
-			"that the reference server has by default: both pairs give equal guarantees.\n\n" +
-			"Workloads:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorkloads with --replicas 3, on three servers:\n  " +
-			strings.Join(bench.Works(bench.ReplicasOfClusters), "\n  "),
-		Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error { return f.run() },
+		Long:  benchHelp,
+		Args:  cobra.NoArgs,
+		RunE:  func(*cobra.Command, []string) error { return f.run() },
 	}
 	c.Flags().IntVar(&f.Replicas, "replicas", 1, "servers, and replicas of each stream: 1 or 3")
 	c.Flags().IntVar(&f.Port, "port", 0, "first port to use (default: any free ones)")
@@ -67,6 +102,7 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
+	c.SetHelpFunc(printBenchHelp)
 	c.AddCommand(fleetCommand())
 	return c
 }

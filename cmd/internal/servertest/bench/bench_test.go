@@ -106,6 +106,27 @@ func TestMediansHaveTheirSpread(t *testing.T) {
 	}
 }
 
+func TestTableShowsAndExplainsOnlyWhatWasMeasured(t *testing.T) {
+	var out strings.Builder
+	succeed(t, WriteTable(&out, []Row{
+		{Work: "written", Unit: "B/B", Weir: new(1.0)},
+		{Work: "publish", Unit: "op/s", Weir: new(600.0), PeerDefault: new(300.0), RatioDefault: new(2.0), WeirSyncs: new(0.5)},
+	}))
+
+	var got []string
+	for line := range strings.Lines(out.String()) {
+		withoutMeaning, _, _ := strings.Cut(line, ":")
+		got = append(got, strings.Join(strings.Fields(withoutMeaning), " "))
+	}
+	want := []string{
+		"work unit weir reference ratio weir syncs", "written B/B 1.0 - - -", "publish op/s 600 300 2.00 0.5000",
+		"", "ratio", "B/B", "syncs",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("table is\n%s", out.String())
+	}
+}
+
 func TestEachRoundMeasuresTheServersOfTheWork(t *testing.T) {
 	for _, c := range []struct {
 		options Options

@@ -5,36 +5,89 @@ package bench
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 )
 
-// WriteTable prints rows for a person. Ratios above 1 mean that Weir is the better one; "bare" is the loop of write
-// and fdatasync of the same run. "always" compares servers that both sync before they acknowledge, "lazy" servers that both do not.
+// unmeasured stands in the table for a figure that was not measured.
+const unmeasured = "-"
+
+// tableColumn is a column of the printed table.
+type tableColumn struct {
+	title string
+	cell  func(Row) string
+}
+
+var tableColumns = []tableColumn{
+	{"work", func(r Row) string { return r.Work }},
+	{"unit", func(r Row) string { return r.Unit }},
+	{"weir", func(r Row) string { return withSpread(r.Weir, r.WeirSpread) }},
+	{"reference", func(r Row) string { return withSpread(r.PeerDefault, r.PeerDefaultSpread) }},
+	{"ratio", func(r Row) string { return ratioText(r.PairedDefault, r.RatioDefault) }},
+	{"ref. always", func(r Row) string { return withSpread(r.PeerAlways, r.PeerAlwaysSpread) }},
+	{"ratio always", func(r Row) string { return ratioText(r.PairedAlways, r.RatioAlways) }},
+	{"weir lazy", func(r Row) string { return withSpread(r.WeirLazy, r.WeirLazySpread) }},
+	{"ratio lazy", func(r Row) string { return ratioText(r.PairedLazy, r.RatioLazy) }},
+	{"weir CPU us", func(r Row) string { return times(r.WeirCPU) }},
+	{"ref. CPU us", func(r Row) string { return times(r.PeerCPU) }},
+	{"weir syncs", func(r Row) string { return fraction(r.WeirSyncs) }},
+	{"weir lock us", func(r Row) string { return times(r.WeirLock) }},
+}
+
+// legend explains the terms of the table.
+var legend = []struct{ term, meaning string }{
+	{"ratio", "above 1, Weir is better, also for times and sizes; a range gives the lowest and the highest round"},
+	{"always", "the reference server with sync_interval: always, so that both servers sync before they acknowledge"},
+	{"lazy", "Weir with the reference server's default sync_interval, so that neither server waits for a sync"},
+	{"B/B", "bytes that a server writes per byte of payload; for memory, its peak per byte in flight"},
+	{"CPU us", "microseconds of processor time per operation, summed over the servers"},
+	{"syncs", "fsyncs of the write-ahead log per operation, summed over the servers"},
+	{"lock us", "microseconds per operation under the lock of Weir's engine, summed over the servers"},
+	{"bare", "a loop that only writes and syncs; in parentheses, Weir's rate divided by the rate of that loop"},
+}
+
+// WriteTable prints rows for a person, followed by a legend of the terms that occur. It leaves out the columns that have no figure.
 // A median is followed by its lowest and highest round.
 func WriteTable(out io.Writer, rows []Row) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "work\tunit\tweir\treference\tratio\tref. always\tratio always\tweir lazy\tratio lazy\tweir CPU us\tref. CPU us\t"+
-		"weir syncs\tweir lock us\t")
+	columns := slices.DeleteFunc(slices.Clone(tableColumns), func(c tableColumn) bool {
+		return !slices.ContainsFunc(rows, func(r Row) bool { return c.cell(r) != unmeasured })
+	})
+
+	var table strings.Builder
+	for _, c := range columns {
+		table.WriteString(c.title + "\t")
+	}
+	table.WriteString("\n")
 	for _, row := range rows {
-		notes := ""
-		if row.RatioBare != nil {
-			notes += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
+		for _, c := range columns {
+			table.WriteString(c.cell(row) + "\t")
 		}
-		if row.Mosquitto != nil {
-			notes += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), ratioText(row.PairedMosquitto, row.RatioMosquitto))
+		table.WriteString(notesOf(row) + "\n")
+	}
+
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
+	if _, err := fmt.Fprintln(w, table.String()); err != nil {
+		return err
+	}
+	for _, entry := range legend {
+		if strings.Contains(table.String(), entry.term) {
+			fmt.Fprintf(w, "%s:\t %s\n", entry.term, entry.meaning)
 		}
-		cells := []string{
-			row.Work, row.Unit, withSpread(row.Weir, row.WeirSpread),
-			withSpread(row.PeerDefault, row.PeerDefaultSpread), ratioText(row.PairedDefault, row.RatioDefault),
-			withSpread(row.PeerAlways, row.PeerAlwaysSpread), ratioText(row.PairedAlways, row.RatioAlways),
-			withSpread(row.WeirLazy, row.WeirLazySpread), ratioText(row.PairedLazy, row.RatioLazy),
-			times(row.WeirCPU), times(row.PeerCPU), fraction(row.WeirSyncs), times(row.WeirLock), notes,
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	return w.Flush()
+}
+
+// notesOf returns the comparisons that too few rows have for a column.
+func notesOf(row Row) (notes string) {
+	if row.RatioBare != nil {
+		notes += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
+	}
+	if row.Mosquitto != nil {
+		notes += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), ratioText(row.PairedMosquitto, row.RatioMosquitto))
+	}
+	return notes
 }
 
 func withSpread(median *float64, s *Spread) string {
@@ -54,21 +107,21 @@ func ratioText(p *Paired, plain *float64) string {
 
 func number(v *float64) string {
 	if v == nil {
-		return "-"
+		return unmeasured
 	}
 	return format(*v)
 }
 
 func times(v *float64) string {
 	if v == nil {
-		return "-"
+		return unmeasured
 	}
 	return strconv.FormatFloat(*v, 'f', 2, 64)
 }
 
 func fraction(v *float64) string {
 	if v == nil {
-		return "-"
+		return unmeasured
 	}
 	return strconv.FormatFloat(*v, 'f', 4, 64)
 }
