@@ -43,18 +43,14 @@ type lookups struct {
 	// failing says for copies of accounts since when their lookups have failed.
 	failing map[string]time.Time
 	// refreshes are under way, or wait for one of the refreshSlots.
-	refreshes    map[string]*refresh
+	refreshes    map[string]chan struct{}
 	refreshSlots chan struct{}
-	// answerTime is how long the source of accounts took for its last answer.
-	answerTime time.Duration
-	// grace is refreshGrace, except in tests.
-	grace time.Duration
 }
 
 func newLookups() *lookups {
 	return &lookups{
 		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, failing: map[string]time.Time{},
-		refreshes: map[string]*refresh{}, refreshSlots: make(chan struct{}, refreshesMax), grace: refreshGrace,
+		refreshes: map[string]chan struct{}{}, refreshSlots: make(chan struct{}, refreshesMax),
 	}
 }
 
@@ -104,12 +100,10 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 	queue := []string{account}
 	for i := 0; i < min(len(queue), exportersMax); i++ {
 		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
-			asked := time.Now()
 			text, err := look(s, key)
 			if err != nil {
 				return "", err
 			}
-			p.lookups.noteAnswer(asked)
 			a, err := auth.DecodeAccount(text)
 			if err != nil {
 				return "", err
@@ -236,12 +230,9 @@ func (p *process) checkAccountServer() {
 	if p.Trust.URL == "" {
 		return
 	}
-	asked := time.Now()
 	if _, err := p.fetch(""); err != nil && !errors.Is(err, resolver.ErrUnknown) {
 		p.log.Warn(fmt.Sprintf("Resolver: %v; until it answers, only users of known accounts can log in", err))
-		return
 	}
-	p.lookups.noteAnswer(asked)
 }
 
 // remoteAccountsInterval is how often the unknown accounts of leaf remotes are looked up.

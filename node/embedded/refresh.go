@@ -7,15 +7,10 @@ import (
 	"weir/node/auth"
 )
 
-// A URL resolver or a cache holds copies of accounts, which may lack a revocation. The server refreshes them in the background, so that the
-// users of a known account can log in while the source of the copies hangs.
+// A URL resolver or a cache holds copies of accounts, which may lack a revocation. So a login waits for a lookup that is due. Once a lookup
+// has failed, the server repeats it in the background, and the account's users log in without waiting.
 
 const (
-	// refreshGrace is how much longer than the last answered lookup a refresh may take before logins stop waiting for it. If the source
-	// answers in that time, a revoked user is refused. Otherwise the user is disconnected when the answer comes.
-	refreshGrace = 200 * time.Millisecond
-	// loginWaitMax bounds that wait, because clients give up after two seconds.
-	loginWaitMax = 1500 * time.Millisecond
 	// refreshesMax bounds the refreshes that run at a time. The others wait, at most one for each account.
 	refreshesMax = 32
 	// retryFailedMax and retryExpiredMax are the longest pauses between two lookups of an account, after a failure and after its expiry.
@@ -25,64 +20,42 @@ const (
 	renewalLead = 5 * time.Second
 )
 
-// refresh is the lookup of a known account, and of the accounts from which it imports.
-type refresh struct {
-	began time.Time
-	done  chan struct{}
-}
-
 // knowsAccount implements host.Options.KnowsAccount.
 func (p *process) knowsAccount(account string) bool {
 	if a := p.current.Load().accounts.Get(account); a == nil || expiresWithin(a, 0) {
 		return false
 	}
-	if !findsOnly(&p.Config) || p.lookups.isFailing(account) {
-		return true
-	}
-
-	if r := p.refreshIfDue(account); r != nil {
-		select {
-		case <-r.done:
-		case <-time.After(p.lookups.loginWait() - time.Since(r.began)):
-		}
-	}
-	return true
+	return !findsOnly(&p.Config) || !p.lookups.holdsLogins(p.current.Load(), account)
 }
 
-// loginWait returns how long after the beginning of a refresh logins wait for it. A distant source must not pass for one that hangs.
-func (l *lookups) loginWait() time.Duration {
+// holdsLogins reports whether the logins of a known account have to wait for a lookup.
+func (l *lookups) holdsLogins(now *settings, account string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return min(l.answerTime+l.grace, loginWaitMax)
-}
-
-// noteAnswer records that the source has just answered a request.
-func (l *lookups) noteAnswer(asked time.Time) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.answerTime = time.Since(asked)
+	return l.failing[account].IsZero() && (l.running[account] != nil || l.due(now, account))
 }
 
 func expiresWithin(a *auth.Account, span time.Duration) bool {
 	return a.Claims.Expires != 0 && a.Claims.Expires <= time.Now().Add(span).Unix()
 }
 
-// refreshIfDue returns the refresh of an account that is under way, or begins one. It returns nil if none is due.
-func (p *process) refreshIfDue(account string) *refresh {
+// refreshIfDue begins to look up an account and its exporters, unless that is under way. The result is closed at the end of that refresh,
+// and is nil if none is due.
+func (p *process) refreshIfDue(account string) <-chan struct{} {
 	l := p.lookups
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r := l.refreshes[account]; r != nil {
-		return r
+	if done := l.refreshes[account]; done != nil {
+		return done
 	}
-	if l.running[account] == nil && !l.due(p.current.Load(), account) {
+	if !l.due(p.current.Load(), account) {
 		return nil
 	}
 
-	r := &refresh{began: time.Now(), done: make(chan struct{})}
-	l.refreshes[account] = r
+	done := make(chan struct{})
+	l.refreshes[account] = done
 	go func() {
-		defer close(r.done)
+		defer close(done)
 		l.refreshSlots <- struct{}{}
 		if !p.isStopped() {
 			p.accountFinder()(account)
@@ -93,7 +66,7 @@ func (p *process) refreshIfDue(account string) *refresh {
 		defer l.mu.Unlock()
 		delete(l.refreshes, account)
 	}()
-	return r
+	return done
 }
 
 func (p *process) isStopped() bool {
@@ -137,12 +110,6 @@ func (l *lookups) overdue(now *settings) (accounts []string) {
 		addAfterPause(a.Claims.Subject, time.Unix(a.Claims.Expires, 0), retryExpiredMax)
 	}
 	return accounts
-}
-
-func (l *lookups) isFailing(account string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.failing[account].IsZero()
 }
 
 // setFailing records the outcome of a lookup, and reports whether it differs from the one before.

@@ -69,7 +69,15 @@ func restartWithStoredAccount(t *testing.T, r *realm, a *account, answer http.Ha
 	return s.start(text)
 }
 
-func TestHangingLookupDelaysNoLoginAndIsRepeatedWithoutOne(t *testing.T) {
+// makeRetryDue lets the server forget when it has last looked an account up.
+func (s *testServer) makeRetryDue(a *account) {
+	l := s.weir.lookups
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.asked, a.public)
+}
+
+func TestOnlyTheFirstLookupHoldsLoginsAndAFailedOneIsRepeated(t *testing.T) {
 	gate.Only(t, "waits for a retry")
 
 	r, a := newRealm(), newAccount()
@@ -81,14 +89,18 @@ func TestHangingLookupDelaysNoLoginAndIsRepeatedWithoutOne(t *testing.T) {
 		case <-request.Context().Done():
 		}
 	})
-	s.weir.lookups.grace = 0
+	if s.weir.knowsAccount(a.public) {
+		t.Error("the stored JWT decides a login before the account server has been asked")
+	}
+	answers <- "an error page"
 	client := s.logIn(fired)
-	if s.weir.lookups.isFailing(a.public) {
-		t.Error("the login has waited until the lookup timed out")
+
+	s.makeRetryDue(a)
+	if !s.weir.knowsAccount(a.public) {
+		t.Error("a login waits for the retry of a failed lookup")
 	}
 
 	a.claims.Revoke(fired.signer.public)
-	answers <- "an error page"
 	answers <- r.signer.signs(a.claims)
 	s.runInBackground()
 	client.expectError(t, "Revoked")
@@ -102,7 +114,7 @@ func TestLoginThatTheStoredJWTRefusesWaitsForTheLookup(t *testing.T) {
 
 	// No refresh can run in the background, so it cannot be faster than the login.
 	l := s.weir.lookups
-	l.grace = 0
+	l.setFailing(a.public, true)
 	for range refreshesMax {
 		l.refreshSlots <- struct{}{}
 	}
@@ -120,7 +132,7 @@ func TestRenewalOfAnExporterIsFetchedWithoutALogin(t *testing.T) {
 
 	p := s.weir
 	for _, account := range p.lookups.overdue(p.current.Load()) {
-		<-p.refreshIfDue(account).done
+		<-p.refreshIfDue(account)
 	}
 	if now := p.current.Load(); now.accounts.Get(a.public).Claims.Expires != 0 || len(p.lookups.overdue(now)) > 0 {
 		t.Error("the account still expires, or is still looked up")
@@ -143,24 +155,5 @@ func TestPausesBetweenLookupsStopGrowing(t *testing.T) {
 		if got := fmt.Sprint(l.overdue(now)); got != want {
 			t.Errorf("after %v, the server looks up %s, want %s", pause, got, want)
 		}
-	}
-}
-
-func TestLoginsWaitAsLongAsTheAccountServerUsuallyTakes(t *testing.T) {
-	const latency = 20 * time.Millisecond
-	r := newRealm()
-	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		time.Sleep(latency)
-		fmt.Fprint(w, r.systemJWT)
-	}))
-	t.Cleanup(site.Close)
-	p := newTestServer(t, true).start(r.config("URL(" + site.URL + "/)")).weir
-
-	if wait := p.lookups.loginWait(); wait < latency+refreshGrace {
-		t.Errorf("logins wait only %v", wait)
-	}
-	p.lookups.noteAnswer(time.Now().Add(-loginWaitMax))
-	if wait := p.lookups.loginWait(); wait != loginWaitMax {
-		t.Errorf("after a very slow answer, logins wait %v", wait)
 	}
 }

@@ -50,7 +50,6 @@ func startProcess(t *testing.T, o *Options) *process {
 	}
 	o.Logger = slog.New(newLogLines())
 	p := newProcess(s, o)
-	p.lookups.grace = patience // a busy machine must not decide which JWT a login meets
 	if err := p.start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
