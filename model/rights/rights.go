@@ -52,8 +52,8 @@ type Need struct {
 	// Stream is the stream that the need was last checked for, and API the prefix of its domain. Rule names them if they are known.
 	Stream, API string
 	// MetElsewhere is set in an unmet need to pull, if the ack also leads to a consumer of the same name from which its sender may pull.
-	// The ack may then be routed, but not to the consumer in the sender's own account.
-	MetElsewhere bool
+	// The ack is then routed, but only to such consumers. Local says that the one in the sender's own account is not among them.
+	MetElsewhere, Local bool
 }
 
 // AppendNeeds appends what a message needs if a stream acts on it. It allocates only to grow dst.

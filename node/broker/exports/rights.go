@@ -2,6 +2,7 @@ package exports
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"strings"
 
@@ -47,7 +48,13 @@ func (s *Services) unmetByImporter(request *subs.Message) *rights.Need {
 	}
 	claim := subs.Claim{Reply: request.Reply, Header: request.Header, Payload: request.Payload}
 	search := needSearch{Claim: claim, chain: slices.Clip(s.chain), crossings: s.crossings}
-	return search.run(s.currentReach(nil), request.Subject)
+	return search.run(s.currentReach(request.Puller), request.Subject)
+}
+
+// pullsElsewhere reports whether an ack that may not cross the import also leads to a consumer from which its sender may pull.
+func (v *service) pullsElsewhere(m *subs.Message) bool {
+	need := v.owner.Unmet(v.importer, subs.Claim{Sender: m.Puller, Origin: string(m.Origin), To: m.To, Reply: m.Reply, Payload: m.Payload})
+	return need != nil && need.MetElsewhere
 }
 
 var ackNext = []byte("+NXT")
@@ -65,19 +72,21 @@ type needSearch struct {
 	chain     []*service
 	crossings int
 	// An ack subject does not say where its consumer is. mayPullSomewhere is set if the sender may pull in one of the places to which the
-	// ack leads. doubtful is an unmet need in a place that may have no such stream, and local is one in the sender's own account.
-	mayPullSomewhere bool
-	doubtful, local  *rights.Need
+	// ack leads. doubtful is an unmet need in a place that may have no such stream. local is one in the sender's own account, and
+	// exported is one behind an import of that account.
+	mayPullSomewhere          bool
+	doubtful, local, exported *rights.Need
 }
 
 // run is routed for the start of a search.
 func (q *needSearch) run(r reach, to []byte) *rights.Need {
-	switch unmet := q.routed(r, to); {
-	case unmet != nil:
+	if unmet := q.routed(r, to); unmet != nil {
 		return unmet
-	case q.local != nil:
-		q.local.MetElsewhere = q.mayPullSomewhere
-		return q.local
+	}
+	switch unmet := cmp.Or(q.local, q.exported); {
+	case unmet != nil:
+		unmet.MetElsewhere, unmet.Local = q.mayPullSomewhere, q.local != nil
+		return unmet
 	case q.mayPullSomewhere:
 		return nil
 	}
@@ -115,16 +124,30 @@ func (q *needSearch) imported(r reach, to []byte) *rights.Need {
 			continue // as the message does in Services.enter
 		}
 
-		there := v.names.AppendThere(nil, to)
-		q.chain = append(q.chain, v)
-		next := r
-		next.via, next.account = append(slices.Clip(r.via), r.account), v.Routes
-		for _, mapped := range append(v.Mappings.destinations(there), there) {
-			if unmet := q.routed(next, mapped); unmet != nil {
-				return unmet
-			}
+		mayPullBefore := q.mayPullSomewhere
+		switch unmet := q.behind(v, r, to); {
+		case unmet == nil:
+		case unmet.Right == rights.Pull && len(r.via) == 0:
+			// The import stops this ack by itself, so the ack may still go to other places.
+			q.exported, q.mayPullSomewhere = unmet, mayPullBefore
+		default:
+			return unmet
 		}
-		q.chain = q.chain[:len(q.chain)-1]
+	}
+	return nil
+}
+
+// behind is routed for the account to which one import leads.
+func (q *needSearch) behind(v *service, r reach, to []byte) *rights.Need {
+	q.chain = append(q.chain, v)
+	defer func() { q.chain = q.chain[:len(q.chain)-1] }()
+
+	r.via, r.account = append(slices.Clip(r.via), r.account), v.Routes
+	there := v.names.AppendThere(nil, to)
+	for _, mapped := range append(v.Mappings.destinations(there), there) {
+		if unmet := q.routed(r, mapped); unmet != nil {
+			return unmet
+		}
 	}
 	return nil
 }
@@ -207,32 +230,35 @@ func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
 		q.local = new(*n)
 	}
 
-	switch _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); {
-	case !leads:
-	case r.mayPullElsewhere(pull):
+	if _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); !leads {
+		return true
+	}
+	if api, allowed := r.mayPullElsewhere(pull); allowed {
 		q.mayPullSomewhere = true
-	default:
+	} else {
 		q.doubtful = new(*n)
+		q.doubtful.API = api
 	}
 	return true
 }
 
-// mayPullElsewhere reports whether the sender may send a pull request to another server, which may import it under any subject.
-func (r *reach) mayPullElsewhere(pull string) bool {
+// mayPullElsewhere reports whether the sender may send a pull request to another server, which may import it under any subject. If not,
+// api is a prefix under which the right would count.
+func (r *reach) mayPullElsewhere(pull string) (api string, allowed bool) {
 	if !subject.Valid(pull) {
-		return false
+		return localAPI, false
 	}
 	covers := func(to string) bool { return r.covers([]byte(to)) }
 	usual := r.account.CallsElsewhere(pull)
 	if slices.ContainsFunc(usual, covers) {
-		return true
+		return "", true
 	}
 
-	renamed := r.account.RenamedPulls(pull)
-	if len(usual)+len(renamed) == 0 {
-		return covers(localAPI + pull) // nothing shows the subject, so its standard form stands for it
+	shown := append(r.account.RenamedPulls(pull), usual...)
+	if len(shown) == 0 {
+		return localAPI, covers(localAPI + pull) // nothing shows the subject, so its standard form stands for it
 	}
-	return slices.ContainsFunc(renamed, covers)
+	return strings.TrimSuffix(shown[0], pull), slices.ContainsFunc(shown, covers)
 }
 
 // meets reports whether the sender has the right that a header field needs in a stream. It notes the stream in n, for the refusal.

@@ -29,6 +29,13 @@ func (p *policy) unmet(to, reply, hdr, payload []byte) *rights.Need {
 	return p.table.Guard.Unmet(subs.Claim{Sender: p, Origin: p.origin, To: to, Reply: reply, Header: hdr, Payload: payload})
 }
 
+// limitPull keeps the ack +NXT from the consumers from which the user may not pull. need is nil, or is met elsewhere.
+func (p *policy) limitPull(m *subs.Message, need *rights.Need) {
+	if need != nil {
+		m.Puller, m.PullsElsewhere = p, need.Local
+	}
+}
+
 // unmetInAnyStream is unmet for a message whose stream may not exist yet. It holds the user to the subjects that the header fields name.
 func (p *policy) unmetInAnyStream(to, hdr []byte) *rights.Need {
 	if p.permissions == nil {

@@ -18,6 +18,8 @@ const (
 	FieldsExceedImport Rule = "the rollup or schedule of an imported message would affect subjects that its publisher may not use, " +
 		"so the stream gets the message without those header fields; capture the import in a stream of its own, " +
 		"or let the publisher leave these header fields out"
+	AckExceedsImport Rule = "the ack +NXT does not pass an import unless its sender may pull from the exporter's consumer; " +
+		"import and permit that pull request, or, if the ack is meant for another stream of the same name, narrow the import of acks"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
 )
 
