@@ -8,9 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"weir/node/auth"
 	"weir/spec/soak"
-	"weir/transport/mqttwire"
 )
 
 func TestLameDuckKeepsAndRedialsTheLinkToTheHub(t *testing.T) {
@@ -28,17 +29,32 @@ func TestLameDuckKeepsAndRedialsTheLinkToTheHub(t *testing.T) {
 	edge.await("Leafnode connection created", 2)
 }
 
-func TestLameDuckWithoutALinkKeepsItsDevices(t *testing.T) {
+func TestLameDuckWithoutALinkClosesItsDevicesAndKeepsTheirWills(t *testing.T) {
 	hub, edge := newTestServer(t, true), newTestServer(t, true)
 	startSites(hub, edge, "")
-	d := edge.plainDevice(mqttwire.Connect{CleanStart: true})
+	d := edge.device(edge.deviceOptions("device").SetWill("state", "offline", 1, true))
+	local := edge.connect()
+	wills := make(chan *nats.Msg, 1)
+	must(local.ChanSubscribe("state", wills))
+	must(local.RTT())
+	ended := local.StatusChanged(nats.RECONNECTING, nats.CLOSED)
 	edge.await("Leafnode connection created", 1)
 	hub.stop()
 	edge.await("Error trying to connect as leafnode", 1)
 
 	edge.weir.host.LameDuck()
 	edge.weir.host.Part(math.MaxInt)
-	d.check(d.ask(publishPacket("t", 1, 0)), mqttwire.PUBACK, mqttwire.Success)
+	within(t, d.lost)
+	within(t, ended)
+	if len(wills) > 0 {
+		t.Error("the will was published although the hub could not get it")
+	}
+
+	edge.stop()
+	startSites(hub, edge, "")
+	if will := within(t, edge.subscriber("dashboard", "state").received); string(will.Payload()) != "offline" {
+		t.Errorf("the will after the restart is %q", will.Payload())
+	}
 }
 
 func TestShutdownSendsWillsAcrossALink(t *testing.T) {

@@ -59,9 +59,9 @@ func (e *Engine) DevicesStage() StopStage {
 
 // OutlastsLameDuck reports whether lame duck mode must leave a connection open until the shutdown.
 func (e *Engine) OutlastsLameDuck(conn ident.Conn) bool {
-	// Such a client is still connected only if a hub has no link. Closing it would publish a will that the hub never gets.
-	awaitsDevicesStage := e.step.Phase.Leaving() && e.broker.Alone() && e.broker.MQTT(conn) != nil
-	return e.broker.ClientsNeed(conn) || awaitsDevicesStage
+	// Such a client has missed DevicesStage. Closing it would publish a will that no link confirms.
+	lateDevice := e.step.Phase.Leaving() && e.broker.Alone() && e.broker.MQTT(conn) != nil
+	return e.broker.ClientsNeed(conn) || lateDevice
 }
 
 func (e *Engine) clientsMoved(now event.Time) bool {
