@@ -33,7 +33,8 @@ type watch struct {
 
 // look compares the cluster with the last logged state and returns a log message, or "" if there is nothing new.
 func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, news string) {
-	if m.Leader != "" && m.Awaited == "" {
+	awaited := awaitedText(m)
+	if m.Leader != "" && awaited == "" {
 		changed := m.Leader != w.leader || w.told
 		w.leader, w.since, w.told = m.Leader, time.Time{}, false
 		if changed {
@@ -44,19 +45,30 @@ func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, ne
 	if w.since.IsZero() {
 		w.since = now
 	}
-	if w.told && m.Awaited == w.awaited || now.Sub(w.since) < leaderlessOK {
+	if w.told && awaited == w.awaited || now.Sub(w.since) < leaderlessOK {
 		return slog.LevelInfo, ""
 	}
 	w.told = true
-	w.awaited = m.Awaited
-	if m.Awaited != "" {
-		return slog.LevelWarn, "JetStream cluster has no stream catalog on this server yet; waiting for " + m.Awaited
+	w.awaited = awaited
+	if awaited != "" {
+		return slog.LevelWarn, awaited
 	}
 	why := "an election is under way"
 	if len(m.Away) > 0 {
 		why = fmt.Sprintf("%d of %d servers are unreachable: %s", len(m.Away), m.Voters, strings.Join(m.Away, ", "))
 	}
 	return slog.LevelWarn, "JetStream cluster no metadata leader, changes of streams wait for a majority; " + why
+}
+
+// awaitedText returns the log message of a server that waits for a catalog or for the end of its bootstrap, and otherwise "".
+func awaitedText(m *collector.Majority) string {
+	switch {
+	case m.Awaited != "":
+		return "JetStream cluster has no stream catalog on this server yet; waiting for " + m.Awaited
+	case m.Bootstrapping:
+		return "JetStream cluster is waiting for its servers: " + collector.UnfinishedBootstrap
+	}
+	return ""
 }
 
 // refusal is the result of Engine.Refusal, for readiness probes, which do not wait for the engine.

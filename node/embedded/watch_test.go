@@ -19,6 +19,8 @@ func TestLostQuorumIsLoggedOnce(t *testing.T) {
 		{3, collector.Majority{Awaited: "b and c"}, "JetStream cluster has no stream catalog on this server yet; waiting for b and c"},
 		{4, collector.Majority{Awaited: "b and c"}, ""},
 		{4, collector.Majority{Awaited: "b"}, "JetStream cluster has no stream catalog on this server yet; waiting for b"},
+		{4, collector.Majority{Leader: "b", Bootstrapping: true}, "JetStream cluster is waiting for its servers: " + collector.UnfinishedBootstrap},
+		{4, collector.Majority{Leader: "b", Bootstrapping: true}, ""},
 		{5, collector.Majority{Leader: "b", Voters: 3, There: 3}, "JetStream cluster new metadata leader: b/C"},
 		{6, collector.Majority{Leader: "b", Voters: 3, There: 3}, ""},
 		{7, collector.Majority{Voters: 3, There: 2, Away: []string{"b"}}, ""},

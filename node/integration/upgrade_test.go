@@ -112,6 +112,36 @@ func TestNewClusterIsRaisedBeforeItTakesRequests(t *testing.T) {
 	c.expectVersion(rules.Latest)
 }
 
+func TestNewClusterThatLosesAServerIsHealthyOnlyIfItCreatesStreams(t *testing.T) {
+	c := &cluster{t: t, unaware: -1, down: map[int]bool{}}
+	for range 3 {
+		c.add(func(config *engine.Config) { config.Cluster.Expected = 3 })
+	}
+	// The fault holds the bootstrap at its last step until the server dies.
+	c.rigs[2].disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/format", Err: vfs.ErrNoSpace})
+	c.connect(0, 1)
+	c.connect(0, 2)
+	c.connect(1, 2)
+	c.run(40)
+	c.kill(2)
+	c.run(40)
+	for _, r := range c.rigs[:2] {
+		if health := r.health(); !strings.Contains(health, "the bootstrap has not finished") {
+			t.Errorf("without the third server, %s reports %s", r.config.ServerName, health)
+		}
+	}
+
+	c.rigs[2].disk.Heal()
+	c.restart(2)
+	c.run(40)
+	for _, r := range c.rigs {
+		if health := r.health(); !strings.Contains(health, `"ok"`) {
+			t.Errorf("with all servers, %s reports %s", r.config.ServerName, health)
+		}
+	}
+	c.expect(1, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"did_create":true`)
+}
+
 func TestVersionWaitsForMembersThatAreHeldOrDown(t *testing.T) {
 	c := heldCluster(t)
 	c.rigs[2].setHold(0)

@@ -66,6 +66,9 @@ func (c *Cluster) unserved() string {
 		if _, member := s.leads[catalog]; !member {
 			return name(s.index) + " has no catalog of streams"
 		}
+		if e.View().Majority().Bootstrapping {
+			return "the cluster has not finished its bootstrap"
+		}
 		for group, leads := range s.leads { // order-free: a union
 			served[group] = served[group] || leads
 		}

@@ -136,6 +136,14 @@ func TestEachFaultIsSurvived(t *testing.T) {
 	}
 }
 
+func TestNewClusterCanLoseAServerAtOnce(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		c.PowerOff(2)
+		time.Sleep(10 * time.Second) // that server may have been the leader
+		fill(t, connect(t, c, 1), 1)
+	}, weirtest.Servers(3))
+}
+
 func TestFullDiskRefusesMessages(t *testing.T) {
 	both(t, func(t *testing.T) {
 		c := weirtest.Start(t)

@@ -201,6 +201,10 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		m.Behind = damage.Error()
 		m.BehindKind = monitor.ProblemDamaged
 	}
+	if m.Behind == "" && m.Unsaved == "" && v.bootstrapping() {
+		m.Behind = UnfinishedBootstrap
+		m.BehindKind = monitor.ProblemCatchingUp
+	}
 	m.UnsavedBytes = uint64(g.Replica.Checkpoints.UnsavedBytes())
 	return &shown
 }

@@ -25,7 +25,6 @@ func checkBriefly(t *testing.T, c *weirtest.Cluster, allReplicas bool) (*Report,
 
 func TestServerThatWasDownBeforeIsAwaitedOnlyOnRequest(t *testing.T) {
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
-		time.Sleep(10 * time.Second) // A new cluster needs all its servers at first.
 		c.PowerOff(2)
 		time.Sleep(20 * time.Second)
 
