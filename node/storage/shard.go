@@ -120,17 +120,15 @@ func (s *shard) count(g *groupFiles, files int) {
 	g.counted = files
 }
 
-// closeOldest closes the files of the least recently used group. Groups that receive a snapshot come last, because closing interrupts the
-// transfer, which might then never finish.
+// closeOldest closes the files of the least recently used group. The files of a snapshot that the group receives stay open: there are only
+// a few transfers at a time, and transfers that interrupted each other might never finish.
 func (s *shard) closeOldest() {
-	at := max(slices.IndexFunc(s.open, func(g *groupFiles) bool { return g.staging == nil }), 0)
-	g := s.open[at]
+	g := s.open[0]
 	// An error here recurs, and is reported, when the group is saved.
 	_ = g.blocks.Release()
 	_ = g.checkpoints.Close()
-	_ = g.leave()
 	s.count(g, 0)
-	s.open = slices.Delete(s.open, at, at+1)
+	s.open = slices.Delete(s.open, 0, 1)
 }
 
 // GroupsOpenMax bounds the groups whose files are open at a time.

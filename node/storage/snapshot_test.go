@@ -462,3 +462,14 @@ func TestDiscardedSnapshotLeavesOnlyTheReplica(t *testing.T) {
 	must(t, found.Damage)
 	to.check(&found)
 }
+
+func TestTransferOutlastsAShortageOfDescriptors(t *testing.T) {
+	from, to := sender(t), newCopy(t, 2)
+	p := from.pin()
+	_, err := to.bring(from, p, false, func(*event.Snapshot) { to.s.shard(theGroup).closeOldest() })
+	must(t, err)
+	done := to.install(p)
+	must(t, done.Err)
+	to.adopt(done.Installed, from)
+	to.check(done.Installed)
+}
