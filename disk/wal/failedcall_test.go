@@ -60,3 +60,42 @@ func appendThrough(t *testing.T, fault memfs.Fault, lazy bool) (failed uint64) {
 	}
 	return failed
 }
+
+func TestSegmentIsSetAsideOnceADescriptorIsFree(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	l, _, err := Open(fs, "wal", Options{SegmentBytes: pageBytes})
+	must(t, err)
+	for index := uint64(1); len(l.live.segments) <= segmentsKept; index++ {
+		must(t, l.Append([]Write{{Group: 1, Entries: []Entry{{Term: 1, Index: index, Data: make([]byte, 1500)}}}}))
+	}
+	l.live.segments[0].keep = true
+	kept := l.path(segmentName(l.live.segments[0].id)) + ".kept"
+
+	fs.Inject(memfs.Fault{On: memfs.OpSyncDir, Err: vfs.ErrExhausted})
+	must(t, l.Append([]Write{{Group: 1, Drop: true}}))
+	fs.Heal()
+	must(t, l.Sync())
+	if fs.Crash(memfs.LoseAll, 0).Size(kept) < 0 || len(l.live.segments) != segmentsKept {
+		t.Errorf("%d segments are live, and the files are %v", len(l.live.segments), fs.Files("wal"))
+	}
+}
+
+func TestFailedStartKeepsLazyAppends(t *testing.T) {
+	for call := uint64(1); ; call++ {
+		fs := memfs.New(memfs.Options{})
+		l, _, err := Open(fs, "wal", Options{Lazy: true, SegmentBytes: 4 * pageBytes})
+		must(t, err)
+		must(t, l.Append([]Write{{Group: 1, Entries: []Entry{{Term: 1, Index: 1, Data: bytes.Repeat([]byte{1}, 3000)}}}}))
+
+		fs = fs.Crash(memfs.KeepAll, 0)
+		fs.Inject(memfs.Fault{On: memfs.OpSync, From: fs.Ops() + call, Err: vfs.ErrIO})
+		_, _, failure := Open(fs, "wal", Options{Lazy: true, Seed: record.Seed{1}})
+		found, err := Scan(fs, "wal", nil)
+		if err != nil || len(found.Groups) != 1 {
+			t.Fatalf("after %v, the entry is lost (%v)", failure, err)
+		}
+		if failure == nil {
+			return
+		}
+	}
+}
