@@ -13,14 +13,15 @@ func _() {
 	_ = x[RotNoise-2]
 	_ = x[RotUnreadable-3]
 	_ = x[RotBehindCache-4]
+	_ = x[RotTruncated-5]
 }
 
-const _Rot_name = "RotBitRotZerosRotNoiseRotUnreadableRotBehindCache"
+const _Rot_name = "RotBitRotZerosRotNoiseRotUnreadableRotBehindCacheRotTruncated"
 
-var _Rot_index = [...]uint8{0, 6, 14, 22, 35, 49}
+var _Rot_index = [...]uint8{0, 6, 14, 22, 35, 49, 61}
 
 func (i Rot) String() string {
-	if i < 0 || i > 4 {
+	if i < 0 || i > 5 {
 		return "Rot(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

@@ -68,6 +68,9 @@ func (l *Log) overgrown() bool {
 	if len(l.live.segments) <= segmentsKept {
 		return false
 	}
+	if l.opts.Buggify.Now("relocate-log", 10) {
+		return true
+	}
 
 	var held, needed, freeable int64
 	segmentBytes := l.pace.segmentBytes

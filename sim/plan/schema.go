@@ -157,7 +157,8 @@ const (
 	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read", "open") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares
 	// the log: only blocks and checkpoints are concerned. With the Disk "any", the fault waits for a call that N selects among the calls of
-	// all kinds, and fails only that one. DurMillis counts from then.
+	// all kinds, and fails only that one. DurMillis counts from then. On may then name a storage operation, such as "install", to which the
+	// call must belong. With Hold, the same call on the same file keeps failing until the fault ends.
 	FaultError = plan.FaultError
 	// FaultNoSpace leaves N bytes of free space for DurMillis. With On "groups", blocks and checkpoints get no space and the log is
 	// unaffected. With On "log", every log write fails, including overwrites.
@@ -176,7 +177,8 @@ const (
 	FaultSuspend = plan.FaultSuspend
 	// FaultRot corrupts a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. The node may then refuse
 	// to serve, if it reports that. The last log append is spared, unless On is "newest" and the other servers can compensate. With On
-	// "running" the node keeps running and is killed after DurMillis.
+	// "running" the node keeps running and is killed after DurMillis. With the Disk "any", the fault waits until the storage operation
+	// named in On reads a file, and corrupts the bytes just before they are read.
 	FaultRot = plan.FaultRot
 	// FaultWipe ends the process and empties the disk; what starts after DurMillis is a new server of the same name.
 	FaultWipe = plan.FaultWipe
@@ -409,6 +411,8 @@ type Counters = plan.Counters
 //		WorkMeanMicros int64 `json:"work_mean_us"`
 //		// SectorBytes is 512 or 4096.
 //		SectorBytes int `json:"sector"`
+//		// FaultyTrials adds trial power cuts after which files are damaged, or a call of the start fails.
+//		FaultyTrials bool `json:"faulty_trials,omitempty"`
 //	}
 type Disk = plan.Disk
 

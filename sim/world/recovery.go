@@ -36,6 +36,9 @@ func (m *machine) checkLog() {
 		return
 	}
 	found, err := m.ScanLog(m.imageOf(Dir+"/wal", memfs.KeepAll))
+	if err == nil && !m.Deceitful {
+		err = m.trials.promises.CheckLog(found.Groups) // the segment's entries may have been copied
+	}
 	if (err != nil || len(found.Damaged) > 0) && m.honestDisk() {
 		m.w.Invariants.Violate("log-unrecoverable", "node %d has freed a segment, and recovery would now find %+v (%v)", m.Index, found.Damaged, err)
 	}

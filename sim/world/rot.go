@@ -1,10 +1,19 @@
 package world
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
+	"weir/disk/cryptfs"
 	"weir/disk/memfs"
+	"weir/disk/msgstore"
+	"weir/disk/vfs"
+	"weir/node/event"
+	"weir/node/storage"
+	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
+	"weir/spec/ident"
 )
 
 // rot corrupts a byte in a file of the kind that the fault names. The last append to the log is spared, because damage there cannot be told
@@ -43,14 +52,42 @@ func (m *machine) rot(f *plan.Fault) {
 	if m.w.mesh == nil && m.looksTorn(names[at], kind, off) {
 		kind = memfs.RotBit // which stays in front of the last append
 	}
-	if m.w.mesh != nil && f.Disk == "log" {
+	m.rotIfTolerable(names[at], kind, off)
+}
+
+// canRotBefore reports whether a call reads stored data that a fault may corrupt. The newest segment of the log is spared, as in rot.
+func (m *machine) canRotBefore(call memfs.Op) bool {
+	if call.Kind != memfs.OpRead || call.Len == 0 || call.Off >= m.Disk.Size(call.Name) {
+		return false
+	}
+	olderSegment := strings.HasSuffix(call.Name, ".seg") && call.Name < m.lastLogWrite.Name
+	ofGroup := strings.HasPrefix(call.Name, Dir+"/groups/") || strings.HasPrefix(call.Name, Dir+"/drafts/")
+	return (olderSegment || ofGroup) && (m.w.mesh == nil || m.monitor.Expendable())
+}
+
+// rotBeforeRead corrupts some of the bytes that a call is about to read.
+func (m *machine) rotBeforeRead(f *plan.Fault, read memfs.Op) {
+	r := m.w.key.Rand("rot before read", uint64(f.N))
+	kind := memfs.RotBit // which only a checksum reveals
+	if r.Chance(400) {
+		kind = keyed.Pick(r, memfs.RotZeros, memfs.RotNoise, memfs.RotUnreadable, memfs.RotUnreadable, memfs.RotTruncated)
+	}
+	bytes := min(read.Len, int(m.Disk.Size(read.Name)-read.Off))
+	m.calls.corrupted = read
+	m.w.trace.CountFault(plan.FaultRot)
+	m.rotIfTolerable(read.Name, kind, read.Off+int64(r.Below(bytes)))
+}
+
+// rotIfTolerable damages a file, unless that takes entries from the log which the cluster cannot do without.
+func (m *machine) rotIfTolerable(file string, kind memfs.Rot, offset int64) {
+	if m.w.mesh != nil && strings.Contains(file, "/wal/") {
 		image := m.Disk.Crash(memfs.KeepAll, 0)
-		if err := image.Damage(names[at], kind, off); err != nil || !m.monitor.MayForget(image) {
+		if err := image.Damage(file, kind, offset); err != nil || !m.monitor.MayForget(image) {
 			return
 		}
 		m.monitor.Forgot = true
 	}
-	_ = m.w.Rot(m.Index, names[at], kind, off) // a fault that misses its file is left out
+	_ = m.w.Rot(m.Index, file, kind, offset) // a fault that misses its file is left out
 }
 
 // looksTorn reports whether damage would overwrite the sector in which the last append to the log begins, before the mark covers that
@@ -72,6 +109,52 @@ func (w *World) Rot(server int, file string, kind memfs.Rot, offset int64) error
 	m.Rotten = true
 	m.damage.files = append(m.damage.files, file)
 	m.attributeDamage()
-	w.trace.Note("rot of " + file)
+	w.trace.Note(fmt.Sprintf("%v at offset %d of %s", kind, offset, file))
 	return nil
+}
+
+// checkRewritten checks that the rewrite of a corrupt block has given no corrupt message a valid checksum. Clients seldom read the very
+// replica that would show it.
+func (m *machine) checkRewritten(done []event.Completion) {
+	// A rewrite reads header and footer again after the messages. Corruption that strikes then can reach messages that it has read already.
+	read := m.calls.corrupted
+	m.calls.corrupted = memfs.Op{}
+	if read.Len <= cryptfs.CellBytes || read.Off > 0 {
+		return
+	}
+
+	for i := range done {
+		c := &done[i]
+		if c.Kind != event.Rewrite || c.Err != nil || c.Rewritten.To == 0 {
+			continue
+		}
+
+		originals := m.intactMessages(c.Group, c.Rewritten.From...)
+		for _, seq := range m.intactMessages(c.Group, c.Rewritten.To) {
+			if originals != nil && !slices.Contains(originals, seq) {
+				m.w.Invariants.Violate("corrupt-served", "node %d has copied the corrupt message %d of group %d as an intact one", m.Index, seq, c.Group)
+			}
+		}
+	}
+}
+
+// intactMessages returns the sequences of the messages with a valid checksum in some blocks, or nil if one of the blocks shows none.
+func (m *machine) intactMessages(group ident.Group, blocks ...msgstore.BlockID) (seqs []uint64) {
+	dir := Dir + "/" + storage.GroupDir(group) + "/msgs"
+	files, err := m.Decrypted(m.imageOf(dir, memfs.KeepAll))
+	if err != nil {
+		return nil
+	}
+
+	for _, id := range blocks {
+		data, err := vfs.ReadFile(files, dir+"/"+msgstore.FileName(id))
+		found := msgstore.Salvage(data, group, id, nil).Messages
+		if err != nil || len(found) == 0 {
+			return nil // without the secret in its header, nothing can be verified
+		}
+		for i := range found {
+			seqs = append(seqs, found[i].Seq)
+		}
+	}
+	return seqs
 }

@@ -180,10 +180,12 @@ func (m *machine) tryCutBefore(call memfs.Op) {
 		return
 	}
 
-	trial := m.trial()
-	if m.w.key.Chance(300, "trial kill", trial.Key) {
+	switch trial := m.trial(); {
+	case m.w.key.Chance(300, "trial kill", trial.Key):
 		m.endTrial(at, trial.KillThenCut(m.trials.promises))
-	} else {
+	case m.w.plan.Disk.FaultyTrials:
+		m.endTrial(at, trial.CutAndFailStart(m.trials.promises))
+	default:
 		m.endTrial(at, trial.Cut(m.trials.promises, m.strategy("trial strategy", trial.Key)))
 	}
 }
@@ -200,4 +202,10 @@ func (m *machine) tryCorruptingCut() {
 	kind := memfs.Rot(m.w.key.Below(uint64(memfs.RotUnreadable)+1, "trial corruption", trial.Key))
 	offset := last.Off + int64(m.w.key.Below(uint64(last.Len), "trial offset", trial.Key))
 	m.endTrial(whileIdle, trial.CutAndCorrupt(m.trials.promises, last.Name, kind, offset))
+	if !m.w.plan.Disk.FaultyTrials {
+		return
+	}
+	for range 3 { // the log is seldom idle, and there are many kinds of damage
+		m.endTrial(whileIdle, m.trial().CutAndDamage(m.trials.promises))
+	}
 }

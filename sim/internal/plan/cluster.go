@@ -252,4 +252,7 @@ func Profiles(nodes int) []string {
 }
 
 // onTop are the profiles that add something to the operations and faults that a seed draws anyway.
-var onTop = []string{mixed, "graph", "mqtt", "full"}
+var onTop = []string{mixed, "graph", "mqtt", "full", BusyStore}
+
+// BusyStore is the profile in which rare storage operations are frequent, and meet faults.
+const BusyStore = "busy-store"

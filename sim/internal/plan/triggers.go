@@ -35,8 +35,10 @@ func Triggered(f *Fault) bool {
 	return (f.Kind == FaultCrash || f.Kind == FaultStop) && slices.Contains(Triggers, f.On)
 }
 
-// AnyCall is the Disk of a FaultError that fails a single call of any kind.
+// AnyCall is the Disk of a FaultError that fails a single call of any kind, and of a FaultRot that strikes a single read.
 const AnyCall = "any"
 
-// AwaitsCall reports whether a fault waits for the disk call that it is going to fail.
-func AwaitsCall(f *Fault) bool { return f.Kind == FaultError && f.Disk == AnyCall }
+// AwaitsCall reports whether a fault waits for the disk call that it is going to strike.
+func AwaitsCall(f *Fault) bool {
+	return (f.Kind == FaultError || f.Kind == FaultRot) && f.Disk == AnyCall
+}

@@ -12,6 +12,13 @@ import (
 // BuggifySites are the names of all sites in the server; see package buggify. Stored plans contain these names, so they do not change.
 var BuggifySites = []string{
 	// The log, message blocks and checkpoint files.
+	"end-segment",        // the log begins a new segment early
+	"relocate-log",       // the log copies the entries out of its older segments
+	"seal-block",         // a block is sealed before it is full
+	"rewrite-block",      // a block is copied although it wastes no space
+	"rewrite-checkpoint", // a checkpoint goes into a new file
+	"close-files",        // a group's files are closed, as if descriptors were short
+	"scrub-group",        // a group's files are verified right after its checkpoint
 
 	// Replication and forwarding.
 

@@ -77,6 +77,10 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 		p = generate(seed+i<<32, options)
 	}
 	p.Buggify = append(p.Buggify, drawBuggify(p, options)...)
+	ordinary := options.Swarm && options.Plant == "" && options.Profile == "" && options.Buggify == ""
+	if forced := options.Profile == plan.BusyStore; ordinary || forced {
+		aimed.AtStore(p, forced)
+	}
 	p.Plant = plant
 	return p
 }

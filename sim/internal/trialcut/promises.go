@@ -141,6 +141,23 @@ func (p *Promises) LogSynced() {
 	}
 }
 
+// CheckLog returns an error if the log has another entry than the promised one at some index. It needs no recovery of the other files.
+func (p *Promises) CheckLog(found []wal.Group) error {
+	for i := range found {
+		log, g := &found[i], p.groups[found[i].ID]
+		if g == nil {
+			continue
+		}
+		for _, promised := range g.entries {
+			position := promised.index - log.Compact - 1
+			if position < uint64(len(log.Entries)) && log.Entries[position].Term != promised.term {
+				return fmt.Errorf("entry %d of group %d has term %d instead of %d", promised.index, log.ID, log.Entries[position].Term, promised.term)
+			}
+		}
+	}
+	return nil
+}
+
 // check returns the first promise that a recovered group breaks, or nil. The group may hold more than was promised.
 func (g *group) check(found *event.Group) error {
 	hard := found.Log.HardState

@@ -2,6 +2,7 @@ package disks
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -42,6 +43,12 @@ func drawRot(d *scenario.Draw) {
 	d.Plan.Node.CacheBytes = 1
 	d.Plan.Node.CheckpointBytes = 2 << 10
 	d.Plan.Node.BlockBytes = keyed.Pick(d.Rand, 16<<10, 1<<20)
+
+	// A flipped bit costs a packed block one run of messages, and a run of these blocks is shorter than rotSpacing.
+	if d.Rand.Chance(400) {
+		d.Values["compressed"], d.Values["rot"] = 1, int64(memfs.RotBit)
+		d.Plan.Node.BlockBytes = 24 << 10
+	}
 }
 
 // rotRun is the state of RotRow.
@@ -50,11 +57,25 @@ type rotRun struct {
 	client scenario.Client
 }
 
-func rotPayload(seq int) []byte { return fmt.Appendf(nil, "<%d>%s", seq, strings.Repeat("x", 600)) }
+func (r *rotRun) payload(seq int) []byte {
+	if r.Values["compressed"] == 0 {
+		return fmt.Appendf(nil, "<%d>%s", seq, strings.Repeat("x", 600))
+	}
+
+	var noise []byte // compression leaves it as it is, so it can be found in a packed block
+	for random := keyed.Key(uint64(seq)).Rand("payload"); len(noise) < 600; {
+		noise = binary.LittleEndian.AppendUint64(noise, random.Uint64())
+	}
+	return noise
+}
 
 func startRot(e *scenario.Env) scenario.Running {
 	r := &rotRun{run: run{Env: e}, client: e.Connect("")}
-	r.client.Ask(creation(stream, subject, int(e.Values["replicas"])), func(*scenario.Answer) { r.publishFrom(1) })
+	create := creation(stream, subject, int(e.Values["replicas"]))
+	if e.Values["compressed"] != 0 {
+		create.Body = append([]byte(`{"compression":"s2",`), create.Body[1:]...)
+	}
+	r.client.Ask(create, func(*scenario.Answer) { r.publishFrom(1) })
 	return scenario.Running{Done: func() bool { return r.done }}
 }
 
@@ -64,7 +85,7 @@ func (r *rotRun) publishFrom(seq int) {
 		return
 	}
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", seq)
-	r.client.Ask(scenario.Request{Subject: subject, Header: header, Body: rotPayload(seq)}, func(*scenario.Answer) { r.publishFrom(seq + 1) })
+	r.client.Ask(scenario.Request{Subject: subject, Header: header, Body: r.payload(seq)}, func(*scenario.Answer) { r.publishFrom(seq + 1) })
 }
 
 // find returns the block file in which a server has a message intact, and the offset of its payload; or "".
@@ -76,7 +97,7 @@ func (r *rotRun) find(server, seq int) (file string, offset int64) {
 			continue
 		}
 		data, err := vfs.ReadFile(disk, name)
-		if at := bytes.Index(data, rotPayload(seq)); err == nil && at >= 0 {
+		if at := bytes.Index(data, r.payload(seq)); err == nil && at >= 0 {
 			return name, int64(at)
 		}
 	}
@@ -120,7 +141,7 @@ func (r *rotRun) readFrom(seq int) {
 	}
 	r.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.MSG.GET." + stream, Body: fmt.Appendf(nil, `{"seq":%d}`, seq)}, func(a *scenario.Answer) {
 		var got struct{ Message struct{ Data []byte } }
-		if json.Unmarshal(a.Payload, &got) != nil || !bytes.Equal(got.Message.Data, rotPayload(seq)) {
+		if json.Unmarshal(a.Payload, &got) != nil || !bytes.Equal(got.Message.Data, r.payload(seq)) {
 			r.Wrong("not-mended", "message %d reads as %.200s", seq, a.Payload)
 		}
 		r.readFrom(seq + 1)
