@@ -119,7 +119,7 @@ func (r *run) guarded(crash bool) (found []verdict.Finding) {
 	}
 	found = r.phases()
 	r.load.Delivered, r.load.ClocksStepped = r.world.Recorders.Deliveries, r.trace.Tally.Faults[plan.FaultClock] > 0
-	r.load.Recorded = r.world.Recorders.Finish(verdict.WrongClocks(r.plan, &r.load.Observations))
+	r.load.Recorded = r.world.Recorders.Finish(verdict.WrongClocks(r.plan, &r.load.Observations), verdict.Lag(r.plan))
 	if len(found) == 0 {
 		found = verdict.Scenarios(r.plan, &r.load.Observations)
 	}

@@ -801,7 +801,7 @@ type Options = plan.Options
 //	// Via returns how the plan's streams reach external origins: ViaAccount, ViaDomain, or "" if they have none.
 //	func (p *Plan) Via() string
 //
-//	// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start. A suspend counts as a step.
+//	// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start.
 //	func (p *Plan) WrongClocks() bool
 type Plan = plan.Plan
 

@@ -28,6 +28,7 @@ func (h *streamHistory) addConsumer(p *plan.Plan, o *workload.Observations, inde
 	h.Consumers[spec.Name] = declared
 
 	clocks := plan.ClocksOf(p)
+	firstAsked := map[uint64]int64{} // by stream sequence; no timer of a message starts earlier
 	for _, d := range o.Deliveries {
 		if d.Consumer != index {
 			continue
@@ -35,7 +36,9 @@ func (h *streamHistory) addConsumer(p *plan.Plan, o *workload.Observations, inde
 		op := h.addDelivery(&d, via)
 		op.Call, op.ConsumerSeq, op.Attempt, op.AfterFailure = d.Asked, d.ConsumerSeq, d.Count, d.AfterFailure
 		if d.Count > 1 {
-			op.ClockError = timerError(clocks, d.At)
+			op.ClockError = timerError(clocks.StartedBetween(firstAsked[d.StreamSeq], d.At), d.At)
+		} else {
+			firstAsked[d.StreamSeq] = cmp.Or(firstAsked[d.StreamSeq], d.Asked)
 		}
 	}
 	for _, a := range o.Acks {

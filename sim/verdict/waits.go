@@ -60,7 +60,7 @@ func postponed(p *plan.Plan, o *workload.Observations, consumer int) (found []Fi
 		}
 		n := &deliveries[next]
 		known := n.ConsumerSeq-d.ConsumerSeq == uint64(next-i)
-		if known && n.Asked > d.ack.Return && clock.TooEarly(d.ack.Call+d.ack.WaitNanos, n.At) {
+		if known && n.Asked > d.ack.Return && clock.StartedBetween(d.Asked, n.At).TooEarly(d.ack.Call+d.ack.WaitNanos, n.At) {
 			detail := sprintf("%s: sequence %d was to wait for %d ms from %d on, which was confirmed",
 				spec.Name, d.StreamSeq, d.ack.WaitNanos/1_000_000, d.ack.Call)
 			found = append(found, Finding{Class: "consumer-early", At: n.At, Detail: detail})

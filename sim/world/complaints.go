@@ -8,6 +8,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/sim/internal/excuse"
+	"weir/sim/internal/plan"
 )
 
 // A server that warns without a reason either has a bug that clients have not noticed yet, or wastes its operator's time. So every warning
@@ -47,7 +48,8 @@ var complaints = []complaint{
 	}, (*machine).diskHasFailed},
 	{[]string{"The disk has stalled"}, (*machine).diskWasSlow},
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
-	{[]string{"The time has stepped", "Clock differs", "The clock of "}, (*machine).anyClockWasWrong},
+	{[]string{"The time has stepped", "Clock differs"}, (*machine).mayDoubtClock},
+	{[]string{"The clock of "}, (*machine).anyClockWasWrong},
 	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
 	{[]string{"has not confirmed the wills"}, func(m *machine) bool { return m.stopping != nil && m.stopping.HubIsDead }},
 	{[]string{"MQTT needs JetStream"}, func(m *machine) bool { return m.w.plan.Cluster.Bare == m.Index+1 }},
@@ -59,7 +61,7 @@ var problemCauses = map[monitor.ProblemKind]func(*machine) bool{
 	monitor.ProblemDiskFailed:       (*machine).diskHasFailed,
 	monitor.ProblemCheckpointFailed: (*machine).diskHasFailed,
 	monitor.ProblemDiskStalled:      (*machine).diskWasSlow,
-	monitor.ProblemClock:            (*machine).anyClockWasWrong,
+	monitor.ProblemClock:            (*machine).mayDoubtClock,
 	monitor.ProblemDamaged:          (*machine).anyFaultIsRecent,
 	monitor.ProblemLost:             (*machine).anyFaultIsRecent,
 	monitor.ProblemServerDown:       (*machine).anyFaultIsRecent,
@@ -153,6 +155,11 @@ func (m *machine) syncWasSlow() bool {
 
 // anyClockWasWrong reports whether the wall clock of any machine has ever been wrong, or a monotonic clock drifts against it.
 func (m *machine) anyClockWasWrong() bool { return m.w.disturbances.clockWasWrong || m.w.plan.Drifts() }
+
+// mayDoubtClock is like anyClockWasWrong, but also holds for a machine that may not have compared clocks since its suspend.
+func (m *machine) mayDoubtClock() bool {
+	return m.anyClockWasWrong() || m.sleep.nanos > 0 && plan.Lags(m.w.plan, m.w.now)
+}
 
 // anyFaultIsRecent reports whether a fault has touched any server or route lately, or has destroyed data for good.
 func (m *machine) anyFaultIsRecent() bool {

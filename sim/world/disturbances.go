@@ -67,7 +67,7 @@ type disturbances struct {
 	lookedAt int64
 	servers  []serverHistory
 	routes   []routeHistory // by lower*machines+higher
-	// clockWasWrong is set once the wall clock of any machine has differed from true time, or a suspend has stopped a monotonic clock.
+	// clockWasWrong is set once the wall clock of any machine has differed from true time.
 	clockWasWrong bool
 	// clockAhead is the most that any wall clock has been ahead of true time.
 	clockAhead int64
@@ -88,7 +88,7 @@ func (w *World) noteDisturbances() {
 		m.noteObstacles(&d.servers[i])
 		m.noteAlone(&d.servers[i].isolation)
 		d.clockAhead = max(d.clockAhead, m.wallOffset)
-		d.clockWasWrong = d.clockWasWrong || m.wallOffset != 0 || m.sleep != sleep{}
+		d.clockWasWrong = d.clockWasWrong || m.wallOffset != 0
 		for k := range i {
 			w.noteRoute(k, i)
 		}

@@ -26,13 +26,15 @@ type Clocks struct {
 	errors []Fault
 	// extremes has an element for the start and for each step. It is nil without Jump.
 	extremes []extreme
+	// lags are the effects of suspends. It is nil with Jump, because errors then includes them.
+	lags []lag
 }
 
 // extreme says how far any clock has been behind the true time, and ahead of it, up to a time.
 type extreme struct{ at, behind, ahead int64 }
 
-// clockSteps returns the steps of wall clocks in a plan. A suspend counts as a step back by its duration: the resumed server takes the leap
-// of its wall clock for an error, so its time is behind until it has compared clocks with the other servers.
+// clockSteps returns the steps of wall clocks in a plan. A suspend counts as a step back by its duration, because among wrong clocks no
+// comparison is sure to end its lag (suspends.go).
 func clockSteps(p *Plan) (steps []Fault) {
 	for _, f := range p.Faults {
 		if SuspendsMachine(&f) {
@@ -97,6 +99,8 @@ func ClocksOf(p *Plan) Clocks {
 			c.errors = append(c.errors, Fault{N: offset})
 		}
 		c.extremes = extremesOf(p)
+	} else {
+		c.lags = lagsOf(p)
 	}
 
 	for node := range p.Machines() {
@@ -118,14 +122,14 @@ func (c Clocks) Earliest(due int64) int64 {
 func (c Clocks) Latest(due int64) int64 { return due + due/million*c.fast + c.slack }
 
 // Leap bounds by how much the steps of clocks up to a time of the run can have moved a deadline. Each counts twice, since servers may follow it
-// and take it back.
+// and take it back. A suspend counts once.
 func (c Clocks) Leap(now int64) (nanos int64) {
 	for i := range c.errors {
 		if f := &c.errors[i]; f.AtMillis*million <= now {
 			nanos += 2 * max(f.N, -f.N) * million
 		}
 	}
-	return nanos
+	return nanos + c.Lag(0, now)
 }
 
 // MayHavePassed reports whether a server can consider a deadline passed at a true time.
@@ -133,13 +137,13 @@ func (c Clocks) MayHavePassed(due, now int64) bool { return now >= c.Earliest(du
 
 // TooEarly is the opposite, for a timer that a step back cannot shorten.
 func (c Clocks) TooEarly(due, now int64) bool {
-	return !c.MayHavePassed(due, now) || !c.JumpAhead && now < c.Earliest(due)
+	return !c.MayHavePassed(due, now) || !c.JumpAhead && now < c.Earliest(due)-c.Lag(0, now)
 }
 
 // MayHaveExpired reports whether a message can have expired at a true time. It was stored by the time stored, and due is when it
 // should. Only a clock that was behind when it got its timestamp, or one that has been ahead, makes that earlier.
 func (c Clocks) MayHaveExpired(stored, due, now int64) bool {
-	if c.TooEarly(due, now) {
+	if c.StartedBetween(0, stored).TooEarly(due, now) {
 		return false
 	}
 	return c.extremes == nil || now+c.extremeUntil(now).ahead >= c.Earliest(due)-c.extremeUntil(stored).behind

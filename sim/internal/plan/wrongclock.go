@@ -56,9 +56,9 @@ func (g *generator) wrongFromStart(r *keyed.Rand, node int) {
 	}
 }
 
-// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start. A suspend counts as a step.
+// WrongClocks reports whether the wall clock of a server steps, or is wrong from the start.
 func (p *Plan) WrongClocks() bool {
-	return len(p.Cluster.ClocksMillis) > 0 || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultClock || SuspendsMachine(&f) })
+	return len(p.Cluster.ClocksMillis) > 0 || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultClock })
 }
 
 // ClocksAgree reports whether the majority of the servers has the right time at every moment, and every server can tell: few clocks

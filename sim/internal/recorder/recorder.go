@@ -261,8 +261,8 @@ func (st *Stream) discard(reason string) {
 func (st *Stream) stored() *contents { return cmp.Or(st.site.stored[st.group], &contents{}) }
 
 // Finish returns the histories of all streams that clients have written or read. It must be called only once. With wrongClocks,
-// a TTL may end at any time.
-func (r *Run) Finish(wrongClocks bool) (streams []*Stream) {
+// a TTL may end at any time. lag returns how far behind the timestamp of a publish between two times can be.
+func (r *Run) Finish(wrongClocks bool, lag func(from, to int64) int64) (streams []*Stream) {
 	taken := map[string]bool{}
 	for _, s := range r.sites {
 		for _, st := range s.streams {
@@ -279,10 +279,20 @@ func (r *Run) Finish(wrongClocks bool) (streams []*Stream) {
 			if s.checker.Waived() || s.world.Damaged(func(name string) bool { return name == st.name }) {
 				st.discard(DataLoss)
 			} else if len(st.Records) > 0 {
+				st.allowLag(lag)
 				st.resolve(wrongClocks)
 			}
 			streams = append(streams, st)
 		}
 	}
 	return streams
+}
+
+// allowLag lets each message expire as much too early as its timestamp can be behind.
+func (st *Stream) allowLag(lag func(from, to int64) int64) {
+	for i := range st.Records {
+		if r := &st.Records[i]; r.Kind == history.Publish {
+			r.ClockError += lag(r.Call, r.Return)
+		}
+	}
 }
