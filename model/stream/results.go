@@ -30,6 +30,9 @@ func (m *Machine) Loaded() uint64 { return m.loaded }
 // forwarded applies a Forwarded command.
 func (m *Machine) forwarded(c *command.Command) {
 	m.results.Note(c.Payload, m.entry.Out.Effects, m.applied, m.clock)
+	if m.Buggify().At("forget-results", 50, m.applied) {
+		m.results.Forget()
+	}
 	m.markResults()
 	m.entry.Result()
 }

@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/stream"
 	"weir/node/replica"
+	"weir/spec/buggify"
 	"weir/spec/ident"
 )
 
@@ -42,6 +43,7 @@ type slicedMachine interface {
 // nil for the catalog.
 type backgroundWork struct {
 	config  SliceConfig
+	buggify *buggify.Local
 	queue   []ident.Group // without duplicates, in the order of their turns
 	staging bool          // this step has left a checkpoint unfinished
 	closing ident.Group   // the stream whose entries wait for the end of that checkpoint, or 0
@@ -61,7 +63,7 @@ func (b *backgroundWork) prepares(r *replica.Replica, entry []byte) bool {
 	if replaysAlone(r) && command.BeginsWithLargeConfig(entry) {
 		return false // its subjects may have been confirmed to clients
 	}
-	ready := r.Group() != b.closing && r.Machine().(slicedMachine).PrepareEntry(entry)
+	ready := r.Group() != b.closing && r.Machine().(slicedMachine).PrepareEntry(entry) && !b.buggify.Now("postpone-entry", 30)
 	if !ready {
 		b.add(r.Group())
 	}

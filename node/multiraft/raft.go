@@ -124,7 +124,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if hasEntries && !gs.space.canFollow(g, m.Entries) {
 		return nil
 	}
-	if gs.outrunsDisk(g, m) {
+	if gs.outrunsDisk(g, m) || hasEntries && gs.step.Buggify.Now("drop-append", 3) {
 		g.readiness.confirmed = false // without this message, the replica cannot tell how far behind it is
 		return nil
 	}
@@ -140,6 +140,10 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		}
 		g.readiness.confirmed = false
 		gs.acceptSnapshot(g, p, m)
+	}
+
+	if hasEntries && gs.step.Buggify.Now("repair-replica", 2) && g.Replica.Applied().Index > 0 && !g.Health.Stopped() && !g.Health.Doubtful() {
+		gs.snapshots.Repair(g.ID, p.ID)
 	}
 
 	// The message may have unblocked commands or reads, and may have ended the replica's quiescence.

@@ -41,7 +41,8 @@ func (u *unloaded) ReloadState(state *checkpoint.State, err error) {
 func (e snapEnv) MakeRoom(id ident.Group, stateBytes uint64) (ready bool) {
 	gs, g := e.gs, e.gs.byID[id]
 	limit := uint64(gs.step.Budget)
-	if limit == 0 || stateBytes < limit/unloadShare || g.Stream == nil || g.Stream.Applied() == 0 {
+	small := stateBytes < limit/unloadShare && !gs.step.Buggify.Now("unload-state", 100)
+	if limit == 0 || small || g.Stream == nil || g.Stream.Applied() == 0 {
 		return true
 	}
 

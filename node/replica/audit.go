@@ -80,4 +80,8 @@ func (q *Reads) audit() {
 func (c *Checkpoints) audit() {
 	assert.True(c.unanswered == 0 || c.unanswered == 1, "Take alternates with Saved or Failed", uint64(c.unanswered))
 	assert.True(!c.whole || c.unsavedBytes > 0, "a full checkpoint stays due until it is taken")
+
+	if omitsMembers := c.taken.mark.Index > 0 && !c.takenMembers && !c.takenWhole; omitsMembers && c.saved.mark.Index > 0 {
+		assert.True(slices.Equal(c.taken.members, c.saved.members), "a checkpoint omits only members that are saved", c.taken.mark.Index)
+	}
 }

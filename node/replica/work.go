@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"time"
+
 	"weir/model/command"
 	"weir/model/cost"
 	"weir/model/stream"
@@ -52,6 +54,10 @@ func (p *Proposals) Pause(until int64) {
 
 // pauseAfter begins the pause that follows b, which has just been proposed. It reports whether b has such a pause.
 func (p *Proposals) pauseAfter(b *Batch, mono int64) bool {
+	if b.pause <= 0 && p.config.Buggify.Now("pause-proposals", 10) {
+		p.Pause(mono + int64(10*time.Millisecond))
+		return true
+	}
 	if b.pause <= 0 {
 		return false
 	}

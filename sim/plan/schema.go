@@ -163,7 +163,8 @@ const (
 	// FaultNoSpace leaves N bytes of free space for DurMillis. With On "groups", blocks and checkpoints get no space and the log is
 	// unaffected. With On "log", every log write fails, including overwrites.
 	FaultNoSpace = plan.FaultNoSpace
-	// FaultSlow makes the disk N times slower for DurMillis.
+	// FaultSlow makes the disk N times slower for DurMillis. With the Disk "hangs", no call returns until then; On can confine that to
+	// the "log" or to the files of "groups".
 	FaultSlow = plan.FaultSlow
 	// FaultClock steps the wall clock by N milliseconds.
 	FaultClock = plan.FaultClock

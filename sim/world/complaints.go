@@ -50,6 +50,7 @@ var complaints = []complaint{
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
 	{[]string{"The time has stepped", "Clock differs"}, (*machine).mayDoubtClock},
 	{[]string{"The clock of "}, (*machine).anyClockWasWrong},
+	{[]string{"refused to send a snapshot", "The last pass of the repair"}, (*machine).transferMayHaveFailed},
 	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
 	{[]string{"has not confirmed the wills"}, func(m *machine) bool { return m.stopping != nil && m.stopping.HubIsDead }},
 	{[]string{"MQTT needs JetStream"}, func(m *machine) bool { return m.w.plan.Cluster.Bare == m.Index+1 }},
@@ -166,6 +167,14 @@ func (m *machine) anyFaultIsRecent() bool {
 	w, since := m.w, m.w.now-complaintsLinger
 	lostData := slices.ContainsFunc(w.machines, func(other *machine) bool { return other.Wipes > 0 || other.Rotten || other.Gone })
 	return lostData || w.Disturbance(w.ServersSince(since), since) != ""
+}
+
+// transferMayHaveFailed reports whether a fault or a buggify site can have cut the transfer of a snapshot short.
+func (m *machine) transferMayHaveFailed() bool {
+	disturbs := func(site string) bool {
+		return site == "repair-replica" || site == "restart-snapshot" || site == "drop-append"
+	}
+	return m.anyFaultIsRecent() || slices.ContainsFunc(m.w.plan.Buggify, disturbs)
 }
 
 // leafMayHaveRedialed reports whether a leaf node may have connected again while the machine still had its earlier connection.

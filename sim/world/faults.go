@@ -151,6 +151,10 @@ func (m *machine) beginFault(i int) bool {
 		}
 		return true
 	case plan.FaultSlow:
+		if f.Disk == plan.Hangs {
+			m.hangDisk(f)
+			return false
+		}
 		m.slow = max(f.N, 1)
 		return true
 	case plan.FaultClock:

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/sim/internal/plan"
 )
 
 // DiskCalls is a set of kinds of disk calls.
@@ -47,6 +48,13 @@ type Slowdown struct {
 func (w *World) SlowDisk(node int, s Slowdown) {
 	m := w.machines[node]
 	m.slowdowns = append(m.slowdowns, s)
+}
+
+// hangDisk begins a FaultSlow with plan.Hangs.
+func (m *machine) hangDisk(f *plan.Fault) {
+	lasts := time.Duration(f.DurMillis) * time.Millisecond
+	calls := map[string]DiskCalls{"": AllDiskCalls, "log": LogSyncs, "groups": StoreWrites | StoreReads}[f.On]
+	m.w.SlowDisk(m.Index, Slowdown{From: m.w.now, Until: m.w.now + int64(lasts), Calls: calls, Delay: lasts})
 }
 
 // DiskWait returns the age of the oldest call that the disk of a running server has not answered, or 0.

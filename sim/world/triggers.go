@@ -5,9 +5,11 @@ import (
 
 	"weir/disk/memfs"
 	"weir/node/event"
+	"weir/node/replica"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
+	"weir/spec/ident"
 )
 
 // Some bugs leave a disk wrong only until the next write or checkpoint repairs it, and show only if the server restarts in between. A fault
@@ -55,7 +57,35 @@ func (m *machine) strikeTriggered(fault int) {
 
 	w.traceFault(trace.Fault, fault)
 	w.trace.CountTrigger(f.On)
-	m.beginFault(fault)
+	w.struck[fault] = []*machine{m}
+	if f.Kind == plan.FaultSessions && w.mesh != nil {
+		w.mesh.Reset(m.Index)
+	}
+	if lasts := m.beginFault(fault); lasts {
+		w.endLater(fault)
+	}
+}
+
+// triggerOnLeaders follows each step, and reports the triggers among the groups that the server leads.
+func (m *machine) triggerOnLeaders() {
+	awaits := func(name string) bool {
+		return slices.ContainsFunc(m.w.awaiting, func(fault int) bool { return m.w.faults[fault].On == name })
+	}
+	transfer, change, commit := awaits(plan.WhileTransferring), awaits(plan.WhileChangingMembers), awaits(plan.WhileCommitting)
+	if !transfer && !change && !commit {
+		return
+	}
+	m.Node.Engine().EachReplica(func(_ ident.Group, r *replica.Replica) {
+		switch {
+		case !r.Serving() || r.Quiesced():
+		case transfer && r.Transferring():
+			m.trigger(plan.WhileTransferring)
+		case change && r.LastIndex() > r.Commit() && !r.MembersSettled():
+			m.trigger(plan.WhileChangingMembers)
+		case commit && r.Proposals.ProposedMessages() > 2:
+			m.trigger(plan.WhileCommitting)
+		}
+	})
 }
 
 // triggerOnFailure reports the trigger of a call that the disk has failed.
@@ -77,6 +107,10 @@ func (m *machine) triggerOnCompletions(done []event.Completion) {
 			m.trigger(plan.AfterCheckpoint)
 		case c.Kind == event.Rewrite:
 			m.trigger(plan.AfterRewrite)
+		case c.Kind == event.Pin || c.Kind == event.ReadPart:
+			m.trigger(plan.WhileSending)
+		case c.Kind == event.StagePart:
+			m.trigger(plan.WhileReceiving)
 		case c.Kind == event.Drop:
 			m.trigger(plan.AfterDrop)
 		}

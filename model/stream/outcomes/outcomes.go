@@ -156,6 +156,13 @@ func (t *Table) Expire(now int64) (changed bool) {
 	return changed
 }
 
+// Forget drops all results, as if every sender had exceeded its bounds.
+func (t *Table) Forget() {
+	for i := range t.senders {
+		t.senders[i].forget(len(t.senders[i].results()))
+	}
+}
+
 // Erase drops the results that may tell something of an erased message: its counter total, or its ID in the refusal of another publish. It
 // reports whether the Table has changed.
 func (t *Table) Erase(seq uint64) (changed bool) {

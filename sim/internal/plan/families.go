@@ -21,9 +21,12 @@ const (
 	familyPartialRoutes = "partial-routes"
 )
 
+// BusyCluster is the family in which the rare paths of replication are frequent, and meet faults.
+const BusyCluster = "busy-cluster"
+
 var families = []string{
 	familyLeaderChanges, familyBlockRot, familyLyingDisk, familyAbsences, familyFullDisks, familyCatalogDamage, familyFaultFree,
-	familySilentLeader, familyRollout, familyPartialRoutes,
+	familySilentLeader, familyRollout, familyPartialRoutes, BusyCluster,
 }
 
 // draws reports whether the seed draws a family, or the options ask for it.

@@ -339,7 +339,8 @@ const (
 	// FaultNoSpace leaves N bytes of free space for DurMillis. With On "groups", blocks and checkpoints get no space and the log is
 	// unaffected. With On "log", every log write fails, including overwrites.
 	FaultNoSpace = "nospace"
-	// FaultSlow makes the disk N times slower for DurMillis.
+	// FaultSlow makes the disk N times slower for DurMillis. With the Disk "hangs", no call returns until then; On can confine that to
+	// the "log" or to the files of "groups".
 	FaultSlow = "slow"
 	// FaultClock steps the wall clock by N milliseconds.
 	FaultClock = "clock"
@@ -391,6 +392,9 @@ const (
 
 // WholeMachine is the On of a FaultPause that stops the monotonic clock too.
 const WholeMachine = "machine"
+
+// Hangs is the Disk of a FaultSlow during which no call returns.
+const Hangs = "hangs"
 
 // SuspendWaitMillis is how long a FaultSuspend waits for its target.
 const SuspendWaitMillis = 1_000

@@ -24,15 +24,36 @@ const (
 	AfterStart = "start"
 )
 
-// Triggers lists all triggers.
+// Triggers lists the triggers above.
 var Triggers = []string{
 	AfterFailedSync, AfterFailedOperation, AfterOverwrittenTail, AfterVote, AfterSnapshot,
 	AfterCheckpoint, AfterRewrite, AfterDrop, AfterStart,
 }
 
-// Triggered reports whether a fault waits for one of the Triggers.
+// These triggers fall into the middle of work between servers.
+const (
+	// WhileSending: a leader has read a part of a snapshot for a follower.
+	WhileSending = "sending"
+	// WhileReceiving: a follower has staged a part of a snapshot.
+	WhileReceiving = "receiving"
+	// WhileTransferring: a leader is handing its leadership over.
+	WhileTransferring = "transferring"
+	// WhileChangingMembers: a leader has proposed a change of members, which a majority does not know yet.
+	WhileChangingMembers = "changing-members"
+	// WhileCommitting: a leader has proposed several messages, and has not answered them yet.
+	WhileCommitting = "committing"
+)
+
+// ReplicationTriggers lists those triggers.
+var ReplicationTriggers = []string{WhileSending, WhileReceiving, WhileTransferring, WhileChangingMembers, WhileCommitting}
+
+// Triggered reports whether a fault waits for a trigger. A FaultPause and a FaultSessions can wait only for the ReplicationTriggers.
 func Triggered(f *Fault) bool {
-	return (f.Kind == FaultCrash || f.Kind == FaultStop) && slices.Contains(Triggers, f.On)
+	restarts := f.Kind == FaultCrash || f.Kind == FaultStop
+	if slices.Contains(ReplicationTriggers, f.On) {
+		return restarts || f.Kind == FaultPause || f.Kind == FaultSessions
+	}
+	return restarts && slices.Contains(Triggers, f.On)
 }
 
 // AnyCall is the Disk of a FaultError that fails a single call of any kind, and of a FaultRot that strikes a single read.

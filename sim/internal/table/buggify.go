@@ -21,6 +21,24 @@ var BuggifySites = []string{
 	"scrub-group",        // a group's files are verified right after its checkpoint
 
 	// Replication and forwarding.
+	"repeat-round",      // a round of ReadIndex is repeated as if it were lost
+	"checkpoint-early",  // a group is checkpointed after few entries
+	"revert-checkpoint", // a checkpoint is taken again as if it had failed
+	"end-entry",         // a command begins a new log entry
+	"pause-proposals",   // a leader waits before it proposes the next entry
+	"postpone-entry",    // a committed entry is applied in a later step
+	"quiesce-early",     // a group quiesces soon after its last entry
+	"assume-heartbeats", // a route on which frames arrive counts as clogged
+	"drop-append",       // a follower drops entries as if its disk were behind
+	"repair-replica",    // a follower fetches its leader's files as if its own were damaged
+	"small-pieces",      // a snapshot travels in small pieces
+	"restart-snapshot",  // a follower asks for the manifest of a snapshot again, or gives the transfer up
+	"unload-state",      // under a memory limit, even a small state is dropped before a snapshot is loaded
+	"narrow-window",     // the window for forwarded publishes holds only a few
+	"keep-few-copies",   // a forwarded publish waits until the earlier ones are answered
+	"drain-leader",      // a server begins a failover although the leader stays
+	"sweep-requests",    // the copies of requests are searched for abandoned ones
+	"forget-results",    // the replicas drop the results of forwarded publishes
 
 	// Consumers and deliveries.
 

@@ -70,6 +70,9 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 	}
 
 	lacking := func(p *plan.Plan) bool {
+		if options.Profile == plan.BusyCluster && !aimed.SuitsReplication(p) {
+			return true
+		}
 		return wanted != nil && !slices.Contains(Of(p), wanted) || plan.LacksFamily(p, options.Profile)
 	}
 	p := generate(seed, options)
@@ -80,6 +83,9 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 	ordinary := options.Swarm && options.Plant == "" && options.Profile == "" && options.Buggify == ""
 	if forced := options.Profile == plan.BusyStore; ordinary || forced {
 		aimed.AtStore(p, forced)
+	}
+	if forced := options.Profile == plan.BusyCluster; ordinary || forced {
+		aimed.AtReplication(p, forced)
 	}
 	p.Plant = plant
 	return p

@@ -106,6 +106,9 @@ func (r *Relay) keptBytesMax() int { return r.budget.Fit(budget.Kept, KeptBytesM
 
 // keepsEnough reports whether the publishes for a group have to wait until earlier ones are answered.
 func (r *Relay) keepsEnough(l *queue) bool {
+	if r.buggify.Now("keep-few-copies", 100) {
+		return l.sent.publishBytes >= 1<<10
+	}
 	return l.sent.publishBytes >= keptReserveBytes && r.kept.publishBytes >= r.keptBytesMax()
 }
 
@@ -244,7 +247,8 @@ func (r *Relay) encode(at *address) []byte {
 // hasRoomForRequest reports whether a request may be kept, if its group keeps groupBytes of requests already. If not, it reports that the
 // limit was reached.
 func (r *Relay) hasRoomForRequest(groupBytes int, m *Message) bool {
-	if groupBytes < keptReserveBytes || r.kept.requestBytes < r.keptBytesMax() {
+	hasRoom := groupBytes < keptReserveBytes || r.kept.requestBytes < r.keptBytesMax()
+	if hasRoom && !r.buggify.Now("sweep-requests", 30) {
 		return true
 	}
 

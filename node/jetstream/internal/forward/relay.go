@@ -10,6 +10,7 @@ import (
 	"weir/node/internal/budget"
 	"weir/node/jetstream/internal/api"
 	"weir/spec/assert"
+	"weir/spec/buggify"
 	"weir/spec/ident"
 )
 
@@ -189,7 +190,9 @@ type Relay struct {
 	probes int
 	// boot is Config.Boot.
 	boot uint64
-	kept keeping
+	// buggify is nil, except in simulations.
+	buggify *buggify.Local
+	kept    keeping
 	// outages has the groups with suspended pull requests.
 	outages map[ident.Group]*suspension
 	// deleted are the latest groups that were deleted after a failover, oldest first.
@@ -245,6 +248,9 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	isNext := !r.Busy(group) || l.letsPass(now, m)
 	delivered := isNext && r.deliver(group, l, m)
 	if delivered {
+		if r.buggify.Now("drain-leader", 5) {
+			r.drain(group, l)
+		}
 		return
 	}
 	suspended := m.Request && r.inOutage(group) && r.suspend(group, m, now)
@@ -426,6 +432,7 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 		l.overtake(m)
 	}
 
+	l.window.ceiling = 0
 	// Under a low memory limit the windows of all groups share one allowance. The unanswered probes show about how many are in use.
 	if r.budget.Short() {
 		windows := 1 + r.probes/probesPerWindow
@@ -433,6 +440,10 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 		if !m.Request {
 			r.chargeForReserve(group, l, m)
 		}
+	}
+
+	if r.buggify.Now("narrow-window", 100) {
+		l.window.ceiling = 512
 	}
 
 	// Only publishes count against the window. The leader answers a probe when it has room for those before it, which opens the window.

@@ -319,6 +319,9 @@ func (t *Transfers) askParts(r *receiving) {
 	for r.asked+r.staging < t.window() && r.next < len(r.missing) {
 		part := &r.missing[r.next]
 		size := min(part.Bytes-r.offset, pieceBytes)
+		if t.step.Buggify.Now("small-pieces", 90) {
+			size = min(size, 500)
+		}
 		t.env.Send(r.from, &peerwire.Frame{
 			Kind: peerwire.SnapGet, Group: r.group, Token: r.pin,
 			Snapshot: peerwire.SnapshotRange{Part: part.Part, Offset: r.offset}, Topic: textPart,

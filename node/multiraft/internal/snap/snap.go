@@ -203,6 +203,8 @@ func (t *Transfers) Tick() {
 			t.endReceiving(r, nil)
 		} else if r.sealBy != 0 {
 			t.begin(r)
+		} else if !r.installing && t.step.Buggify.Now("restart-snapshot", 5) {
+			t.askManifest(r)
 		}
 	}
 }
@@ -212,7 +214,7 @@ func (t *Transfers) stalled(server ident.Server, until int64) bool {
 	if t.env.Backlogged(server) {
 		until += backloggedNanos
 	}
-	return until <= t.step.Mono || !t.env.Online(server)
+	return until <= t.step.Mono || !t.env.Online(server) || t.step.Buggify.Now("restart-snapshot", 2)
 }
 
 // Lost aborts the transfers with a server whose session has ended, because their frames may be lost. Tick alone would miss a session that
