@@ -11,6 +11,8 @@ func TestWhichCreationsOfConsumersAreRepeated(t *testing.T) {
 	const (
 		config  = `"config":{"ack_policy":"none","mem_storage":true,"num_replicas":1}`
 		ordered = `{` + config + `}`
+		natsJS  = `{"config":{"ack_policy":"none","deliver_subject":"inbox","flow_control":true,"max_deliver":1,"num_replicas":1,` +
+			`"idle_heartbeat":30000000000,"inactive_threshold":300000000000`
 	)
 	padded := func(size int) string { return strings.Repeat(" ", size-len(ordered)) + ordered }
 
@@ -25,6 +27,8 @@ func TestWhichCreationsOfConsumersAreRepeated(t *testing.T) {
 		{"named by the server", "S", ordered, kindOther},
 		{"an update", "S.c", `{"action":"update",` + config + `}`, kindOther},
 		{"with acks", "S.c", `{"config":{"ack_policy":"explicit","mem_storage":true}}`, kindOther},
+		{"of nats.js", "S.c", natsJS + `}}`, kindRead},
+		{"a replacement of nats.js", "S.c", natsJS + `,"deliver_policy":"by_start_sequence","opt_start_seq":7}}`, kindOther},
 		{"malformed", "S.c", `{`, kindOther},
 		{"of the largest size", "S.c", padded(orderedCreationBytesMax), kindRead},
 		{"larger", "S.c", padded(orderedCreationBytesMax + 1), kindOther},

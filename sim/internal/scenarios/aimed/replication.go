@@ -41,6 +41,9 @@ func AtReplication(p *plan.Plan, forced bool) {
 		}
 	}
 	p.Cluster.LogTailBytes = keyed.Pick(r, 256, 1<<10)
+	if p.LastByte == nil {
+		p.Node.CheckpointLagBytes = keyed.Pick(r, 0, 0, 4<<10)
+	}
 	if slices.Contains(p.Buggify, "unload-state") && p.Node.MemoryBytes == 0 {
 		p.Node.MemoryBytes = 100 << 20 // only a server with a limit unloads
 	}
