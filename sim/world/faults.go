@@ -104,7 +104,9 @@ func (m *machine) beginFault(i int) bool {
 			m.crash(f)
 		}
 	case plan.FaultStop:
-		if m.Node != nil && !m.Paused {
+		if runs := m.Node != nil && !m.Paused; runs && f.Hold {
+			m.leaveInStages(down)
+		} else if runs {
 			m.leave(down)
 		}
 	case plan.FaultRot:

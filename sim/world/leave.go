@@ -20,8 +20,34 @@ const (
 
 // leave starts a graceful shutdown. The server restarts down nanoseconds after its exit.
 func (m *machine) leave(down int64) {
+	if m.stopsInStages() {
+		return
+	}
 	m.step(event.Input{Kind: event.Leave})
 	m.leaveUntil = m.w.now + leaveMax
+	m.pushLife(sched.Event{At: m.w.now, Kind: evLeave, N: uint64(down)})
+}
+
+// leaveInStages is like leave, but the server goes on running while its clients move away, and while it waits for their last answers.
+func (m *machine) leaveInStages(down int64) {
+	if m.leaveUntil == 0 {
+		m.stopping = &Stopping{machine: m, ending: true, stages: m.Node.Engine().StopStages()}
+		m.nextStage(down)
+	}
+}
+
+func (m *machine) stopsInStages() bool { return m.stopping != nil && len(m.stopping.stages) > 0 }
+
+// nextStage begins the first of the remaining stages, or ends the process.
+func (m *machine) nextStage(down int64) {
+	if !m.stopsInStages() {
+		m.exit()
+		m.restartAfter(down, 0)
+		return
+	}
+	stage := m.stopping.stages[0]
+	m.leaveUntil = m.w.now + int64(stage.Timeout)
+	m.stopping.beginStage(stage)
 	m.pushLife(sched.Event{At: m.w.now, Kind: evLeave, N: uint64(down)})
 }
 
@@ -30,10 +56,19 @@ func (w *World) Leaving() bool {
 	return slices.ContainsFunc(w.machines, func(m *machine) bool { return m.Node != nil && m.leaveUntil > 0 })
 }
 
-// pollShutdown stops the process once the handover is complete or has timed out.
+// pollShutdown goes on with the shutdown once the handover, or the present stage, is complete or has timed out.
 func (m *machine) pollShutdown(e *sched.Event) {
-	if m.Paused || m.w.now < m.leaveUntil && !m.Node.Engine().Left((*clock)(m).Now()) {
+	done := m.Node.Engine().Left
+	if m.stopsInStages() {
+		done = m.stopping.stages[0].Done
+	}
+	if m.Paused || m.w.now < m.leaveUntil && !done((*clock)(m).Now()) {
 		m.pushLife(sched.Event{At: m.w.now + leavePoll, Kind: evLeave, N: e.N})
+		return
+	}
+	if m.stopsInStages() {
+		m.stopping.stages = m.stopping.stages[1:]
+		m.nextStage(int64(e.N))
 		return
 	}
 	m.stop()

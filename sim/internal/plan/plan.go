@@ -329,6 +329,7 @@ const (
 	// It does not strike if the server would still be down at HealMillis.
 	FaultCrash = "crash"
 	// FaultStop shuts the server down gracefully and restarts it after DurMillis. It can wait for a trigger, as FaultCrash does.
+	// With Hold, the server also waits for its clients to move and for their last answers.
 	FaultStop = "stop"
 	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read", "open") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares

@@ -90,6 +90,9 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 }
 
 func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
+	if fw.Step.Buggify.Now("full-route", 5) {
+		return false
+	}
 	fw.account = append(fw.account[:0], m.Account...)
 	f := &fw.forwardFrame
 	f.Kind, f.Group, f.Token = peerwire.Publish, id, uint64(m.Until)

@@ -12,13 +12,13 @@ import (
 // A snapshot, a transfer of leadership and a change of members each take a moment, so a fault at a random time seldom meets one.
 
 // busyClusterPerMille is the share of the suitable plans that AtReplication changes.
-const busyClusterPerMille = 300
+const busyClusterPerMille = 400
 
 // replicationSites are the buggify sites that keep a cluster busy.
 var replicationSites = []string{
 	"repeat-round", "checkpoint-early", "revert-checkpoint", "end-entry", "pause-proposals", "postpone-entry", "quiesce-early",
 	"assume-heartbeats", "drop-append", "repair-replica", "small-pieces", "restart-snapshot", "unload-state", "narrow-window",
-	"keep-few-copies", "drain-leader", "sweep-requests", "forget-results",
+	"keep-few-copies", "drain-leader", "full-route", "sweep-requests", "forget-results",
 }
 
 // SuitsReplication reports whether a plan is that of a cluster which can have further faults.
@@ -56,6 +56,7 @@ func AtReplication(p *plan.Plan, forced bool) {
 	if r.Chance(400) {
 		hangDisk(d)
 	}
+	stopInStages(d)
 	plan.SortByTime(p)
 }
 
@@ -101,4 +102,15 @@ func hangDisk(d *scenario.Draw) {
 		Leads: uint64(meta.FirstGroup) + uint64(r.Below(len(p.Streams))),
 	}
 	add(p, f, f.DurMillis)
+}
+
+// stopInStages restarts servers under load, with all stages of a graceful shutdown.
+func stopInStages(d *scenario.Draw) {
+	p, r := d.Plan, d.Rand
+	for range r.Below(3) {
+		at := min(keyed.Pick(r, p.Ops...).AtMillis, p.HealMillis/2) // most operations come in bursts
+		p.Faults = append(p.Faults, plan.Fault{
+			AtMillis: at, DurMillis: int64(r.LogBetween(1, 300)), Kind: plan.FaultStop, Hold: true, Nodes: 1 << r.Below(p.Nodes),
+		})
+	}
 }
