@@ -156,6 +156,9 @@ func (l *Workload) excuseOf(k *call, m *message) excuse.Name {
 	if (saysUnknown || m == nil && !forwarded) && checker.OvertakenSince(k.at) {
 		return excuse.OutcomeUnknown
 	}
+	if m == nil && forwarded && l.changedLeader(k) && slices.Contains(l.plan.Buggify, "forget-results") {
+		return excuse.OutcomeUnknown // the next leader cannot tell either
+	}
 	if (m == nil || l.overdue(k)) && l.isHeldBack(k) {
 		return excuse.PullHeldBack
 	}

@@ -50,6 +50,9 @@ var BuggifySites = []string{
 	"slow-backups",        // a backup needs many slices to record the consumers
 }
 
+// faultlikeSites can cost an election or an answer, which the checkers of a plan without faults do not tolerate.
+var faultlikeSites = []string{"repair-replica", "drop-append", "forget-results"}
+
 // drawBuggify returns the sites that a plan switches on.
 func drawBuggify(p *plan.Plan, options plan.Options) (sites []string) {
 	switch {
@@ -76,6 +79,9 @@ func drawBuggify(p *plan.Plan, options plan.Options) (sites []string) {
 		chance := perMille
 		if slices.Contains(favoured, site) {
 			chance *= 3
+		}
+		if p.Faultless() && slices.Contains(faultlikeSites, site) {
+			continue
 		}
 		if key.Chance(chance, "buggify "+site) {
 			sites = append(sites, site)
