@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/disk/checkpoint"
 )
 
 func TestAuditFindsEachBrokenInvariant(t *testing.T) {
@@ -29,6 +31,12 @@ func TestAuditFindsEachBrokenInvariant(t *testing.T) {
 		{want: "Take alternates", fault: func(r *Replica) { r.Checkpoints.Saved() }},
 		{want: "Take alternates", fault: func(r *Replica) {
 			r.Checkpoints.Take()
+			r.Checkpoints.Take()
+		}},
+		{want: "members that are saved", fault: func(r *Replica) {
+			r.Checkpoints.Take()
+			r.Checkpoints.Saved()
+			r.Checkpoints.saved = snapshot{mark: checkpoint.Mark{Index: 1}} // an earlier checkpoint, with other members
 			r.Checkpoints.Take()
 		}},
 		{want: "stays due", fault: func(r *Replica) {

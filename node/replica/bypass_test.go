@@ -162,3 +162,20 @@ func TestRoundBeforeBypassConfirmsNoRead(t *testing.T) {
 		t.Error("a new response does not confirm the read")
 	}
 }
+
+func TestBypassWaitsUntilRaftHasNoWork(t *testing.T) {
+	w := newWorld(t, 1, options{members: 1})
+	w.work(1)
+	r := w.host(1).replica
+
+	idle := r.mayBypass()
+	r.advancing = true
+	if !idle || r.mayBypass() {
+		t.Errorf("the bypass may begin when idle: %t, in the middle of a Ready: %t", idle, r.mayBypass())
+	}
+
+	r.node.raw.ReadIndex(nil)
+	if r.node.beginBypass(); r.node.bypassed() {
+		t.Error("the bypass has begun although Raft has a Ready")
+	}
+}
