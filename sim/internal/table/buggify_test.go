@@ -49,6 +49,7 @@ func TestSeedsDrawSomeSites(t *testing.T) {
 	seeds := map[string]int{}
 	for seed := range uint64(300) {
 		p := plan.Healthy(seed, 1)
+		p.Faults = []plan.Fault{{Kind: plan.FaultCrash}} // see faultlikeSites
 		sites := drawBuggify(p, ordinary)
 		if len(sites) == 0 {
 			seeds["none"]++
