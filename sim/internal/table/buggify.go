@@ -42,6 +42,12 @@ var BuggifySites = []string{
 	"forget-results",    // the replicas drop the results of forwarded publishes
 
 	// Consumers and deliveries.
+	"refuse-delivery",       // a stream refuses a command of its dispatcher
+	"congest-client",        // a client seems to be behind
+	"delay-delivery-read",   // a message is not at hand when its delivery is due
+	"ample-credit",          // credit is as large and lasts as long as after a slow commit
+	"doubt-leader",          // the leader is not confirmed for a delivery on credit
+	"lower-delivery-bounds", // the dispatcher searches, measures and proposes little at a time
 
 	// MQTT and backups.
 	"wrap-packet-ids",     // the packet ids of a session wrap around while deliveries are in flight

@@ -3,6 +3,7 @@ package features
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -17,7 +18,7 @@ import (
 // BurstsRow is a stream that gets bursts of random requests. The oracle judges it.
 var BurstsRow = scenario.Row{
 	Name: "bursts", PerMille: 500,
-	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, lacksOracle},
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Draw: func(d *scenario.Draw) {
 		d.Values["config"] = int64(d.Rand.Uint64() >> 32)
 		d.Values["replicated"] = keyed.Pick[int64](d.Rand, 0, 0, 1)
@@ -26,6 +27,10 @@ var BurstsRow = scenario.Row{
 		if d.Plan.Plant == "" && d.Rand.Chance(400) {
 			d.Values["wildcards"] = 1
 		}
+		if drawsWorkers(d) {
+			d.Values["workers"] = 1
+			d.Values["replicated"] = 1
+		}
 	},
 	Start: startBursts,
 }
@@ -33,8 +38,15 @@ var BurstsRow = scenario.Row{
 // burstStepMillisMin is the shortest duplicate window and max_age that a stream may have.
 const burstStepMillisMin = 100
 
-// lacksOracle holds if streams divide their work among entries, which the oracle cannot follow.
-func lacksOracle(p *plan.Plan) bool { return p.Node.Scale > 0 }
+// drawsWorkers decides whether the stream is of the kind burstWorkers. That is the only kind for plans with a Scale, in which the oracle
+// would soon lose track of the others. Plans with small slices prefer it, because they prepare the changes of consumers ahead.
+func drawsWorkers(d *scenario.Draw) bool {
+	perMille := 200
+	if d.Plan.Node.Slice > 0 {
+		perMille = 500
+	}
+	return d.Plan.Node.Scale > 0 || d.Plan.Plant == "" && d.Rand.Chance(perMille)
+}
 
 // The kinds of streams.
 const (
@@ -44,9 +56,10 @@ const (
 	burstObjects  = "objects"  // an object store
 	burstMirror   = "mirror"   // of an origin that is deleted and created again
 	burstSource   = "source"   // of such an origin
+	burstWorkers  = "workers"  // one busy consumer; see drawsWorkers
 )
 
-// burstKinds has each kind in proportion to its share of the runs.
+// burstKinds has each other kind in proportion to its share of the runs.
 var burstKinds = []string{
 	burstQueue, burstQueue, burstQueue, burstLog, burstLog, burstCounters, burstObjects, burstObjects, burstMirror, burstMirror, burstSource,
 }
@@ -74,6 +87,8 @@ type bursts struct {
 	ids, uploads, unanswered int
 	// recreating is set from the deletion of the origin until it exists again.
 	recreating bool
+	// pushSID is the subscription of a push consumer's deliver subject, if any.
+	pushSID string
 }
 
 func startBursts(e *scenario.Env) scenario.Running {
@@ -87,9 +102,16 @@ func startBursts(e *scenario.Env) scenario.Running {
 		kind:         keyed.Pick(r, burstKinds...),
 		stepMillis:   max(int(e.EveryMillis), burstStepMillisMin),
 	}
+	if e.Values["workers"] != 0 {
+		b.kind = burstWorkers
+	}
 	b.drawStream(r)
 	b.drawFields(r)
-	b.drawActions(r)
+	if b.kind == burstWorkers {
+		b.drawWorkers(r)
+	} else {
+		b.drawActions(r)
+	}
 	if e.Values["wildcards"] != 0 {
 		b.actions = append(b.actions, burstAction{perform: b.expectOnWildcard, weight: 5, repeats: 2})
 	}
@@ -97,7 +119,10 @@ func startBursts(e *scenario.Env) scenario.Running {
 	progress := script{client: b.client}
 	create := ensure(b.client, "STREAM.CREATE."+spec.Name, "%s", encodeObject(b.config))
 	scenario.InTurn([]func(func()){b.createOrigin, create}, func() {
-		e.EachStep(b.burst, func() { progress.finished = true })
+		e.EachStep(b.burst, func() {
+			b.unsubscribe()
+			progress.finished = true
+		})
 	})
 	return scenario.Running{Done: func() bool { return progress.Done() && (!b.recreating || b.client.Rotten()) }}
 }
@@ -151,7 +176,13 @@ func (b *bursts) burst(r *keyed.Rand) {
 		}
 		actions = r.Below(3)
 	}
+	if b.kind == burstWorkers {
+		actions *= 2
+	}
 	for range actions {
+		if b.kind == burstWorkers && r.Chance(300) { // the next request arrives during the commit of the earlier ones
+			b.client.Sleep(time.Duration(r.LogBetween(200, 30_000)) * time.Microsecond)
+		}
 		action := b.drawAction(r)
 		for range r.Between(1, action.repeats) {
 			action.perform(r)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"weir/sim/internal/keyed"
 )
@@ -24,8 +25,12 @@ func (b *bursts) drawStream(r *keyed.Rand) {
 		prefix = burstBucket + ".M"
 		all = burstBucket + ".>"
 	}
-	for _, token := range []string{"a", "b", "c"}[:r.Between(1, 3)] {
-		b.subjects = append(b.subjects, prefix+"."+token)
+	subjects := r.Between(1, 3)
+	if b.kind == burstWorkers {
+		subjects = keyed.Pick(r, 1, 3, 8, 18) // last_per_subject needs more of them
+	}
+	for _, token := range "abcdefghijklmnopqr"[:subjects] {
+		b.subjects = append(b.subjects, prefix+"."+string(token))
 	}
 
 	b.config = object{
@@ -36,7 +41,7 @@ func (b *bursts) drawStream(r *keyed.Rand) {
 	if b.spec.Replicas > 1 && r.Chance(300) {
 		b.config["storage"] = "memory"
 	}
-	if b.kind == burstQueue {
+	if b.kind == burstQueue || b.kind == burstWorkers {
 		b.config["retention"] = keyed.Pick(r, "limits", "limits", "interest", "workqueue")
 	}
 	if b.copies() {
@@ -68,7 +73,7 @@ func (b *bursts) drawLimits(r *keyed.Rand) {
 	case b.kind == burstLog && r.Chance(700): // refusals would keep most IDs out of the window
 		c["discard"] = "old"
 		c["discard_new_per_subject"] = false
-	case r.Chance(400): // tight limits would keep long queues from forming
+	case r.Chance(400), b.kind == burstWorkers && r.Chance(500): // tight limits would keep long queues from forming
 		c["max_msgs"], c["max_bytes"], c["max_msgs_per_subject"] = -1, -1, -1
 		c["discard_new_per_subject"] = false
 	}
@@ -96,6 +101,14 @@ func (b *bursts) drawFields(r *keyed.Rand) {
 	}
 	recentSeq := func(r *keyed.Rand) any { return b.recentSeq(r) }
 	optional := func(perMille int) int { return perMille * keyed.Pick(r, 0, 0, 1, 5) }
+
+	if b.kind == burstWorkers { // conditions would refuse too many messages
+		b.fields = []burstField{
+			{name: "Nats-Rollup", perMille: optional(10), value: oneOf("sub", "sub", "all")},
+			{name: "Padding", perMille: 400, value: func(r *keyed.Rand) any { return strings.Repeat("x", r.LogBetween(1, 400)) }},
+		}
+		return
+	}
 
 	withID := optional(200)
 	if b.kind == burstLog {
