@@ -43,9 +43,10 @@ func (o *observer) StreamServed(g *multiraft.Group) {
 	o.forwarder.LeaderChanged(g.ID) // last, because pull requests need their consumers
 }
 
-// Transferring lets the next leader continue each ordered consumer exactly where it is, and leaves it no credit to settle.
+// Transferring lets the next leader continue each consumer without acks exactly where it is, and leaves it no credit to settle.
 func (o *observer) Transferring(g *multiraft.Group) {
 	o.dispatcher.ReturnCredit(o.step.Mono, g.ID)
+	o.locals.deliveries.rewindUnsent(g)
 
 	// A handover stops deliveries until it is committed, which a full disk may put off for long.
 	if !o.locals.diskFull(g) {

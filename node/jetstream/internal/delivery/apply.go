@@ -115,6 +115,9 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 		return
 	}
 	c.credit.pace.committed(c.now - p.proposedAt)
+	if c.step.Buggify.Now("ample-credit", 50) {
+		c.credit.pace.commit = pacePeriodMax
+	}
 	c.credit.pace.add(c.now, e.Count)
 
 	r := p.exclusive

@@ -108,7 +108,7 @@ func (p *puller) pumpBounded(state consumer.Ahead, available uint64) {
 		} else {
 			goOn = c.propose(nil, count, 0)
 		}
-		if !goOn || len(c.proposals) == runsInFlightMax {
+		if !goOn || len(c.proposals) == p.bound(runsInFlightMax) {
 			return
 		}
 		spare -= count
@@ -131,7 +131,8 @@ func (p *puller) sharers(state consumer.Ahead, waiting, divisible int) int {
 	// would stay short for ever under max_ack_pending.
 	delivered := state.Delivered().Consumer
 	total := uint64(divisible) + delivered - min(p.caughtUpAt, delivered)
-	return max(int(uint64(waiting)*dividedMessages/max(total, dividedMessages)), InFlightMax)
+	divided := uint64(p.bound(dividedMessages))
+	return max(int(uint64(waiting)*divided/max(total, divided)), p.bound(InFlightMax))
 }
 
 // divide shares out messages among the first requests of the queue. More than runs of them are bounded only if messages would be left
@@ -147,7 +148,7 @@ func (p *puller) divide(messages, runs int) []share {
 		count := p.appetite(r)
 		if r.bounded {
 			runs--
-		} else if p.waiting.bounded > WaitingDefaultMax {
+		} else if p.waiting.bounded > p.bound(WaitingDefaultMax) {
 			count = 1 // each further message would have to search the whole queue for this request
 		}
 		shares = append(shares, share{request: r, count: count})

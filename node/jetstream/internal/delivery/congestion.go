@@ -14,7 +14,7 @@ const standInsMax = 16
 // hold pauses the consumer if the recipient of the next message is congested, and no other request can take the message.
 func (o *outbox) hold(it *item) bool {
 	r := it.request
-	if o.unchecked < o.uncheckedMax && (r == nil || r.unchecked < o.uncheckedMax) {
+	if o.unchecked < o.uncheckedMax && (r == nil || r.unchecked < o.uncheckedMax) && !o.step.Buggify.Now("congest-client", 50) {
 		return false
 	}
 	var blocked bool
@@ -61,7 +61,7 @@ func (o *outbox) passOn(it *item) bool {
 		return !r.bounded && !r.lost && !o.congested(r) && o.env.HasInterest(o.consumer.key.group, r.inbox)
 	}
 	// Requests whose messages are further back come first, and trade places. No message may get behind the status of its request.
-	for i := o.head + 1; i < len(o.items) && len(asked) < standInsMax; i++ {
+	for i := o.head + 1; i < len(o.items) && len(asked) < o.bound(standInsMax); i++ {
 		later := &o.items[i]
 		if later.status != statusNone && later.request == slow {
 			break
@@ -75,7 +75,7 @@ func (o *outbox) passOn(it *item) bool {
 		return false // The proposals count on what the waiting requests want, and an ended request would not make up for it.
 	}
 	for _, r := range pull.waiting.all() {
-		if len(asked) == standInsMax {
+		if len(asked) == o.bound(standInsMax) {
 			break
 		}
 		if standsIn(r) {

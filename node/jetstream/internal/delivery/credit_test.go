@@ -151,3 +151,14 @@ func TestRecordThatDiffersFromWhatWasSentIsFatal(t *testing.T) {
 		})
 	}
 }
+
+func TestStoppingServerTakesNoCredit(t *testing.T) {
+	w := newCreditWorld(time.Millisecond)
+	w.shutdown()
+	for range 3 {
+		w.fetch(100)
+	}
+	if credit := w.states[0].Credit(); credit != 0 || len(w.sent) != 300 {
+		t.Errorf("the credit is %d after %d deliveries", credit, len(w.sent))
+	}
+}

@@ -51,7 +51,7 @@ func (p *puller) measureHeaders(state consumer.Ahead, count int) bool {
 	if m.reads == nil {
 		m.sizes, m.reads = map[messageID]int{}, map[uint64]messageID{}
 	}
-	if len(m.sizes) >= measuredSizes {
+	if len(m.sizes) >= p.bound(measuredSizes) {
 		clear(m.sizes)
 	}
 
@@ -77,7 +77,7 @@ func (p *puller) measureHeaders(state consumer.Ahead, count int) bool {
 	bytes := 0
 	for i := range m.next {
 		bytes += m.next[i].Contents
-		if bytes >= measuredBytes {
+		if bytes >= measuredBytes || p.step.Buggify.Now("lower-delivery-bounds", 5) {
 			m.next = m.next[:i+1]
 			break
 		}

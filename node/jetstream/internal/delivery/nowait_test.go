@@ -111,3 +111,12 @@ func TestParkedRequestsAreBounded(t *testing.T) {
 		t.Errorf("sent:%s", w.history())
 	}
 }
+
+func TestStoppingServerParksNoRequest(t *testing.T) {
+	w := parkedWorld(0)
+	w.shutdown()
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte(`{"no_wait":true}`), Client: 7})
+	if !strings.Contains(w.history(), jsapi.StatusNoMessages) {
+		t.Errorf("sent%s\nwant an answer at once", w.history())
+	}
+}

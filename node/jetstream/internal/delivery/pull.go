@@ -414,7 +414,7 @@ func (p *puller) end(r *request, s status) {
 	// A client stops reading at the status, so the status must not overtake the request's messages in the outbox. A request that has none
 	// there may skip a long outbox, which bounds the statuses that wait.
 	queued := p.consumer.out.len()
-	skipsOutbox := queued >= queuedMax && r.unsent == 0
+	skipsOutbox := queued >= p.bound(queuedMax) && r.unsent == 0
 	if queued == 0 || skipsOutbox {
 		p.sendStatus(r, s)
 		p.recycle(r)
@@ -462,16 +462,17 @@ func (p *puller) endNoWait() {
 // for a larger n continues from there on the next. It checks more only while it drops at least every other one.
 func (p *puller) dropUninterested(n int) {
 	all := p.waiting.all()
-	if reach := min(n, len(all)); reach > sweepMax {
+	sweep := p.bound(sweepMax)
+	if reach := min(n, len(all)); reach > sweep {
 		from := p.swept % reach
-		p.swept = from + sweepMax
+		p.swept = from + sweep
 		all = all[from:]
 	}
 
 	lost := 0
 	for checked, r := range all {
 		// A client that has gone may have left thousands of requests. Dropping them sweepMax at a time would pass over the queue each time.
-		if checked >= sweepMax && 2*lost < checked {
+		if checked >= sweep && 2*lost < checked {
 			break
 		}
 		if !p.env.HasInterest(p.consumer.key.group, r.inbox) {

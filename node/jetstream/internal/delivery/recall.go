@@ -94,9 +94,14 @@ func (o *outbox) recallIfDue() {
 	if at := o.recallAt(); at == 0 || at > o.now {
 		return
 	}
+	o.recallAll()
+}
+
+// recallAll recalls the queued messages, and those of the proposals in flight.
+func (o *outbox) recallAll() {
 	c := o.consumer
 	if len(o.recalled) == 0 {
-		o.beforeRecall = o.firstMessage().consumerSeq - 1
+		o.beforeRecall, _, _ = o.position()
 	}
 	for i := range c.proposals {
 		c.proposals[i].recalled = true // their messages must not overtake these

@@ -1,0 +1,88 @@
+package delivery
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"weir/model/jsapi"
+)
+
+func natsJSReader(policy jsapi.DeliverPolicy) *jsapi.ConsumerConfig {
+	return &jsapi.ConsumerConfig{
+		Name: "C", DeliverSubject: "in", DeliverPolicy: policy, HeadersOnly: true, FlowControl: true, MaxDeliver: 1, Replicas: 1,
+		IdleHeartbeat: 30 * time.Second, InactiveThreshold: 5 * time.Minute,
+	}
+}
+
+// openList creates a reader of nats.js on a stream with one message.
+func (w *fakeWorld) openList(stream string, policy jsapi.DeliverPolicy) {
+	w.streamName = stream
+	w.publish(fakeMessage{subject: "key"})
+	w.listen("in", 1)
+	w.createConsumer(1, natsJSReader(policy))
+}
+
+func TestOnlyListsHoldUpdatesBack(t *testing.T) {
+	for _, c := range []struct {
+		name, stream     string
+		policy           jsapi.DeliverPolicy
+		unmarked, pauses bool
+	}{
+		{name: "keys", stream: "KV_B", pauses: true},
+		{name: "keys during an upgrade", stream: "KV_B", unmarked: true},
+		{name: "watcher", stream: "KV_B", policy: jsapi.DeliverLast},
+		{name: "plain stream", stream: "S"},
+	} {
+		w := newWorld()
+		w.unmarkedLists = c.unmarked
+		w.openList(c.stream, c.policy)
+		w.refuses = true // so that the list ends just before the timer for the first heartbeat
+		w.tick(int64(29 * time.Second))
+		w.refuses = false
+		w.tick(RetryNanos)
+		w.publish(fakeMessage{subject: "update"})
+
+		w.tick(int64(listEndPauseMax * 3 / 4))
+		early := strings.Contains(w.history(), "update")
+		w.tick(int64(listEndPauseMax / 2))
+		if early == c.pauses || !strings.Contains(w.history(), "update") {
+			t.Errorf("%s: sent%s", c.name, w.history())
+		}
+	}
+}
+
+func TestNoHeartbeatCutsAListThatIsBeingRead(t *testing.T) {
+	w := newWorld()
+	w.cold = true
+	w.openList("KV_B", jsapi.DeliverAll)
+	w.commit()
+	w.tick(int64(time.Minute))
+	w.dispatcher.AnnounceGap(testGroup, 1)
+	if len(w.sent) > 0 {
+		t.Fatalf("sent during the read:%s", w.history())
+	}
+
+	w.finishRead(0)
+	w.tick(int64(time.Minute))
+	if !strings.Contains(w.history(), jsapi.StatusIdleHeartbeat) {
+		t.Errorf("no heartbeat follows the list:%s", w.history())
+	}
+}
+
+func TestListIsUsedOnceADeliveryIsProposed(t *testing.T) {
+	w := newWorld()
+	expect := func(when string, unused bool, lastSent uint64) {
+		if u, last := w.dispatcher.Unused(testGroup, 1), w.dispatcher.LastSent(testGroup, 1); u != unused || last != lastSent {
+			t.Errorf("%s: unused is %v, and the last delivery is %d", when, u, last)
+		}
+	}
+
+	expect("absent", false, 0)
+	w.openList("KV_B", jsapi.DeliverAll)
+	expect("new", true, 0)
+	w.dispatcher.Flush(w.now)
+	expect("proposed", false, 0)
+	w.commit()
+	expect("delivered", false, 1)
+}
