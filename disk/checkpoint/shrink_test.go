@@ -77,3 +77,23 @@ func TestRewriteRemovesTheOldFileDurably(t *testing.T) {
 		}
 	}
 }
+
+func TestLackOfDescriptorsForcesNoFurtherRewrite(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s := newStore(fs, "c")
+	must(t, s.Write(Update{Index: 1, Put: []Section{filled(1, 100)}}))
+	fs.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpRemove {
+			fs.Inject(memfs.Fault{On: memfs.OpSyncDir, Times: 1, Err: vfs.ErrExhausted})
+		}
+	})
+	if err := s.Write(Update{Index: 2, Put: []Section{filled(1, 100)}, Whole: true, Rewrite: true}); !errors.Is(err, vfs.ErrExhausted) {
+		t.Fatalf("got %v, want ErrExhausted", err)
+	}
+
+	generation := s.generation
+	must(t, s.Write(Update{Index: 3, Put: []Section{filled(2, 100)}}))
+	if s.generation != generation {
+		t.Error("the checkpoint was copied, as after a failure of the device")
+	}
+}

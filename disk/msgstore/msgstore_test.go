@@ -431,3 +431,10 @@ func TestSharedPayloadsAreWrittenTogether(t *testing.T) {
 		t.Errorf("%d writes for %d messages, %v allocations for each, or a payload was copied", writes, m.Seq, allocs)
 	}
 }
+
+func TestMemoryStreamMakesNoDraft(t *testing.T) {
+	messages := []DraftMsg{{Msg: Msg{Seq: 1, Subject: []byte("s"), Payload: []byte("p")}, Entry: 1}}
+	if NewIndex(IndexOptions{Volatile: true}).Draft(messages) != nil {
+		t.Error("the messages of a memory stream would be written to a file")
+	}
+}

@@ -99,3 +99,39 @@ func TestFailedStartKeepsLazyAppends(t *testing.T) {
 		}
 	}
 }
+
+// TestShortageAtTheStartOfASegmentPasses begins a segment in a file that an earlier process has left.
+func TestShortageAtTheStartOfASegmentPasses(t *testing.T) {
+	faults := []memfs.Fault{
+		{On: memfs.OpOpen | memfs.OpCreate, Err: vfs.ErrExhausted, Times: 1},
+		{On: memfs.OpSync, Err: vfs.ErrNoSpace, Times: 1},
+		{On: memfs.OpWrite, Err: vfs.ErrNoSpace, Times: 1},
+	}
+	fillingSegment := func(index uint64) []Write {
+		return []Write{{Group: 1, Compact: index - 1, Entries: []Entry{{Term: 1, Index: index, Data: make([]byte, 2*pageBytes)}}}}
+	}
+	for _, fault := range faults {
+		fs := memfs.New(memfs.Options{})
+		l, _, err := Open(fs, "wal", Options{SegmentBytes: 2 * pageBytes})
+		must(t, err)
+		for index := uint64(1); index <= 4; index++ {
+			must(t, l.Append(fillingSegment(index)))
+		}
+		must(t, l.Close())
+		l, _, err = Open(fs, "wal", Options{SegmentBytes: 2 * pageBytes, Seed: record.Seed{1}})
+		must(t, err)
+
+		fs.Inject(fault)
+		if err := l.Append(fillingSegment(5)); err != nil && !Passing(err) {
+			t.Fatalf("a failed %v ends the log: %v", fault.On, err)
+		}
+		must(t, l.Sync())
+		l.Audit()
+		must(t, l.Append(fillingSegment(5)))
+
+		found, err := Scan(fs.Crash(memfs.LoseAll, 0), "wal", nil)
+		if err != nil || len(found.Groups) != 1 || found.Groups[0].Entries[0].Index != 5 {
+			t.Fatalf("after a failed %v, the entry is lost: %v, %v", fault.On, found.Damaged, err)
+		}
+	}
+}
