@@ -54,7 +54,7 @@ func (s *Services) unmetByImporter(request *subs.Message) *rights.Need {
 // pullsElsewhere reports whether an ack that may not cross the import also leads to a consumer from which its sender may pull.
 func (v *service) pullsElsewhere(m *subs.Message) bool {
 	need := v.owner.Unmet(v.importer, subs.Claim{Sender: m.Puller, Origin: string(m.Origin), To: m.To, Reply: m.Reply, Payload: m.Payload})
-	return need != nil && need.MetElsewhere
+	return need == nil || need.MetElsewhere
 }
 
 var ackNext = []byte("+NXT")
