@@ -20,16 +20,22 @@ func (w *fakeWorld) openList(stream string, policy jsapi.DeliverPolicy) {
 	w.streamName = stream
 	w.publish(fakeMessage{subject: "key"})
 	w.listen("in", 1)
-	w.createConsumer(1, natsJSReader(policy))
+	config := natsJSReader(policy)
+	if policy == jsapi.DeliverByStartSequence {
+		config.OptStartSeq = 1
+	}
+	w.createConsumer(1, config)
 }
 
 func TestOnlyListsHoldUpdatesBack(t *testing.T) {
 	for _, c := range []struct {
-		name, stream     string
-		policy           jsapi.DeliverPolicy
-		unmarked, pauses bool
+		name, stream string
+		policy       jsapi.DeliverPolicy
+		unmarked     bool
+		pause        time.Duration
 	}{
-		{name: "keys", stream: "KV_B", pauses: true},
+		{name: "resumed keys", stream: "KV_B", policy: jsapi.DeliverByStartSequence, pause: listEndPauseMax},
+		{name: "history", stream: "KV_B", policy: jsapi.DeliverAll, pause: historyPauseMax},
 		{name: "keys during an upgrade", stream: "KV_B", unmarked: true},
 		{name: "watcher", stream: "KV_B", policy: jsapi.DeliverLast},
 		{name: "plain stream", stream: "S"},
@@ -43,10 +49,10 @@ func TestOnlyListsHoldUpdatesBack(t *testing.T) {
 		w.tick(RetryNanos)
 		w.publish(fakeMessage{subject: "update"})
 
-		w.tick(int64(listEndPauseMax * 3 / 4))
+		w.tick(int64(c.pause * 3 / 4))
 		early := strings.Contains(w.history(), "update")
-		w.tick(int64(listEndPauseMax / 2))
-		if early == c.pauses || !strings.Contains(w.history(), "update") {
+		w.tick(int64(c.pause / 2))
+		if early != (c.pause == 0) || !strings.Contains(w.history(), "update") {
 			t.Errorf("%s: sent%s", c.name, w.history())
 		}
 	}
