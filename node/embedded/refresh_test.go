@@ -90,7 +90,7 @@ func TestOnlyTheFirstLookupHoldsLoginsAndAFailedOneIsRepeated(t *testing.T) {
 		}
 	})
 	if s.weir.knowsAccount(a.public) {
-		t.Error("the stored JWT decides a login before the account server has been asked")
+		t.Fatal("the stored JWT decides a login before the account server has been asked")
 	}
 	answers <- "an error page"
 	client := s.logIn(fired)
