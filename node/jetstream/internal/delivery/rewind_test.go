@@ -131,3 +131,15 @@ func TestHandoverLeavesOtherConsumersAlone(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalBeforeAResetDoesNotShiftLaterSequences(t *testing.T) {
+	w := coldWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.commit()
+	w.proposeReset(4)
+	w.commit()
+	w.remove(1)
+	w.finishReads(func(int) int { return 0 })
+	if last := w.sent[len(w.sent)-1]; !strings.HasPrefix(last.reply, "$JS.ACK.S.C.1.4.1.") {
+		t.Errorf("sent%s\nwant the consumer sequence 1 last", w.history())
+	}
+}
