@@ -130,6 +130,9 @@ func simulate(o *Options, stdout io.Writer) int {
 	case o.Profile != "" && !slices.Contains(plan.Profiles(o.Nodes), o.Profile):
 		fmt.Fprintf(stdout, "weir sim: there is no profile %q for --nodes %d; the profiles are %s\n", o.Profile, o.Nodes,
 			strings.Join(plan.Profiles(o.Nodes), ", "))
+		if slices.Contains(plan.Profiles(3), o.Profile) {
+			fmt.Fprintf(stdout, "weir sim: %s is a profile for clusters; use it with --nodes 3\n", o.Profile)
+		}
 		return 2
 	}
 	if err := cmp.Or(checkBuggify(o.Buggify), checkScenario(o)); err != nil {

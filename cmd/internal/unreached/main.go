@@ -56,7 +56,7 @@ func main() {
 	flag.IntVar(&o.procs, "procs", runtime.GOMAXPROCS(0), "the number of seeds that run at a time")
 	flag.IntVar(&o.cuts, "cuts", 0, "try a power cut after each of the first `N` firings of a condition of the storage in a run")
 	for _, name := range []string{"scenario", "profile", "buggify"} {
-		flag.Func(name, "as for weir sim", func(value string) error {
+		flag.Func(name, "give each seed this `value` of weir sim --"+name, func(value string) error {
 			o.planFlags = append(o.planFlags, "--"+name, value)
 			return nil
 		})
@@ -64,9 +64,14 @@ func main() {
 	flag.StringVar(&o.packages, "packages", "", "report only on these directories, which commas or spaces separate")
 	flag.StringVar(&o.counts, "counts", "", "run no seeds, and take their counts from this "+countsFile+" of an earlier run")
 	flag.StringVar(&o.out, "out", "bin/unreached", "the directory for the lists")
-	flag.StringVar(&o.since, "since", "", "list the core's conditions that are new since this commit, and that neither seeds nor tests fire")
+	flag.StringVar(&o.since, "since", "", "list the conditions of storage, replication and delivery that are new since this commit, and that neither seeds nor tests fire")
 	flag.StringVar(&o.tests, "tests", testedPackages(), "with -since, the arguments of go test; if they are empty, no test runs")
 	flag.StringVar(&o.testLog, "test-log", "", "with -since, also count the tests in this "+testLogFile+" of an earlier run, and add to it")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, `Usage: make unreached ARGS="FLAGS"`)
+		fmt.Fprintln(os.Stderr, "Counts in how many seeds each condition of the server fires; see docs/internals/testing/simulator.md.")
+		flag.PrintDefaults()
+	}
 	flag.Parse()
 
 	if err := o.run(); err != nil {
@@ -91,7 +96,7 @@ func (o *options) run() error {
 	var earlier []condition
 	if o.since != "" {
 		if earlier, err = conditionsAt(o.since); err != nil {
-			return err
+			return fmt.Errorf("cannot read the source at %q, which must be a commit of this checkout: %w", o.since, err)
 		}
 	}
 	if err := errors.Join(os.MkdirAll(o.out, 0o755), countingBuild.Write(rewritten)); err != nil {
@@ -187,7 +192,8 @@ func (o *options) report(all, earlier []condition, counts map[uint64]int) error 
 		return err
 	}
 	printTable(os.Stdout, shown)
-	fmt.Printf("\n%s lists the conditions that never fired, and %s lists all conditions.\n", unfiredPath, countsPath)
+	fmt.Print("\n", legend)
+	fmt.Printf("%s lists the conditions that never fired, and %s lists all conditions.\n", unfiredPath, countsPath)
 	if o.since == "" {
 		return nil
 	}
