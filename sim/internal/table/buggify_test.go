@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -64,6 +65,16 @@ func TestSeedsDrawSomeSites(t *testing.T) {
 	for _, site := range append([]string{"none"}, BuggifySites...) {
 		if seeds[site] < 20 {
 			t.Errorf("only %d of 300 seeds have %s", seeds[site], site)
+		}
+	}
+}
+
+func TestChoiceOfSitesKeepsTheFaultsOfASeed(t *testing.T) {
+	for seed := range uint64(30) {
+		drawn := Generate(seed, plan.Options{Swarm: true, Nodes: 3})
+		chosen := Generate(seed, plan.Options{Swarm: true, Nodes: 3, Buggify: "none"})
+		if chosen.Buggify != nil || !reflect.DeepEqual(chosen.Faults, drawn.Faults) || !reflect.DeepEqual(chosen.Ops, drawn.Ops) {
+			t.Errorf("seed %d with no sites has the sites %v, and %d of %d faults", seed, chosen.Buggify, len(chosen.Faults), len(drawn.Faults))
 		}
 	}
 }

@@ -79,13 +79,17 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 	for i := uint64(1); i < attempts && lacking(p); i++ {
 		p = generate(seed+i<<32, options)
 	}
-	p.Buggify = append(p.Buggify, drawBuggify(p, options)...)
-	ordinary := options.Swarm && options.Plant == "" && options.Profile == "" && options.Buggify == ""
+	sites := drawBuggify(p, options)
+	p.Buggify = slices.Clone(sites)
+	ordinary := options.Swarm && options.Plant == "" && options.Profile == ""
 	if forced := options.Profile == plan.BusyStore; ordinary || forced {
 		aimed.AtStore(p, forced)
 	}
 	if forced := options.Profile == plan.BusyCluster; ordinary || forced {
 		aimed.AtReplication(p, forced)
+	}
+	if options.Buggify != "" {
+		p.Buggify = sites // the user's choice overrides the sites of the busy profiles
 	}
 	p.Plant = plant
 	return p
