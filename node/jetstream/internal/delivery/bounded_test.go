@@ -248,3 +248,38 @@ func TestFleetGetsLongRunsOnlyWhileABacklogLasts(t *testing.T) {
 		t.Errorf("a new leader takes the earlier bursts for a backlog, and divides the next one among %d workers", got)
 	}
 }
+
+func TestRequestsThatArriveOneByOneGetAtMostInFlightMaxDelivers(t *testing.T) {
+	const workers = InFlightMax + 1
+	w := newWorld()
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C"})
+	w.listen("in", 1)
+	for range 2 * workers {
+		w.publish(fakeMessage{subject: "a"})
+	}
+	for range workers {
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in"})
+		w.dispatcher.Flush(w.now)
+	}
+
+	proposed := len(w.entry)
+	w.commit()
+	if proposed != InFlightMax || len(w.sent) != workers {
+		t.Errorf("%d Delivers were in flight, and %d workers are served", proposed, len(w.sent))
+	}
+}
+
+func TestPlainRequestAmongManyBoundedOnesGetsOneMessageInADivision(t *testing.T) {
+	for bounded, want := range map[int]int{WaitingDefaultMax: 10, WaitingDefaultMax + 1: 1} {
+		w := newWorld()
+		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C"})
+		p := &w.dispatcher.find(testGroup, 1).pull
+		p.waiting.push(&request{left: 10})
+		for range bounded {
+			p.waiting.push(&request{left: 1, bounded: true})
+		}
+		if got := p.divide(2*bounded, 1)[0].count; got != want {
+			t.Errorf("beside %d bounded requests, its share is %d messages, want %d", bounded, got, want)
+		}
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/spec/ident"
 )
 
 func natsJSReader(policy jsapi.DeliverPolicy) *jsapi.ConsumerConfig {
@@ -91,4 +93,54 @@ func TestListIsUsedOnceADeliveryIsProposed(t *testing.T) {
 	expect("proposed", false, 0)
 	w.commit()
 	expect("delivered", false, 1)
+}
+
+func TestClientIsAskedOnceForTheEndOfItsList(t *testing.T) {
+	w := newWorld()
+	w.openList("KV_B", jsapi.DeliverAll)
+	w.commit()
+	for range 2 {
+		w.publish(fakeMessage{subject: "update"})
+		w.commit()
+	}
+
+	w.dispatcher.FlowControl(w.now, testGroup, []byte(w.sent[len(w.sent)-1].reply), nil)
+	w.commit() // the updates meet the pause again, before the timer ends it
+	w.tick(0)
+	if sent := w.history(); strings.Count(sent, jsapi.StatusFlowControl) != 1 || strings.Count(sent, "update") != 2 {
+		t.Errorf("sent%s\nwant one request, and both updates", sent)
+	}
+}
+
+// A deleted consumer has no state, but is served until the effect of its deletion is handled.
+func TestNoHeartbeatCutsAListThatIsBeingDeleted(t *testing.T) {
+	w := newWorld()
+	w.cold = true
+	w.openList("KV_B", jsapi.DeliverAll)
+	w.commit()
+
+	w.states = nil
+	w.dispatcher.Tick(w.now + int64(time.Minute))
+	if len(w.sent) > 0 {
+		t.Errorf("sent%s", w.history())
+	}
+}
+
+// resigningWorld loses its stream during a send.
+type resigningWorld struct{ *fakeWorld }
+
+func (w resigningWorld) Send(group ident.Group, to []byte, m *bridge.Message) int {
+	w.dispatcher.StreamLost(w.now, group)
+	return w.fakeWorld.Send(group, to, m)
+}
+
+func TestListThatClosesDuringItsLastMessageDoesNotPause(t *testing.T) {
+	w := newWorld()
+	w.openList("KV_B", jsapi.DeliverAll)
+	c := w.dispatcher.find(testGroup, 1)
+	w.dispatcher.env = resigningWorld{w}
+	w.commit()
+	if len(w.sent) != 1 || c.push.paused() {
+		t.Errorf("paused: %t, after sending%s", c.push.paused(), w.history())
+	}
 }
