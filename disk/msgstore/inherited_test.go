@@ -41,3 +41,21 @@ func TestFailedConfirmationOfAWrittenBlockFailsTheNextSync(t *testing.T) {
 		t.Errorf("the block passes for durable: %t, %v", suits, err)
 	}
 }
+
+// A second sync would succeed, because the system reports a failed writeback only once.
+func TestBlockStaysUnwrittenAfterAFailedSync(t *testing.T) {
+	x := NewIndex(IndexOptions{Group: 1})
+	x.Append(Msg{Seq: 1, Subject: []byte("s"), Payload: []byte("first")})
+	fs := memfs.New(memfs.Options{})
+	f := NewFiles(fs, "msgs", 1)
+	if err := f.Write(x.TakeWrites(nil)); err != nil {
+		t.Fatal(err)
+	}
+
+	fs.Inject(memfs.Fault{On: memfs.OpSync, Times: 1, Err: vfs.ErrIO})
+	for read := range 2 {
+		if err := f.ReadFailed(1, ErrCorrupt); !errors.Is(err, ErrUnwritten) {
+			t.Errorf("read %d takes the block for damaged: %v", read, err)
+		}
+	}
+}

@@ -79,3 +79,13 @@ func TestCheckpointThatIsForcedDuringAnotherFollowsIt(t *testing.T) {
 		t.Error("a third checkpoint is due")
 	}
 }
+
+func TestReplicasMakeNoDraftsWithASyncInterval(t *testing.T) {
+	s := withStream(t)
+	for _, lazy := range []bool{false, true} {
+		s.config.LazySync = lazy
+		if drafts := (journalGroup{gs: s.Groups}).ReplicasMayDraft(); drafts == lazy {
+			t.Errorf("lazy syncs %t: replicas may draft: %t", lazy, drafts)
+		}
+	}
+}

@@ -140,8 +140,9 @@ func (n *raftNode) reenactElection() *storage {
 	}
 
 	now := n.raw.BasicStatus()
-	resumes := now.Lead == n.config.ID && now.GetTerm() == n.status.term && now.Applied == n.status.commit
-	assert.True(resumes, "Raft resumes where the bypass ends", n.status.term, n.status.commit)
+	assert.True(now.Lead == n.config.ID, "Raft resumes as the leader", now.Lead, n.config.ID)
+	assert.True(now.GetTerm() == n.status.term, "Raft resumes in the term of the bypass", now.GetTerm(), n.status.term)
+	assert.True(now.Applied == n.status.commit, "Raft resumes where the bypass ends", now.Applied, n.status.commit)
 	return store
 }
 

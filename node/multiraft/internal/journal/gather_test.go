@@ -1,0 +1,114 @@
+package journal
+
+import (
+	"testing"
+
+	"weir/disk/msgstore"
+	"weir/disk/wal"
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/node/event"
+	"weir/node/internal/budget"
+	"weir/node/replica"
+)
+
+const smallestDraft = 4096
+
+// draftingGroup is a Group whose cluster allows drafts.
+type draftingGroup struct{ index *msgstore.Index }
+
+func (g draftingGroup) Index() *msgstore.Index      { return g.index }
+func (draftingGroup) Account() (*SyncAccount, bool) { return nil, false }
+func (draftingGroup) ReplicasMayDraft() bool        { return true }
+
+func emptyStream() *stream.Machine {
+	return stream.New(stream.Options{Name: "S", Config: &jsapi.StreamConfig{Name: "S"}})
+}
+
+// persistLargeMessage lets a follower write a message that fills a draft, behind a backlog of unapplied messages.
+func persistLargeMessage(t *testing.T, j *Journal, machine replica.Machine, backlog int) *Writer {
+	t.Helper()
+	publish := command.Command{Kind: command.Publish, Subject: []byte("s")}
+	earlier := command.AppendHeader(nil, 1, 1)
+	for range backlog {
+		earlier = command.Append(earlier, &publish)
+	}
+	publish.Payload = make([]byte, smallestDraft)
+	large := command.Append(command.AppendHeader(nil, 2, 2), &publish)
+	entries := []wal.Entry{{Index: 1, Term: 1, Data: earlier}, {Index: 2, Term: 1, Data: large}}
+
+	r, err := replica.New(replica.Config{
+		Group: 2, ID: 1, Members: []replica.Member{{ID: 1, Server: 1}, {ID: 2, Server: 2}}, Machine: machine, Load: j.Load(),
+		Log: wal.Group{HardState: wal.HardState{Term: 1}, Entries: entries},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	group := draftingGroup{msgstore.NewIndex(msgstore.IndexOptions{Group: 2})}
+	w := j.NewWriter(r, group, nil, smallestDraft)
+	w.Persist(wal.Write{Group: 2, Entries: entries[1:]})
+	return w
+}
+
+func TestGatheredMessageIsDraftedOnlyIfItsSequenceIsKnown(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		machine replica.Machine
+		backlog int
+		wantSeq uint64 // 0 for no draft
+	}{
+		{name: "longest backlog that is counted", machine: emptyStream(), backlog: unappliedMessages - 1, wantSeq: unappliedMessages},
+		{name: "longer backlog", machine: emptyStream(), backlog: unappliedMessages + 1},
+		{name: "no state of a stream", machine: meta.New()},
+	} {
+		s := &stage{}
+		j := New(&s.step, s, 1e9)
+		persistLargeMessage(t, j, c.machine, c.backlog)
+		var out event.Outputs
+		j.Flush(&out, false)
+
+		var seq uint64
+		if drafts := out.Storage[0].Drafts; len(drafts) > 0 {
+			seq = drafts[0].Messages[0].Seq
+		}
+		if seq != c.wantSeq {
+			t.Errorf("%s: the draft has the sequence %d, want %d", c.name, seq, c.wantSeq)
+		}
+	}
+}
+
+func TestGatheringEndsAtTheMemoryLimit(t *testing.T) {
+	const limit budget.Budget = 32 << 20
+	for syncingBytes, wantAppends := range map[int]int{1: 1, limit.Fit(budget.Appends, backlogBytes) - 1: 2} {
+		s := &stage{}
+		s.step.Budget = limit
+		j := New(&s.step, s, 1e9)
+		var out event.Outputs
+		j.Append(wal.Write{Group: 3, Entries: []wal.Entry{{Data: make([]byte, syncingBytes)}}})
+		j.Flush(&out, false)
+
+		persistLargeMessage(t, j, emptyStream(), 0)
+		j.Flush(&out, false)
+		if len(out.Storage) != wantAppends {
+			t.Errorf("while %d bytes are being synced, %d appends have left, want %d", syncingBytes, len(out.Storage), wantAppends)
+		}
+	}
+}
+
+func TestChangeDuringAGatheringCancelsItsDraft(t *testing.T) {
+	for name, change := range map[string]func(*Writer){
+		"stopped replica": func(w *Writer) { w.replica.Fail(wal.ErrCorrupt) },
+		"dropped index":   func(w *Writer) { w.group = draftingGroup{} },
+	} {
+		s := &stage{}
+		j := New(&s.step, s, 1e9)
+		change(persistLargeMessage(t, j, emptyStream(), 0))
+		var out event.Outputs
+		j.Flush(&out, false)
+		if len(out.Storage[0].Drafts) > 0 {
+			t.Errorf("%s: the append has a draft", name)
+		}
+	}
+}
