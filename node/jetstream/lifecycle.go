@@ -43,7 +43,7 @@ func (o *observer) StreamServed(g *multiraft.Group) {
 	o.forwarder.LeaderChanged(g.ID) // last, because pull requests need their consumers
 }
 
-// Transferring lets the next leader continue each consumer without acks exactly where it is, and leaves it no credit to settle.
+// Transferring takes unsent deliveries back, records where each ordered consumer is, and leaves the next leader no credit to settle.
 func (o *observer) Transferring(g *multiraft.Group) {
 	o.dispatcher.ReturnCredit(o.step.Mono, g.ID)
 	o.locals.deliveries.rewindUnsent(g)

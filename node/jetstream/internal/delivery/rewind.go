@@ -26,7 +26,13 @@ func (d *Dispatcher) RewindUnsent(now int64, group ident.Group, propose func(c *
 	}
 
 	for _, c := range g.consumers {
-		if c.push != nil && c.ackWait > 0 && c.out.firstMessage() != nil {
+		// The handover waits for the Delivers in flight, so a consumer that keeps up still gets their messages from this leader. If they
+		// were taken back, the stream's limits could remove them before the next leader delivers.
+		if c.out.firstMessage() == nil {
+			continue
+		}
+
+		if c.push != nil && c.ackWait > 0 {
 			c.out.recallAll()
 		}
 		if !c.needsRewind() {
@@ -47,7 +53,7 @@ func (d *Dispatcher) RewindUnsent(now int64, group ident.Group, propose func(c *
 	}
 }
 
-// needsRewind reports whether a change of leader could make the consumer skip messages, and a rewind is safe.
+// needsRewind reports whether a change of leader would make the consumer skip its queued messages, and a rewind is safe.
 func (c *activeConsumer) needsRewind() bool {
 	// These clients notice a gap, or their own server moves the consumer for them.
 	recovers := stream.IsLocal(c.key.id) || c.config.Ordered() || c.config.IsStoredReader() || c.config.Direct
@@ -55,10 +61,15 @@ func (c *activeConsumer) needsRewind() bool {
 		return false
 	}
 
+	// The command lists all selected messages, and is applied in one step.
+	if c.state().NumSelected() > stream.LocalSelectedMax {
+		return false
+	}
+
 	// The rewind must not undo a reset, or move a new consumer of the same name.
 	queued := c.out.items[c.out.head:]
 	changed := c.credit.barred > 0 || slices.ContainsFunc(queued, func(it item) bool { return it.predatesReset })
-	return !changed && (c.out.firstMessage() != nil || len(c.proposals) > 0)
+	return !changed
 }
 
 // seekToUnsent returns the command that undoes the deliveries in the outbox, and those of the Delivers in flight.

@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream"
 )
 
 // rewind calls RewindUnsent, and returns the number of its commands.
@@ -49,13 +52,20 @@ func TestHandoverSkipsNoMessageWithoutAcks(t *testing.T) {
 	}{
 		{name: "pull"},
 		{name: "push", pushTo: "in"},
-		{name: "Deliver in flight", inFlight: true},
+		{name: "Deliver in flight", pushTo: "in", inFlight: true},
 		{name: "failed handover", staysHere: true},
 	} {
 		w := coldWorld(jsapi.ConsumerConfig{DeliverSubject: c.pushTo})
-		if !c.inFlight {
-			w.commit()
-			w.finishRead(0)
+		w.commit()
+		w.finishRead(0)
+		want, settled := []string{"1.1", "2.2", "3.3", "4.4"}, []uint64{1, 2, 3, 4}
+		if c.inFlight {
+			w.publish(fakeMessage{subject: "a"})
+			w.dispatcher.Flush(w.now)
+			want, settled = append(want, "5.5"), append(settled, 5)
+			if len(w.dispatcher.find(testGroup, 1).proposals) == 0 {
+				t.Fatal("no Deliver is in flight")
+			}
 		}
 
 		w.rewind()
@@ -80,9 +90,38 @@ func TestHandoverSkipsNoMessageWithoutAcks(t *testing.T) {
 				got = append(got, numbers[:3])
 			}
 		}
-		if !slices.Equal(got, []string{"1.1", "2.2", "3.3", "4.4"}) || !slices.Equal(w.settled, []uint64{1, 2, 3, 4}) {
+		if !slices.Equal(got, want) || !slices.Equal(w.settled, settled) {
 			t.Errorf("%s: settled %v, and sent%s", c.name, w.settled, w.history())
 		}
+	}
+}
+
+func TestHandoverLetsAConsumerThatKeepsUpFinishItsDeliveries(t *testing.T) {
+	w := coldWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.cold = false
+	rewinds := w.rewind()
+	w.applyEntry()
+	if rewinds != 0 || len(w.sent) != 4 {
+		t.Errorf("%d rewinds, and sent%s\nwant no rewind and all four messages", rewinds, w.history())
+	}
+}
+
+func TestHandoverDoesNotLogALargeSelection(t *testing.T) {
+	w := newWorld()
+	w.cold = true
+	at := consumer.Progress{Next: 1}
+	for range stream.LocalSelectedMax + 5 {
+		w.publish(fakeMessage{subject: "a"})
+		at.Selected = append(at.Selected, at.Next)
+		at.Next++
+	}
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C"})
+	w.states[0].Resume(&at, rules.V7)
+	w.listen("in", 1)
+	w.fetchFour()
+	w.commit()
+	if selected := w.states[0].NumSelected(); selected != stream.LocalSelectedMax+1 || w.rewind() != 0 {
+		t.Errorf("%d messages are selected, want one too many for a rewind", selected)
 	}
 }
 
