@@ -159,10 +159,6 @@ func (w *workers) replace(r *keyed.Rand) {
 }
 
 func (w *workers) reset(r *keyed.Rand) {
-	// The reset of an ordered consumer takes two entries, and the server refuses it as unavailable if a step-down comes between them.
-	if w.wanted["mem_storage"] == true && w.spec.Replicas > 1 {
-		return
-	}
 	w.api("CONSUMER.RESET."+w.path(), object{"seq": keyed.Pick(r, 0, w.recentSeq(r))}, nil)
 }
 
