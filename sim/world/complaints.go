@@ -174,7 +174,8 @@ func (m *machine) transferMayHaveFailed() bool {
 	disturbs := func(site string) bool {
 		return site == "repair-replica" || site == "restart-snapshot" || site == "drop-append"
 	}
-	return m.anyFaultIsRecent() || slices.ContainsFunc(m.w.plan.Buggify, disturbs)
+	sitesAreRecent := m.w.now-complaintsLinger < m.w.plan.HealMillis*1_000_000 // they stop when the faults heal
+	return m.anyFaultIsRecent() || sitesAreRecent && slices.ContainsFunc(m.w.plan.Buggify, disturbs)
 }
 
 // leafMayHaveRedialed reports whether a leaf node may have connected again while the machine still had its earlier connection.
