@@ -47,11 +47,11 @@ func TestBackupCommands(t *testing.T) {
 	expect("backup list --from DIR/b", 1, "is encrypted")
 	expect("backup list --from BACKUP --last 1", 0, "1 earlier points")
 	expect("backup verify --from BACKUP --at 1d", 1, "no point is as old")
-	expect("backup verify --from BACKUP --point 1", 0, "ORDERS: 1 message")
+	expect("backup verify --from BACKUP --point 1", 0, "ORDERS: 1 messages")
 
 	expect("restore --server=OLD --from BACKUP --stream ORDERS"+before, 1, "exists and differs")
-	expect("restore --server=OLD --from BACKUP --stream ORDERS --as COPY"+before, 0, "COPY: restored with 1 message")
-	expect("restore --server=NEW --from BACKUP"+before, 0, "ORDERS: restored with 1 message")
+	expect("restore --server=OLD --from BACKUP --stream ORDERS --as COPY"+before, 0, "COPY: restored with 1 messages")
+	expect("restore --server=NEW --from BACKUP"+before, 0, "ORDERS: restored with 1 messages")
 	expect("restore --server=NEW --from BACKUP"+before, 0, "ORDERS: is there already")
 	expect("mqtt sessions --server=NEW", 0, "lamp")
 

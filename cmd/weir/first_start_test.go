@@ -65,8 +65,8 @@ func TestAdoptionCanBeRehearsedWithFlagsAlone(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{flags: "-t --adopt -js", want: "a start would adopt 1 stream of nats-server in " + filepath.Join(dir, "jetstream")},
-		{flags: "-t --adopt", want: "a start would adopt 1 stream"},
+		{flags: "-t --adopt -js", want: "a start would adopt 1 streams of nats-server in " + filepath.Join(dir, "jetstream")},
+		{flags: "-t --adopt", want: "a start would adopt 1 streams"},
 		{flags: "-t -js", code: 1, want: "must specify [-c, --config]"},
 	} {
 		out, code := command(t, append(strings.Fields(c.flags), "-sd", dir)...)

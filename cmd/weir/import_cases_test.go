@@ -103,7 +103,7 @@ func TestImportedQueueDoesNotCopyFinishedJobsAgain(t *testing.T) {
 	from.ack(from.take("JOBS", "c", 4)[1:]) // the header of the one that is left names an early position
 
 	target := startServer(t, t.TempDir())
-	expectImport(t, old, target.url, 0, "JOBS: 1 message and 1 consumer, compared")
+	expectImport(t, old, target.url, 0, "JOBS: 1 messages and 1 consumers, compared")
 	to := connectSite(t, target.url)
 	for _, subject := range []string{"o.a", "o.b"} {
 		must(to.js.Publish(t.Context(), subject, []byte("new")))(t)

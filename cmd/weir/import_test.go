@@ -43,7 +43,7 @@ func TestImportTakesStreamsOfTheReferenceServer(t *testing.T) {
 	}
 	target := startServer(t, t.TempDir())
 	out, code := command(t, "import", "--from", old, "--to", target.url)
-	if code != 0 || !strings.Contains(out, "S: 20 messages and 1 consumer, compared") || !strings.Contains(out, "2 of 2 streams") {
+	if code != 0 || !strings.Contains(out, "S: 20 messages and 1 consumers, compared") || !strings.Contains(out, "2 of 2 streams") {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
 	out, code = command(t, "import", "--from", old, "--to", target.url, "--stream", "S")

@@ -14,7 +14,6 @@ import (
 	"weir/model/archive/natsstore"
 	"weir/model/archive/upload"
 	"weir/model/jsapi"
-	"weir/model/plural"
 	"weir/node/event"
 	"weir/node/mqtt/natsmqtt"
 )
@@ -239,8 +238,7 @@ func (c *conversion) convertStream(at natsstore.Location) error {
 	// After a kill the files can hold messages that a limit had removed. The next start of nats-server removes them again.
 	content := &c.record.Streams[at.Dir()].Content
 	content.Messages = min(content.Messages, state.Msgs)
-	c.log(event.Info, "Adopted stream %s: %s, %s",
-		describe(at), plural.Count(state.Msgs, "message"), plural.Count(state.Consumers, "consumer"))
+	c.log(event.Info, "Adopted stream %s: %d messages, %d consumers", describe(at), state.Msgs, state.Consumers)
 	return nil
 }
 
@@ -259,8 +257,8 @@ func (c *conversion) convertMQTT(account string, streams map[string]natsmqtt.Str
 	for _, note := range converted.Notes {
 		c.log(event.Warn, "MQTT of account %q: %s", account, note)
 	}
-	c.log(event.Info, "Adopted MQTT of account %q: %s, %d queued and %s",
-		account, plural.Count(converted.Sessions, "session"), converted.Queued, plural.Count(converted.Retained, "retained message"))
+	c.log(event.Info, "Adopted MQTT of account %q: %d sessions, %d queued and %d retained messages",
+		account, converted.Sessions, converted.Queued, converted.Retained)
 	return nil
 }
 

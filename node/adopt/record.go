@@ -16,7 +16,6 @@ import (
 	"weir/model/archive/natsstore"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/plural"
 	"weir/node/mqtt/natsmqtt"
 )
 
@@ -209,9 +208,9 @@ func (was *summary) compare(s *natsstore.Stream, at natsstore.Location, publishe
 	case is.Created != was.Created:
 		changes.add(true, "%s was created again", name)
 	case published > 0:
-		changes.add(true, "%s has got %s after sequence %d", name, plural.Count(published, "message"), was.LastSeq)
+		changes.add(true, "%s has got %d messages after sequence %d", name, published, was.LastSeq)
 	case is.Messages < was.Messages:
-		changes.add(!shrinksAlone, "%s has %s fewer", name, plural.Count(was.Messages-is.Messages, "message"))
+		changes.add(!shrinksAlone, "%s has %d messages fewer", name, was.Messages-is.Messages)
 	case is.Config != was.Config:
 		changes.add(false, "%s has another configuration", name)
 	}

@@ -14,7 +14,6 @@ import (
 
 	"weir/disk/osfs"
 	"weir/disk/vfs"
-	"weir/model/plural"
 	"weir/node/adopt"
 	"weir/node/config"
 	"weir/node/engine"
@@ -123,8 +122,7 @@ func (s *settings) noticeAdoption() {
 		s.notice("a start would be refused: " + err.Error())
 	}
 	if source != nil && len(refusals) == 0 {
-		s.notice(fmt.Sprintf("a start would adopt %s of nats-server in %s",
-			plural.Count(len(source.Streams), "stream"), filepath.Join(s.rootDir, source.Dir)))
+		s.notice(fmt.Sprintf("a start would adopt %d streams of nats-server in %s", len(source.Streams), filepath.Join(s.rootDir, source.Dir)))
 	}
 }
 
@@ -201,7 +199,7 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 		return err
 	}
 	dir := filepath.Join(p.rootDir, source.Dir)
-	p.log.Info(fmt.Sprintf("Adopting %s of nats-server in %s", plural.Count(len(source.Streams), "stream"), dir))
+	p.log.Info(fmt.Sprintf("Adopting %d streams of nats-server in %s", len(source.Streams), dir))
 	begin := time.Now()
 	told := begin
 	o := &adopt.Options{Root: os.DirFS(p.rootDir), Disk: root, Node: options.Node, Damaged: p.JetStream.AdoptDamaged, Now: begin.UnixNano()}

@@ -128,7 +128,7 @@ func TestAdoptionThereAndBack(t *testing.T) {
 			before := s.oldFiles()
 			s.expectRefusal(text, "--adopt")
 			s.expectNotice(text, "--adopt")
-			s.expectNotice(adopting(text), "would adopt 1 stream")
+			s.expectNotice(adopting(text), "would adopt 1 streams")
 
 			s = s.handOver(true, adopting(text))
 			s.expectNext(2, login...)
@@ -150,7 +150,7 @@ func TestAdoptionThereAndBack(t *testing.T) {
 
 			s = s.handOver(false, text)
 			s.expectNext(2, login...)
-			s.expectRefusal(adopting(text), "nats-server has written", "1 message after sequence 1")
+			s.expectRefusal(adopting(text), "nats-server has written", "1 messages after sequence 1")
 		})
 	}
 }
@@ -158,7 +158,7 @@ func TestAdoptionThereAndBack(t *testing.T) {
 func TestWritesAfterAnAdoptionAreNamed(t *testing.T) {
 	for want, request := range map[string][2]string{
 		"'$G > T' is new":        {"STREAM.CREATE.T", `{"name":"T"}`},
-		"has 1 message fewer":    {"STREAM.PURGE.S"},
+		"has 1 messages fewer":   {"STREAM.PURGE.S"},
 		`consumer "D"`:           {"CONSUMER.DURABLE.CREATE.S.D", `{"stream_name":"S","config":{"durable_name":"D"}}`},
 		"has delivered messages": {"CONSUMER.MSG.NEXT.S.C"},
 	} {

@@ -39,7 +39,7 @@ func TestOnlyChangesAreSent(t *testing.T) {
 		s.PowerCut()
 		s.publish("s.99", "new")
 		check(s.backup(r, 0))
-		if !strings.Contains(s.log.String(), "wrote 1 message,") {
+		if !strings.Contains(s.log.String(), "wrote 1 messages") {
 			t.Error("more than the new message was sent")
 		}
 

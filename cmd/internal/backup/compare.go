@@ -14,7 +14,6 @@ import (
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
-	"weir/model/plural"
 	"weir/model/stream"
 )
 
@@ -41,19 +40,19 @@ func (r *Restore) compare(ctx context.Context, present *jsapi.StreamInfo, s *sto
 
 	switch {
 	case movedOn && doubt != nil:
-		r.Out.say("%s: exists with %s, and is left as it is; its sequences up to %d cannot be compared with the point: %v",
-			name, plural.Count(present.State.Msgs, "message"), s.head.State.LastSeq, doubt)
+		r.Out.say("%s: exists with %d messages, and is left as it is; its sequences up to %d cannot be compared with the point: %v",
+			name, present.State.Msgs, s.head.State.LastSeq, doubt)
 		return nil
 	case restored, movedOn && lacking == "":
-		r.Out.say("%s: is there already, now with %s, and is left as it is", name, plural.Count(present.State.Msgs, "message"))
+		r.Out.say("%s: is there already, now with %d messages, and is left as it is", name, present.State.Msgs)
 		return nil
 	case name == mqtt.StreamName:
 		return errors.New("the server has other sessions; to replace them, see \"MQTT sessions were not restored\" in `weir help commands`")
 	case lacking != "":
 		return fmt.Errorf("%s exists and differs: it lacks %s; use --stream with --as to restore the point beside it", name, lacking)
 	}
-	return fmt.Errorf("%s exists and differs, with %s where the point has %d; delete it first, or use --stream with --as",
-		name, plural.Count(present.State.Msgs, "message"), s.Messages)
+	return fmt.Errorf("%s exists and differs, with %d messages where the point has %d; delete it first, or use --stream with --as",
+		name, present.State.Msgs, s.Messages)
 }
 
 // reachesEnd reports whether a stream evidently has not gone back behind the end of the point. That usually spares the snapshot of
@@ -105,7 +104,7 @@ func (r *Restore) findLacking(ctx context.Context, present *jsapi.StreamInfo, s 
 	}
 	// A mirror gets its lost messages again, under the same sequences.
 	if known && present.Config.Mirror == nil {
-		return fmt.Sprintf("the point's %s with the sequences %d to %d", plural.Count(tail.count, "message"), tail.first, tail.last), nil
+		return fmt.Sprintf("the point's %d messages with the sequences %d to %d", tail.count, tail.first, tail.last), nil
 	}
 
 	if held, err := r.holds(ctx, name, tail.last, tail.lastTime); err != nil || held {

@@ -14,7 +14,6 @@ import (
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/plural"
 )
 
 // List prints the selected point and those before it: count of them, or all for 0. The totals are those of the selected streams.
@@ -79,7 +78,7 @@ func (s *Selection) Verify(ctx context.Context) error {
 			return fmt.Errorf("`weir restore --partial` gives its %d intact messages, and `weir backup --full` makes a whole point", count)
 		}
 		if err == nil {
-			s.Out.say("%s: %s and %s are intact", stream.Name, plural.Count(count, "message"), plural.Count(stream.Consumers, "consumer"))
+			s.Out.say("%s: %d messages and %d consumers are intact", stream.Name, count, stream.Consumers)
 		}
 		return err
 	})
@@ -103,8 +102,7 @@ func (s *Selection) Export(ctx context.Context, dir string) error {
 		if err := s.exportStream(ctx, stream, into); err != nil {
 			return errors.Join(err, os.RemoveAll(into))
 		}
-		s.Out.say("%s: %s and %s are in %s",
-			stream.Name, plural.Count(stream.Messages, "message"), plural.Count(stream.Consumers, "consumer"), into)
+		s.Out.say("%s: %d messages and %d consumers are in %s", stream.Name, stream.Messages, stream.Consumers, into)
 		return nil
 	})
 }

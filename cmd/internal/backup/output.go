@@ -10,7 +10,6 @@ import (
 
 	"weir/cmd/internal/points"
 	"weir/cmd/internal/terminal"
-	"weir/model/plural"
 )
 
 // The time between two reports of progress.
@@ -88,8 +87,7 @@ func totals(streams []points.Stream) (messages, bytes uint64) {
 
 func describe(p *points.Point) string {
 	messages, bytes := totals(p.Streams)
-	return fmt.Sprintf("point %d of %s: %s, %s, %s",
-		p.Number, timeOf(p), plural.Count(len(p.Streams), "stream"), plural.Count(messages, "message"), size(bytes))
+	return fmt.Sprintf("point %d of %s: %d streams, %d messages, %s", p.Number, timeOf(p), len(p.Streams), messages, size(bytes))
 }
 
 // introduce says which point a command works on, and what that lacks.

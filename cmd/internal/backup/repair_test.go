@@ -59,7 +59,7 @@ func TestIndexThatACollectionCannotReadIsReplaced(t *testing.T) {
 					t.Errorf("the points are %v, and the segments %v", numbers, segments)
 				}
 				check(s.restore(r, 0, "T", "IDLE"))
-				s.expect(t, "T: restored with 1 message")
+				s.expect(t, "T: restored with 1 messages")
 			})
 		})
 	}
@@ -114,6 +114,6 @@ func TestStreamThatWasNotBackedUpIsAuditedOutOfTurn(t *testing.T) {
 
 		check(s.backup(must(points.Open(s.ctx, store, nil)), 0))
 		check(s.restore(r, 0, "T", "IDLE"))
-		s.expect(t, "T: restored with 1 message")
+		s.expect(t, "T: restored with 1 messages")
 	})
 }

@@ -36,7 +36,7 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 			t.Errorf("the points are %v", got)
 		}
 		check(other.restore(r, 1, "OLD", "S"))
-		other.expect(t, "no longer expire", "OLD: restored with 1 message")
+		other.expect(t, "no longer expire", "OLD: restored with 1 messages")
 
 		options := other.options(time.Second)
 		options.SameOrigin = true
@@ -201,7 +201,7 @@ func TestRunSaysWhatItKeepsBecauseOfABadRead(t *testing.T) {
 
 		store.intercept = nil
 		check(s.restore(r, 2, "T", "S"))
-		s.expect(t, "T: restored with 1 message")
+		s.expect(t, "T: restored with 1 messages")
 	})
 }
 

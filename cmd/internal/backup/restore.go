@@ -16,7 +16,6 @@ import (
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/plural"
 )
 
 // Restore brings streams of a point back. It changes no stream that exists, except a lost one with ReplaceLost.
@@ -109,7 +108,7 @@ func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 	if expired > 0 {
 		held = min(held, sent-expired)
 	}
-	r.Out.say("%s: restored with %s and %s", name, plural.Count(held, "message"), plural.Count(to.State().Consumers, "consumer"))
+	r.Out.say("%s: restored with %d messages and %d consumers", name, held, to.State().Consumers)
 	if held < sent {
 		r.Out.say("%s: %d of the point's %d messages are GONE AT ONCE; to keep them, delete it and restore with %s", name, sent-held, s.Messages,
 			strings.Join(liftingFlags(applied), " "))

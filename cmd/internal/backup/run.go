@@ -21,7 +21,6 @@ import (
 	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/jsapi"
-	"weir/model/plural"
 )
 
 // Options say how to make a point.
@@ -208,7 +207,7 @@ func (r *run) write(ctx context.Context) error {
 	if slices.Contains(r.draft.ClockSteps, r.draft.Number) {
 		r.Out.say("the point before has a later date, so one of the two clocks was wrong; --at goes by the dates, and --point does not")
 	}
-	r.Out.say("%s; wrote %s, %s", describe(&r.draft.Point), plural.Count(r.sent.Load(), "message"), size(r.draft.Written))
+	r.Out.say("%s; wrote %d messages, %s", describe(&r.draft.Point), r.sent.Load(), size(r.draft.Written))
 
 	if len(r.draft.Problems) > 0 {
 		return ErrIncomplete

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"weir/model/jsapi"
-	"weir/model/plural"
 	"weir/model/subject"
 )
 
@@ -69,7 +68,7 @@ func (t tally) String() string {
 	if t.count == 1 {
 		return fmt.Sprintf("1 message (sequence %d)", t.first)
 	}
-	return fmt.Sprintf("%s (sequences %d to %d)", plural.Count(t.count, "message"), t.first, t.last)
+	return fmt.Sprintf("%d messages (sequences %d to %d)", t.count, t.first, t.last)
 }
 
 // gap counts the messages of a consumer that one side has delivered and the other has not: those in (after, through].
@@ -300,7 +299,7 @@ func (c *comparison) reportProgress(from, to *jsapi.ConsumerInfo) {
 	case timed && to.Delivered.Consumer == from.Delivered.Consumer:
 		c.note("consumer %s waits for %d acks at the target, and for %d at the source", from.Name, to.NumAckPending, from.NumAckPending)
 	case again > 0:
-		c.problem("consumer %s delivers %s again that the source had finished", from.Name, plural.Count(again, "message"))
+		c.problem("consumer %s delivers %d messages again that were finished at the source", from.Name, again)
 	case to.Delivered.Consumer == from.Delivered.Consumer:
 		c.problem("consumer %s waits for %d acks at the target, and not for %d", from.Name, to.NumAckPending, from.NumAckPending)
 	}

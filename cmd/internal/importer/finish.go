@@ -7,7 +7,6 @@ import (
 
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/plural"
 	"weir/model/seqset"
 )
 
@@ -115,7 +114,7 @@ func (c *comparison) reportTotals() {
 
 	wentOn := config.MaxAge > 0 || config.AllowMsgTTL || to.LastSeq > from.LastSeq
 	if !wentOn && (from.Msgs != to.Msgs || from.Bytes != to.Bytes) {
-		c.problem("it has %s of %d bytes at the target, and not %d of %d", plural.Count(to.Msgs, "message"), to.Bytes, from.Msgs, from.Bytes)
+		c.problem("it has %d messages of %d bytes at the target, and not %d of %d", to.Msgs, to.Bytes, from.Msgs, from.Bytes)
 	}
 
 	recent := time.Since(time.Unix(0, int64(from.LastTime)))+c.clockOffset < config.DuplicateWindow

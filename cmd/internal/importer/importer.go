@@ -24,7 +24,6 @@ import (
 
 	"weir/model/archive/upload"
 	"weir/model/jsapi"
-	"weir/model/plural"
 	"weir/node/mqtt/natsmqtt"
 )
 
@@ -230,9 +229,9 @@ func (m *migration) report(c *comparison) bool {
 	case len(c.problems) > 0:
 		m.say("was copied with these differences; to copy it anew, delete it there")
 	case c.sent == nil:
-		m.say("was there already: %s and %s, compared", plural.Count(c.equal, "message"), plural.Count(c.consumers, "consumer"))
+		m.say("was there already: %d messages and %d consumers, compared", c.equal, c.consumers)
 	default:
-		m.say("%s and %s, compared", plural.Count(c.equal, "message"), plural.Count(c.consumers, "consumer"))
+		m.say("%d messages and %d consumers, compared", c.equal, c.consumers)
 	}
 	return len(c.problems) == 0
 }
