@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"weir/disk/cryptfs"
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/vfs"
@@ -73,7 +72,9 @@ func (m *machine) rotBeforeRead(f *plan.Fault, read memfs.Op) {
 		kind = keyed.Pick(r, memfs.RotZeros, memfs.RotNoise, memfs.RotUnreadable, memfs.RotUnreadable, memfs.RotTruncated)
 	}
 	bytes := min(read.Len, int(m.Disk.Size(read.Name)-read.Off))
-	m.calls.corrupted = read
+	if m.calls.beforeRot == nil && len(m.executing) > 0 {
+		m.calls.beforeRot = m.Disk.Crash(memfs.KeepAll, 0)
+	}
 	m.w.trace.CountFault(plan.FaultRot)
 	m.rotIfTolerable(read.Name, kind, read.Off+int64(r.Below(bytes)))
 }
@@ -116,10 +117,9 @@ func (w *World) Rot(server int, file string, kind memfs.Rot, offset int64) error
 // checkRewritten checks that the rewrite of a corrupt block has given no corrupt message a valid checksum. Clients seldom read the very
 // replica that would show it.
 func (m *machine) checkRewritten(done []event.Completion) {
-	// A rewrite reads header and footer again after the messages. Corruption that strikes then can reach messages that it has read already.
-	read := m.calls.corrupted
-	m.calls.corrupted = memfs.Op{}
-	if read.Len <= cryptfs.CellBytes || read.Off > 0 {
+	before := m.calls.beforeRot
+	m.calls.beforeRot = nil
+	if before == nil {
 		return
 	}
 
@@ -129,32 +129,43 @@ func (m *machine) checkRewritten(done []event.Completion) {
 			continue
 		}
 
-		originals := m.intactMessages(c.Group, c.Rewritten.From...)
-		for _, seq := range m.intactMessages(c.Group, c.Rewritten.To) {
-			if originals != nil && !slices.Contains(originals, seq) {
-				m.w.Invariants.Violate("corrupt-served", "node %d has copied the corrupt message %d of group %d as an intact one", m.Index, seq, c.Group)
+		// The rewrite may have read a message before the fault struck it, so each copy is compared with the earlier bytes.
+		originals := m.intactMessages(before, c.Group, c.Rewritten.From...)
+		if originals == nil {
+			continue
+		}
+		for _, copied := range m.intactMessages(m.imageOf(Dir+"/groups", memfs.KeepAll), c.Group, c.Rewritten.To) {
+			if !slices.Contains(originals, copied) {
+				m.w.Invariants.Violate("corrupt-served", "node %d has copied the corrupt message %d of group %d as an intact one",
+					m.Index, copied.seq, c.Group)
 			}
 		}
 	}
 }
 
-// intactMessages returns the sequences of the messages with a valid checksum in some blocks, or nil if one of the blocks shows none.
-func (m *machine) intactMessages(group ident.Group, blocks ...msgstore.BlockID) (seqs []uint64) {
-	dir := Dir + "/" + storage.GroupDir(group) + "/msgs"
-	files, err := m.Decrypted(m.imageOf(dir, memfs.KeepAll))
+// storedMessage is a comparable form of msgstore.Msg.
+type storedMessage struct {
+	seq                      uint64
+	time                     int64
+	subject, header, payload string
+}
+
+// intactMessages returns the messages with a valid checksum in some blocks of an image, or nil if one of the blocks shows none.
+func (m *machine) intactMessages(image *memfs.FS, group ident.Group, blocks ...msgstore.BlockID) (messages []storedMessage) {
+	files, err := m.Decrypted(image)
 	if err != nil {
 		return nil
 	}
 
 	for _, id := range blocks {
-		data, err := vfs.ReadFile(files, dir+"/"+msgstore.FileName(id))
+		data, err := vfs.ReadFile(files, Dir+"/"+storage.GroupDir(group)+"/msgs/"+msgstore.FileName(id))
 		found := msgstore.Salvage(data, group, id, nil).Messages
 		if err != nil || len(found) == 0 {
 			return nil // without the secret in its header, nothing can be verified
 		}
-		for i := range found {
-			seqs = append(seqs, found[i].Seq)
+		for _, f := range found {
+			messages = append(messages, storedMessage{f.Seq, f.Time, string(f.Subject), string(f.Header), string(f.Payload)})
 		}
 	}
-	return seqs
+	return messages
 }
