@@ -36,8 +36,8 @@ func TestOnlyListsHoldUpdatesBack(t *testing.T) {
 		unmarked     bool
 		pause        time.Duration
 	}{
-		{name: "resumed keys", stream: "KV_B", policy: jsapi.DeliverByStartSequence, pause: listEndPauseMax},
-		{name: "history", stream: "KV_B", policy: jsapi.DeliverAll, pause: historyPauseMax},
+		{name: "resumed keys", stream: "KV_B", policy: jsapi.DeliverByStartSequence, pause: listEndPauseMin},
+		{name: "history", stream: "KV_B", policy: jsapi.DeliverAll, pause: listEndPauseMin},
 		{name: "keys during an upgrade", stream: "KV_B", unmarked: true},
 		{name: "watcher", stream: "KV_B", policy: jsapi.DeliverLast},
 		{name: "plain stream", stream: "S"},
@@ -56,6 +56,35 @@ func TestOnlyListsHoldUpdatesBack(t *testing.T) {
 		w.tick(int64(c.pause / 2))
 		if early != (c.pause == 0) || !strings.Contains(w.history(), "update") {
 			t.Errorf("%s: sent%s", c.name, w.history())
+		}
+	}
+}
+
+func TestLongerListsHoldUpdatesBackForLonger(t *testing.T) {
+	for _, c := range []struct {
+		keys  int
+		pause time.Duration
+	}{
+		{keys: 10, pause: 110 * time.Millisecond},
+		{keys: 500, pause: 600 * time.Millisecond},
+		{keys: 2500, pause: listEndPauseMax},
+	} {
+		w := newWorld()
+		w.streamName = "KV_B"
+		for range c.keys - 1 {
+			w.publish(fakeMessage{subject: "key"})
+		}
+		w.openList("KV_B", jsapi.DeliverAll)
+		for range c.keys {
+			w.commit()
+		}
+		w.publish(fakeMessage{subject: "update"})
+
+		w.tick(int64(c.pause) - 1)
+		early := strings.Contains(w.history(), "update")
+		w.tick(1)
+		if early || !strings.Contains(w.history(), "update") {
+			t.Errorf("%d keys: %d messages were sent, and the update did not wait for exactly %v", c.keys, len(w.sent), c.pause)
 		}
 	}
 }
