@@ -68,3 +68,52 @@ func TestLoginOutlastsAReload(t *testing.T) {
 		t.Error("the client is refused")
 	}
 }
+
+// TestCalloutUserCannotAnswerItselfUnderAnotherLogin has a service that admits any login, and names only the users whose password is "named".
+func TestCalloutUserCannotAnswerItselfUnderAnotherLogin(t *testing.T) {
+	t.Chdir(t.TempDir())
+	issuer := must(nkeys.CreateAccount())
+	const text = `authorization { timeout: 60, users: [ {user: s, password: s} ], auth_callout { issuer: %q, auth_users: [s] } }`
+	p := startServer(t, fmt.Sprintf(text, must(issuer.PublicKey())))
+	service := connect(t, p, nats.UserInfo("s", "s"))
+	must(service.Subscribe(auth.CalloutSubject, func(m *nats.Msg) {
+		request := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		user, response := jwt.NewUserClaims(request.UserNkey), jwt.NewAuthorizationResponseClaims(request.UserNkey)
+		user.Audience, user.Resp = auth.GlobalAccount, &jwt.ResponsePermission{MaxMsgs: 1, Expires: time.Hour}
+		user.Pub.Allow.Add("ask")
+		if request.ConnectOptions.Password == "named" {
+			user.Name = request.ConnectOptions.Username
+		}
+		response.Audience, response.Jwt = request.Server.ID, must(user.Encode(issuer))
+		must(0, m.Respond([]byte(must(response.Encode(issuer)))))
+	}))
+	answers := must(service.SubscribeSync("forbidden"))
+	must(0, service.FlushTimeout(patience))
+
+	ignoreErrors := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
+	for _, c := range []struct {
+		name                 string
+		requester, responder nats.Option
+		mayAnswer            bool
+	}{
+		{name: "two login names", requester: nats.UserInfo("a", "x"), responder: nats.UserInfo("b", "x")},
+		{name: "a token and a login name", requester: nats.Token("x"), responder: nats.UserInfo("b", "x")},
+		{name: "no login name", requester: nats.Name("a"), responder: nats.Name("a")},
+		{name: "one named user", requester: nats.UserInfo("a", "named"), responder: nats.UserInfo("a", "named")},
+		{name: "two named users", requester: nats.UserInfo("a", "named"), responder: nats.UserInfo("b", "named"), mayAnswer: true},
+		{name: "a named responder", requester: nats.UserInfo("b", "x"), responder: nats.UserInfo("b", "named"), mayAnswer: true},
+	} {
+		requester, responder := connect(t, p, c.requester), connect(t, p, c.responder, ignoreErrors)
+		requests := must(responder.SubscribeSync("ask"))
+		must(0, responder.FlushTimeout(patience))
+		must(0, requester.PublishRequest("ask", "forbidden", nil))
+		must(0, must(requests.NextMsg(patience)).Respond(nil))
+		must(0, responder.FlushTimeout(patience))
+		must(0, service.FlushTimeout(patience))
+
+		_, err := answers.NextMsg(0)
+		if answered := err == nil; answered != c.mayAnswer {
+			t.Errorf("%s: the answer arrives: %t", c.name, answered)
+		}
+	}
+}
