@@ -104,6 +104,16 @@ func (x *index) OnlyOf(conn ident.Conn, to []byte) (own bool) {
 	return own
 }
 
+// LeadsToLink reports whether a leaf connection of any server has interest in the subject, unless that has the given origin.
+func (x *index) LeadsToLink(to []byte, exceptOrigin string) bool {
+	return slices.ContainsFunc(x.matchSome(to, math.MaxInt), func(s *Sub) bool {
+		if h, imported := s.Receiver.(*shadow); imported {
+			return !s.gone() && h.of.Link
+		}
+		return !s.gone() && s.Origin != "" && s.Origin != exceptOrigin
+	})
+}
+
 // AnyOverlapping reports whether is holds for a subscription that has a subject in common with a valid pattern. is must have no effects.
 func (x *index) AnyOverlapping(pattern []byte, is func(*Sub) bool) bool {
 	var visited int
