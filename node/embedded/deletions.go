@@ -10,7 +10,9 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"weir/model/rules"
 	"weir/node/embedded/internal/resolver"
+	"weir/node/engine"
 	"weir/node/event"
 )
 
@@ -65,13 +67,23 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 	if err := p.updateAccounts(nil, d.Accounts); err != nil {
 		return refused(err)
 	}
-	if len(d.Accounts) > 0 { // a job that prunes accounts may send an empty list every time
+	if len(d.Accounts) > 0 && p.recordsDeletions() { // a job that prunes accounts may send an empty list every time
 		now.deletions.Add(d)
 	}
 	if err := now.deletions.Save(); err != nil {
 		return refused(err)
 	}
 	return fmt.Sprintf("deleted %d accounts", len(d.Accounts)), nil
+}
+
+// recordsDeletions reports whether the other servers would record a push that undoes a deletion. An older one would not. If this server
+// missed that push, its record would delete the live account on all the others as soon as they are upgraded.
+func (p *process) recordsDeletions() (records bool) {
+	if now := p.current.Load(); now.hasRemote(now.SystemAccount) {
+		return false // the release of a hub is unknown; a new one passes on its own record
+	}
+	p.host.View(func(e *engine.Engine, _ event.Time) { records = e.ActiveVersion().Has(rules.DeletionsRecorded) })
+	return records
 }
 
 // deletionsSum is equal for equal records.

@@ -3,6 +3,7 @@
 package embedded
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
+	"weir/model/rules"
+	"weir/node/embedded/internal/resolver"
 	"weir/spec/gate"
 )
 
@@ -95,6 +98,51 @@ func TestAbsentServerLearnsOfADeletionAndOfItsUndoing(t *testing.T) {
 			c.compare(absent, present)
 			c.expect("after the deletion", false, present, absent)
 		}
+	}
+}
+
+// An older server may take a push that the deleting server misses. It keeps no record of that, so it looks as if it had missed the deletion.
+func TestDeletionBesideOlderServersIsNotRepeatedLater(t *testing.T) {
+	const hub = `leafnodes { remotes: [{ url: "nats://127.0.0.1:1", account: %q, disabled: true }] }`
+	for _, tc := range []struct {
+		name     string
+		more     func(*tenancy) string
+		repeated bool
+	}{
+		{name: "a pinned server", more: func(*tenancy) string { return fmt.Sprintf("hold_version: %d", rules.DeletionsRecorded-1) }},
+		{name: "a hub with the system account", more: func(c *tenancy) string { return fmt.Sprintf(hub, c.system.public) }},
+		{name: "a hub with another account", more: func(c *tenancy) string { return fmt.Sprintf(hub, c.account.public) }, repeated: true},
+	} {
+		c := newTenancy()
+		deleting := newTestServer(t, true).start(c.config(fullResolver) + "\n" + tc.more(c))
+		upgraded := newTestServer(t, true).start(c.config(fullResolver))
+		c.push(deleting, c.signed)
+		c.deleteAt(deleting)
+		c.push(upgraded, c.signed)
+
+		c.compare(deleting, upgraded)
+		c.expect(tc.name+", where it was deleted", false, deleting)
+		c.expect(tc.name+", where it was pushed again", !tc.repeated, upgraded)
+	}
+}
+
+func TestPushToAnOlderReleaseUndoesADeletion(t *testing.T) {
+	for _, kind := range []string{fullResolver, hardResolver} {
+		c := newTenancy()
+		back, other := newTestServer(t, true).start(c.config(kind)), newTestServer(t, true).start(c.config(kind))
+		c.push(back, c.signed)
+		c.push(other, c.signed)
+		c.deleteAt(back)
+
+		// This is all that the older release writes for a push.
+		back.stop()
+		must(0, resolver.Store(back.weir.Trust.Dir, c.account.public, c.signed))
+		c.compare(back.start(c.config(kind)), other)
+		c.expect("after the upgrade", true, back, other)
+
+		c.deleteAt(back)
+		c.compare(back, other)
+		c.expect("after the same deletion", false, back, other)
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 // Version returns the cluster version as this server knows it.
 func (e *Engine) Version() rules.Version { return e.groups.Version() }
 
+// ActiveVersion is Version or, in a cluster without JetStream, the newest version that all connected servers allow.
+func (e *Engine) ActiveVersion() rules.Version { return e.versions().Active }
+
 // SetHoldVersion replaces Config.HoldVersion. It takes effect with the next step.
 func (e *Engine) SetHoldVersion(at rules.Version) {
 	if at != e.config.HoldVersion {
