@@ -3,6 +3,7 @@ package auth
 import (
 	"cmp"
 	"crypto/sha256"
+	"errors"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
@@ -101,8 +102,8 @@ func (r *AuthResult) Decide() {
 	r.decided = true
 }
 
-// Admits reports whether the client has been accepted, by Decide or by the response to a callout.
-func (r *AuthResult) Admits() bool { return r.ok && r.request == nil }
+// SignerUnknown reports whether the client was refused because the JWT of its account does not list the key that has signed the user.
+func (r *AuthResult) SignerUnknown() bool { return errors.Is(r.proof.Refusal, errIssuer) }
 
 // By reports whether r was made by a for the same credentials and connection properties.
 func (r *AuthResult) By(a *Authenticator, c *wire.Connect, p *Proof) bool {

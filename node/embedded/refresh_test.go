@@ -106,7 +106,7 @@ func TestOnlyTheFirstLookupHoldsLoginsAndAFailedOneIsRepeated(t *testing.T) {
 	client.expectError(t, "Revoked")
 }
 
-func TestLoginThatTheStoredJWTRefusesWaitsForTheLookup(t *testing.T) {
+func TestUserOfAnUnknownSigningKeyWaitsForTheLookup(t *testing.T) {
 	r, a, added := newRealm(), newAccount(), newKey(nkeys.CreateAccount)
 	updated := jwt.NewAccountClaims(a.public)
 	updated.SigningKeys.Add(added.public)
@@ -120,6 +120,27 @@ func TestLoginThatTheStoredJWTRefusesWaitsForTheLookup(t *testing.T) {
 	}
 	s.logIn(a.user(added, nil))
 	<-l.refreshSlots
+}
+
+func TestRevokedUserIsRefusedWithoutAnotherLookup(t *testing.T) {
+	r, a := newRealm(), newAccount()
+	fired := a.user(a.key, nil)
+	a.claims.Revoke(fired.signer.public)
+	var lookups atomic.Int64
+	s := restartWithStoredAccount(t, r, a, func(w http.ResponseWriter, _ *http.Request) {
+		lookups.Add(1)
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+
+	for range 3 {
+		s.makeRetryDue(a)
+		if s.admits(fired) {
+			t.Fatal("the revoked user gets in")
+		}
+	}
+	if n := lookups.Load(); n != 1 {
+		t.Errorf("%d logins have waited for the account server, want only the first", n)
+	}
 }
 
 func TestRenewalOfAnExporterIsFetchedWithoutALogin(t *testing.T) {
