@@ -2,7 +2,9 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"weir/node/broker/exports"
 )
@@ -39,6 +41,39 @@ func TestAWithdrawnPullEndsAlthoughTheExporterObservesEverything(t *testing.T) {
 			}
 			f.pull("5")
 			f.expectDeliveryCounts(1, 1)
+		})
+	}
+}
+
+func TestAPullGoesOnWhenItsImportIsRestored(t *testing.T) {
+	const importer = 2
+	shared := importing(nextW)
+	shared[0].Exports[0].Responses = exports.Streamed
+	shared[0].Exports[0].ThresholdNanos = int64(time.Hour)
+
+	for server := range 3 { // one of them leads the consumer
+		t.Run(fmt.Sprint("importer on n", server+1), func(t *testing.T) {
+			c := newClusterOf(t, 3, rightsConfig(t, "GUEST", nil, shared...))
+			c.create("S", 3)
+			c.run(20)
+			c.expect(0, "$JS.API.CONSUMER.CREATE.S.W", `{"stream_name":"S","config":{"durable_name":"W","ack_policy":"none"}}`, `"created"`)
+			home := c.rigs[server]
+			home.open(importer, `"user":"sender","headers":true`)
+			home.send(importer, "SUB inbox 1\r\n")
+			home.pub(importer, "far."+nextW, "inbox", "100")
+			c.settle()
+
+			for _, imports := range [][]exports.Account{nil, shared} {
+				for _, r := range c.rigs {
+					r.node.Engine().SetAccounts(r.config.Accounts, imports)
+				}
+				c.run(2)
+			}
+			c.expect(0, "S", "job", `"seq"`)
+			c.run(2)
+			if got := home.read(importer); !strings.Contains(got, "job") {
+				t.Errorf("the importer has got %q", got)
+			}
 		})
 	}
 }

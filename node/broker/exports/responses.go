@@ -43,6 +43,8 @@ type response struct {
 	asked []byte
 	// withdrawn says that no import permits that request any more; see EndWithdrawn.
 	withdrawn bool
+	// pulls says that the request is known to be a pull request.
+	pulls bool
 	// pullsByAck says that the request is +NXT, if it leads to an ack subject.
 	pullsByAck bool
 	// measured is the latency measurement until the first response; nil if the request is not sampled.
@@ -127,6 +129,12 @@ func (v *service) expire(now int64) {
 	}
 }
 
+// renew restarts the response threshold of an open response.
+func (v *service) renew(r *response) {
+	r.usedAt = v.owner.step.Mono
+	v.open.MoveToBack(r.element)
+}
+
 func (v *service) forget(r *response) {
 	if v.owner.pending[r.subject] == r {
 		v.open.Remove(r.element)
@@ -187,7 +195,7 @@ func (in *inbox) Owns(to []byte) bool {
 // Reaches implements subs.Forwarder.
 func (in *inbox) Reaches(to []byte) bool {
 	r := in.lookup(to)
-	return r != nil && r.to.HasInterest(r.reply)
+	return r != nil && !r.muted() && r.to.HasInterest(r.reply)
 }
 
 // Deliver implements subs.Receiver. It forwards a response to the requester.
@@ -200,6 +208,12 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	if v.expire(now); in.lookup(m.To) == nil {
 		return false
 	}
+	if r.muted() {
+		in.owner.mutedResponses++
+		v.renew(r) // the leader still serves the request, and the import may return
+		return false
+	}
+
 	back := crossed(m)
 	if m.Trace != nil {
 		back.Trace, back.Header = nil, msgtrace.Disable(m.Header) // the requester's account has not allowed tracing
@@ -209,6 +223,7 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	}
 	var next *response
 	ofConsumer := bytes.HasPrefix(m.Reply, ackPrefix)
+	r.pulls = r.pulls || ofConsumer // a mapping or a further import can hide that from EndWithdrawn
 	switch {
 	case len(m.Reply) == 0 || ofConsumer:
 	case r.withdrawn:
@@ -220,7 +235,10 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	}
 	measured := r.measured
 	r.measured = nil // only the first response is measured
+	mutedBefore := in.owner.mutedResponses
 	delivered := r.to.Send(r.reply, &back) > 0
+	// In a chain of imports, the path that leads to a muted one has to stay open too.
+	requesterGone := !delivered && in.owner.mutedResponses == mutedBefore
 	if delivered {
 		v.reportSuccess(measured, m.From)
 	} else {
@@ -230,14 +248,10 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		v.forget(next)
 	}
 	switch {
-	case !delivered, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
-		v.forget(r)
-	case r.withdrawn && ofConsumer:
-		// A mapping or a further import has hidden from EndWithdrawn that the request is a pull.
+	case requesterGone, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
 		v.forget(r)
 	case !r.withdrawn && in.owner.pending[r.subject] == r:
-		r.usedAt = now
-		v.open.MoveToBack(r.element)
+		v.renew(r)
 	}
 	return delivered
 }

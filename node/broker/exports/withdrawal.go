@@ -12,9 +12,16 @@ import (
 // Each response renews its return path, so a single request could be answered for ever, long after its import has gone. But a reload also
 // replaces imports that stay, and an operator may widen, narrow or rename one. So each open request is judged by itself: it is withdrawn if
 // the importer could no longer send it to the same account.
+//
+// A withdrawn pull request must get nothing more, because it would get messages that are published after the withdrawal. Its return path
+// is muted, and not closed: a leader on another server may never learn of the withdrawal, and would serve a closed path to nobody even
+// after the import has been restored. A muted path shows no interest, so a leader that can see this drops the request.
+
+// muted reports whether the path passes nothing at present.
+func (r *response) muted() bool { return r.withdrawn && r.pulls }
 
 // EndWithdrawn judges the open requests of accounts whose imports have been replaced. importers has their names. A withdrawn pull request
-// ends at once. Any other withdrawn request can be answered until its response threshold has passed, which no response renews.
+// is muted at once. Any other withdrawn request can be answered until its response threshold has passed, which no response renews.
 func (s *Services) EndWithdrawn(importers map[*subs.Table]string) {
 	for _, v := range s.expiring {
 		importer, replaced := importers[v.importer]
@@ -23,7 +30,8 @@ func (s *Services) EndWithdrawn(importers map[*subs.Table]string) {
 		}
 		if count := v.endWithdrawn(); count > 0 {
 			s.step.Log(event.Info, fmt.Sprintf("Account %.256q has lost its import of %.256q from account %.256q (open requests: %d). "+
-				"Pull requests end now, and other requests at the response threshold. If that is not intended, restore the export and the import",
+				"Pull requests get no more messages, and other requests end at the response threshold. "+
+				"If that is not intended, restore the export and the import",
 				importer, v.names.There(), v.Account, count))
 		}
 	}
@@ -39,10 +47,8 @@ func (v *service) endWithdrawn() (count int) {
 	}
 
 	var asked []byte
-	for element := v.open.Front(); element != nil; {
+	for element := v.open.Front(); element != nil; element = element.Next() {
 		r := element.Value.(*response)
-		element = element.Next()
-
 		asked = v.names.AppendThere(asked[:0], r.asked)
 		withdrawn := !slices.ContainsFunc(permitted, func(pattern string) bool { return subject.Matches(asked, pattern) })
 		lostPull := r.pullsByAck && !v.mayPullByAck(asked, r.reply)
@@ -51,10 +57,7 @@ func (v *service) endWithdrawn() (count int) {
 			count++
 		}
 		r.withdrawn = withdrawn
-		if withdrawn && isPull(asked) || lostPull {
-			// It would get messages that are published after the withdrawal, and a threshold can be hours.
-			v.forget(r)
-		}
+		r.pulls = r.pulls || lostPull || isPull(asked)
 	}
 	return count
 }

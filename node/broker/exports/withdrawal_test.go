@@ -1,6 +1,7 @@
 package exports
 
 import (
+	"slices"
 	"testing"
 
 	"weir/model/subject"
@@ -64,10 +65,61 @@ func TestResponsesLastAsLongAsTheRequestIsPermitted(t *testing.T) {
 				if change.withdraws {
 					want = request.afterWithdrawal
 				}
-				if open := len(s.services.pending); len(client.got) != want || (open == 0) != change.withdraws {
-					t.Errorf("%d responses, want %d; %d return paths are open", len(client.got), want, open)
+				if interest := s.serves.HasInterest([]byte(path)); len(client.got) != want || interest == change.withdraws {
+					t.Errorf("%d responses, want %d; the service sees interest: %t", len(client.got), want, interest)
+				}
+
+				s.services.Tick(s.step.Mono + expiryIntervalNanos)
+				if open := len(s.services.pending); open != 0 {
+					t.Errorf("%d return paths outlast the threshold", open)
 				}
 			})
 		}
+	}
+}
+
+func TestAWithdrawnPullIsMutedUntilItsImportReturns(t *testing.T) {
+	const pull, ack = "$JS.API.CONSUMER.MSG.NEXT.S.", "$JS.ACK.S.me.1"
+	for _, c := range []struct {
+		name, prefix string
+		chained      bool
+	}{
+		{name: "pull", prefix: pull},
+		{name: "pull under another name", prefix: "next."},
+		{name: "pull through a further import", prefix: pull, chained: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newStage(t, Export{})
+			leader := s.serves
+			if c.chained {
+				leader = subs.NewTable(s.random)
+				names, err := subject.NewRenaming(pull+"*", pull+"*")
+				if err != nil {
+					t.Fatal(err)
+				}
+				s.services.Import(s.serves, names, false, Provider{Routes: leader, Export: Export{Responses: Streamed, ThresholdNanos: 4}})
+			}
+			s.reimport(s.serves, c.prefix+"*", "ask.*")
+			var path string
+			s.listen(leader, c.prefix+"me", func(m *subs.Message) { path = string(m.Reply) })
+			client := s.listen(s.asks, "inbox", nil)
+			publish(s.asks, "ask.me", "inbox", "")
+			publish(leader, path, ack, "before")
+
+			// A leader beyond a link notices nothing, and goes on for longer than the response threshold.
+			for range 10 {
+				s.reimport(s.serves, "other.*", "ask.*")
+				s.step.Mono++
+				if taken := publish(leader, path, "", "heartbeat") + publish(leader, path, ack, "secret"); taken > 0 {
+					t.Fatal("a response counts as received")
+				}
+			}
+
+			s.reimport(s.serves, c.prefix+"*", "ask.*")
+			publish(leader, path, ack, "after")
+			if want := []string{"inbox before", "inbox after"}; !slices.Equal(client.got, want) {
+				t.Errorf("the importer has got %q, want %q", client.got, want)
+			}
+		})
 	}
 }
