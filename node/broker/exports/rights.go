@@ -233,32 +233,60 @@ func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
 	if _, leads := r.account.LeadsElsewhere(n.Subject, q.Origin); !leads {
 		return true
 	}
-	if api, allowed := r.mayPullElsewhere(pull); allowed {
-		q.mayPullSomewhere = true
-	} else {
+	if !subject.Valid(pull) {
 		q.doubtful = new(*n)
-		q.doubtful.API = api
+		return true
+	}
+
+	usual := r.account.PullsElsewhere(pull)
+	switch {
+	case len(usual) == 0:
+		// The other server may import or map the pull request under any subject, so only that server can judge the ack.
+	case slices.ContainsFunc(usual, func(to string) bool { return r.covers([]byte(to)) }), r.mayPullUnderOwnPrefix(pull):
+		q.mayPullSomewhere = true
+	default:
+		q.doubtful = new(*n)
+		q.doubtful.API = strings.TrimSuffix(usual[0], pull)
 	}
 	return true
 }
 
-// mayPullElsewhere reports whether the sender may send a pull request to another server, which may import it under any subject. If not,
-// api is a prefix under which the right would count.
-func (r *reach) mayPullElsewhere(pull string) (api string, allowed bool) {
-	if !subject.Valid(pull) {
-		return localAPI, false
-	}
-	covers := func(to string) bool { return r.covers([]byte(to)) }
-	usual := r.account.CallsElsewhere(pull)
-	if slices.ContainsFunc(usual, covers) {
-		return "", true
+// mayPullUnderOwnPrefix reports whether the sender's permissions or imports name a pull request under a prefix that leads to another
+// server. A hub with a domain offers its own API even to an account that imports the API of another one.
+func (r *reach) mayPullUnderOwnPrefix(pull string) bool {
+	var granted []string
+	if len(r.via) == 0 {
+		granted = r.account.Guard.Granted(r.sender)
+	} else {
+		for _, v := range r.services.imports[r.via[len(r.via)-1]] {
+			granted = append(granted, v.names.There())
+		}
 	}
 
-	shown := append(r.account.RenamedPulls(pull), usual...)
-	if len(shown) == 0 {
-		return localAPI, covers(localAPI + pull) // nothing shows the subject, so its standard form stands for it
+	return slices.ContainsFunc(granted, func(pattern string) bool {
+		prefix := ownPrefix(pattern)
+		if prefix == "" {
+			return false
+		}
+		to := []byte(prefix + pull)
+		_, leads := r.account.LeadsElsewhere(to, "")
+		return leads && r.covers(to)
+	})
+}
+
+// ownPrefix returns the prefix of the API that a pattern shows, as "acme.js.CONSUMER.>" and "acme.API.>" do, or "". A pattern such as
+// "orders.>" shows none, or every right to publish would be a right to pull.
+func ownPrefix(pattern string) string {
+	if strings.HasPrefix(pattern, "$JS.") {
+		return "" // acks, or the API of a domain that the other server has not offered
 	}
-	return strings.TrimSuffix(shown[0], pull), slices.ContainsFunc(shown, covers)
+	if before, _, found := strings.Cut(pattern, ".CONSUMER."); found {
+		return before + "."
+	}
+	if before, _, found := strings.Cut(pattern, ".API."); found {
+		return before + ".API."
+	}
+	return ""
 }
 
 // meets reports whether the sender has the right that a header field needs in a stream. It notes the stream in n, for the refusal.

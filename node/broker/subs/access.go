@@ -32,6 +32,8 @@ type Guard interface {
 	TakesAck(ack jsapi.AckReply) bool
 	// DomainAPI returns the prefix of the API subjects that name this server's domain, or "".
 	DomainAPI() string
+	// Granted returns the patterns to which the permissions of a sender allow publishing. Deny rules still apply. The slice is read-only.
+	Granted(sender Sender) []string
 }
 
 // Sender has the permissions of a connection.
@@ -60,6 +62,7 @@ func (ownerless) Unmet(Claim) *rights.Need                               { retur
 func (ownerless) UnmetByExporter(*Table, ident.Conn, Claim) *rights.Need { return nil }
 func (ownerless) Capturer([]byte) *jsapi.StreamConfig                    { return nil }
 func (ownerless) TakesAck(jsapi.AckReply) bool                           { return false }
+func (ownerless) Granted(Sender) []string                                { return nil }
 func (ownerless) DomainAPI() string                                      { return "" }
 
 // LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject; see jsapi.IsRequest.

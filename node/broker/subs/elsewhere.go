@@ -49,46 +49,42 @@ func (x *index) AnnouncedSubjects(stream ident.Group) (subjects []string) {
 // CallsElsewhere returns the subjects on which other servers take a call of the JetStream API, such as "STREAM.PURGE.ORDERS". They differ
 // in their domains, or in the prefixes of imports. For a call with a wildcard, it also returns the streams that are announced by name.
 func (x *index) CallsElsewhere(call string) (subjects []string) {
-	for _, prefix := range [...]string{"$JS.API.", "$JS.*.API.", "JS.*.API.", "*.API."} {
-		var visited int
-		x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], []byte(prefix+call))
-		x.searched += uint64(len(x.matched) + visited)
-		for _, s := range x.matched {
-			// The interest in acks, or in all that begins with some token, matches too. It must not pass for an API.
-			isAPI := strings.Contains(s.Pattern, ".API.") && !isForReplies(s.Pattern)
-			if (isAPI || prefix == "$JS.API.") && !s.gone() && s.leadsElsewhere("") {
-				both, _ := subject.Intersection(prefix+call, s.Pattern)
-				subjects = append(subjects, both)
-			}
-		}
+	subjects = x.appendOffered(nil, "$JS.API."+call, func(string) bool { return true })
+	for _, prefix := range [...]string{"$JS.*.API.", "JS.*.API.", "*.API."} {
+		subjects = x.appendOffered(subjects, prefix+call, namesAPI)
 	}
 	slices.Sort(subjects)
 	return slices.Compact(subjects)
 }
 
-// prefixTokensMax is the length of the longest prefix that RenamedPulls finds.
-const prefixTokensMax = 6
+// PullsElsewhere is CallsElsewhere for a pull request, but only under the standard prefix and those of domains. It runs for each ack +NXT,
+// so it visits no subscriptions outside of "$JS".
+func (x *index) PullsElsewhere(pull string) (subjects []string) {
+	subjects = x.appendOffered(nil, "$JS.API."+pull, namesAPI)
+	subjects = x.appendOffered(subjects, "$JS.*.API."+pull, func(interest string) bool {
+		return namesAPI(interest) && !strings.HasPrefix(interest, "$JS.API.") // which would pass for a domain named API
+	})
+	slices.Sort(subjects)
+	return subjects
+}
 
-// RenamedPulls is CallsElsewhere for a pull request that another server imports under a prefix of its own choice. The interest of that
-// server must show where the prefix ends, as in "acme.orders.api.>" or "orders.CONSUMER.>". The search can visit every subscription.
-func (x *index) RenamedPulls(pull string) (subjects []string) {
-	for length := 1; length <= prefixTokensMax; length++ {
-		pull = "*." + pull
-		var visited int
-		x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], []byte(pull))
-		x.searched += uint64(len(x.matched) + visited)
-		for _, s := range x.matched {
-			if s.gone() || !s.leadsElsewhere("") || isForReplies(s.Pattern) {
-				continue
-			}
-			tokens := strings.Split(s.Pattern, ".")
-			if length < len(tokens) && (strings.EqualFold(tokens[length-1], "API") || tokens[length] == "CONSUMER") {
-				both, _ := subject.Intersection(pull, s.Pattern)
-				subjects = append(subjects, both)
-			}
+// appendOffered appends the parts of a pattern that other servers take, if counts holds for the pattern of their interest.
+func (x *index) appendOffered(subjects []string, pattern string, counts func(interest string) bool) []string {
+	var visited int
+	x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], []byte(pattern))
+	x.searched += uint64(len(x.matched) + visited)
+	for _, s := range x.matched {
+		if counts(s.Pattern) && !s.gone() && s.leadsElsewhere("") {
+			both, _ := subject.Intersection(pattern, s.Pattern)
+			subjects = append(subjects, both)
 		}
 	}
 	return subjects
+}
+
+// namesAPI tells the interest in an API from that in acks, or in all that begins with some token, which can match a call too.
+func namesAPI(pattern string) bool {
+	return strings.Contains(pattern, ".API.") && !isForReplies(pattern)
 }
 
 // isForReplies reports whether a pattern is for acks or for flow control. Its further tokens are names that users choose.

@@ -1,16 +1,24 @@
 package subs
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 )
 
-func TestRenamedPullsAreFoundUpToTheLongestPrefix(t *testing.T) {
-	for length, want := range map[int]int{1: 1, prefixTokensMax: 1, prefixTokensMax + 1: 0} {
-		table := NewTable(&counting{})
-		table.Subscribe(&Sub{Conn: 9, Receiver: &server{}, Pattern: strings.Repeat("a.", length) + "CONSUMER.>", Link: true, Origin: "hub"})
-		if found := table.RenamedPulls("CONSUMER.MSG.NEXT.S.C"); len(found) != want {
-			t.Errorf("with a prefix of %d tokens, the subjects are %q", length, found)
-		}
+func TestALinkLearnsOfTheAPIBeforeTheAcks(t *testing.T) {
+	table := newTable(1)
+	for _, api := range []string{"$JS.API.>", "$JS.hub.API.>"} {
+		table.Subscribe(&Sub{Receiver: &inbox{}, Pattern: api, Home: true, Unannounced: api == "$JS.API.>"})
+	}
+	table.Leafs.Start()
+	for i := range 10 {
+		table.Leafs.Advertise(fmt.Sprintf("$JS.ACK.S%d.>", i), 1)
+	}
+
+	far := newRecorder(1, false)
+	table.Leafs.Link(&far.link)
+	table.Leafs.AnnounceInitial(&far.link, 1)
+	if got := shownKeys(far.known); got != "[$JS.ACK.S9.>  $JS.hub.API.> ]" {
+		t.Errorf("after the first part, the link knows %s", got)
 	}
 }
