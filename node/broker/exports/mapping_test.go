@@ -1,6 +1,9 @@
 package exports
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+)
 
 func TestOnlyRequestsAreMappedWithWildcards(t *testing.T) {
 	for _, c := range []struct{ from, to, published, want string }{
@@ -22,6 +25,31 @@ func TestOnlyRequestsAreMappedWithWildcards(t *testing.T) {
 		// Otherwise a reply subject with a wildcard could make a responder send a request.
 		if isRequest := new(Services).AliasesRequest(nil, m, []byte(c.published)); isRequest != mapped {
 			t.Errorf("%+v: AliasesRequest is %t", c, isRequest)
+		}
+	}
+}
+
+func TestAPatternHasASourceOnlyIfAMappingProducesAllOfIt(t *testing.T) {
+	for _, c := range []struct{ from, to, diverted, pattern, want string }{
+		{from: "in.*", to: "s.$1", pattern: "s.*", want: "in.*"},
+		{from: "in.>", to: "s.>", diverted: "other.a", pattern: "s.>", want: "in.>"},
+		{from: "in.*.*", to: "s.$2.$1", pattern: "s.*.a", want: "in.a.*"},
+		{from: "in.*", to: "s.$1", pattern: "s.>"},
+		{from: "in.*", to: "s.$1", diverted: "in.a", pattern: "s.*"},
+		{from: "in.*", to: "s.$1.$1", pattern: "s.*.*"},
+		{from: "in.*", to: "s.$1.{{left(1,1)}}", pattern: "s.*.*"},
+		{from: "in.*", to: "s.{{partition(3,1)}}", pattern: "s.*"},
+	} {
+		list := []Mapping{{Subject: c.from, Destinations: []Destination{{Subject: c.to, Weight: 100}}}}
+		if c.diverted != "" {
+			list = append(list, Mapping{Subject: c.diverted, Destinations: []Destination{{Subject: "elsewhere", Weight: 100}}})
+		}
+		m, err := NewMappings(list, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := bytes.Join(m.sourcesOf([]byte(c.pattern)), []byte(" ")); string(got) != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

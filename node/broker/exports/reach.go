@@ -72,23 +72,34 @@ func (r *reach) spend() bool {
 	return r.steps <= CrossingsMax
 }
 
-// sourcesOf returns subjects that the mappings can turn into a subject. It finds at most one for each destination. The receiver may be nil.
+// sourcesOf returns subjects that the mappings can turn into a subject, or patterns that they can turn into all of a pattern. It finds at
+// most one for each destination. The receiver may be nil.
 func (m *Mappings) sourcesOf(to []byte) (sources [][]byte) {
 	if m == nil {
 		return nil
 	}
 	isWanted := func(mapped []byte) bool { return bytes.Equal(mapped, to) }
-	for _, mapping := range m.list {
+	for i, mapping := range m.list {
 		for _, s := range mapping.destinations {
 			if s.to == nil || !subject.Subset(to, s.pattern) {
 				continue
 			}
 			// A function such as partition may give another subject, and a more specific mapping may take the source.
 			source := s.to.GuessSource(to)
-			if slices.ContainsFunc(m.destinations(source), isWanted) {
+			produces := slices.ContainsFunc(m.destinations(source), isWanted)
+			if subject.HasWildcard(to) {
+				// A pattern cannot be tried out like a subject.
+				produces = s.to.OnlyRenames() && !m.takenBefore(i, source)
+			}
+			if produces {
 				sources = append(sources, source)
 			}
 		}
 	}
 	return sources
+}
+
+// takenBefore reports whether a mapping that precedes the one at an index takes any subject of a pattern.
+func (m *Mappings) takenBefore(index int, pattern []byte) bool {
+	return slices.ContainsFunc(m.list[:index], func(earlier mapping) bool { return subject.Overlaps(pattern, earlier.pattern) })
 }
