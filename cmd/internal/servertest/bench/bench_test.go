@@ -120,7 +120,7 @@ func TestTableShowsAndExplainsOnlyWhatWasMeasured(t *testing.T) {
 	}
 	want := []string{
 		"work unit weir reference ratio weir syncs", "written B/B 1.0 - - -", "publish op/s 600 300 2.00 0.5000",
-		"", "ratio", "B/B", "syncs",
+		"", "ratio", "reference", "B/B", "syncs",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("table is\n%s", out.String())
