@@ -52,7 +52,6 @@ func (b *Broker) connect(in *event.Input) {
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
 		InProcess: in.InProcess, Proxied: in.Proxied, ForwardedFor: in.ForwardedFor, Uplink: in.Uplink,
 	}, &b.config.Sessions, b.step, (*sessionHost)(b))
-	b.bySender[c.session.Sender()] = c
 	b.handlers.Monitor.Opened()
 	// A WebSocket is refused in secured, which knows the protocol that its client understands.
 	if in.ConnType != auth.WebSocket {
@@ -172,7 +171,6 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
-	delete(b.bySender, c.session.Sender())
 	if c.departed {
 		c.account.departed--
 		b.departed--

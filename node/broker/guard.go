@@ -50,14 +50,6 @@ func (g *guard) DomainAPI() string {
 	return "$JS." + info.Domain + ".API." // an import shares the prefix
 }
 
-func (g *guard) Granted(sender subs.Sender) []string {
-	c := g.broker.bySender[sender]
-	if c == nil || c.session.Identity().Permissions == nil {
-		return nil
-	}
-	return c.session.Identity().Permissions.Config().Publish.Allow
-}
-
 // senderOf is an exports.Senders.
 func (b *Broker) senderOf(client ident.Conn) subs.Sender {
 	if c := b.clients[client]; c != nil {

@@ -239,12 +239,14 @@ func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
 	}
 
 	usual := r.account.PullsElsewhere(pull)
-	switch {
-	case len(usual) == 0:
-		// The other server may import or map the pull request under any subject, so only that server can judge the ack.
-	case slices.ContainsFunc(usual, func(to string) bool { return r.covers([]byte(to)) }), r.mayPullUnderOwnPrefix(pull):
+	if len(usual) == 0 {
+		// A link passes acks even if it hides the API. So the standard subject stands for a pull request that nothing shows.
+		usual = []string{localAPI + pull}
+	}
+	covers := func(to string) bool { return r.covers([]byte(to)) }
+	if slices.ContainsFunc(usual, covers) || r.mayPullUnderOwnPrefix(pull) {
 		q.mayPullSomewhere = true
-	default:
+	} else {
 		q.doubtful = new(*n)
 		q.doubtful.API = strings.TrimSuffix(usual[0], pull)
 	}
@@ -255,12 +257,13 @@ func (q *needSearch) mayPull(r *reach, n *rights.Need) bool {
 // server. A hub with a domain offers its own API even to an account that imports the API of another one.
 func (r *reach) mayPullUnderOwnPrefix(pull string) bool {
 	var granted []string
-	if len(r.via) == 0 {
-		granted = r.account.Guard.Granted(r.sender)
-	} else {
+	switch {
+	case len(r.via) > 0:
 		for _, v := range r.services.imports[r.via[len(r.via)-1]] {
 			granted = append(granted, v.names.There())
 		}
+	case r.sender != nil:
+		granted = r.sender.PublishPatterns()
 	}
 
 	return slices.ContainsFunc(granted, func(pattern string) bool {

@@ -10,11 +10,12 @@ import (
 // acker may only send acks.
 type acker struct{}
 
-func (acker) MayPublish([]byte) bool   { return false }
-func (acker) MaySubscribe([]byte) bool { return true }
+func (acker) MayPublish([]byte) bool    { return false }
+func (acker) MaySubscribe([]byte) bool  { return true }
+func (acker) PublishPatterns() []string { return []string{"$JS.ACK.>"} }
 
 func TestTheCostOfANextAckDoesNotGrowWithTheSubscriptions(t *testing.T) {
-	for offered, refused := range map[string]bool{"acme.js.>": false, "$JS.hub.API.>": true} {
+	for _, offered := range []string{"acme.js.>", "$JS.hub.API.>"} {
 		s := newStage(t, Export{})
 		announce := func(pattern string) {
 			s.serves.Subscribe(&subs.Sub{Conn: 9, Receiver: &taker{}, Pattern: pattern, Link: true, Origin: "hub"})
@@ -22,8 +23,8 @@ func TestTheCostOfANextAckDoesNotGrowWithTheSubscriptions(t *testing.T) {
 		cost := func() uint64 {
 			before := s.serves.Work()
 			claim := subs.Claim{Sender: acker{}, To: []byte("$JS.ACK.S.C.1.1.1.1.0"), Reply: []byte("inbox"), Payload: ackNext}
-			if need := s.services.Unmet(s.serves, claim); (need != nil) != refused {
-				t.Errorf("with %s, the unmet need is %+v", offered, need)
+			if s.services.Unmet(s.serves, claim) == nil {
+				t.Errorf("with %s, the ack has passed", offered)
 			}
 			return s.serves.Work() - before
 		}

@@ -21,6 +21,14 @@ func (p *policy) MaySubscribe(to []byte) bool {
 	return p.permissions == nil || p.permissions.MaySubscribe(to, nil)
 }
 
+// PublishPatterns implements subs.Sender.
+func (p *policy) PublishPatterns() []string {
+	if p.permissions == nil {
+		return nil
+	}
+	return p.permissions.Config().Publish.Allow
+}
+
 // unmet returns a right that a header field or an ack needs and that the user lacks, or nil; see package rights.
 func (p *policy) unmet(to, reply, hdr, payload []byte) *rights.Need {
 	if p.permissions == nil || !rights.MayNeed(to, reply, hdr, payload) {

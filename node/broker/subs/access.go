@@ -32,8 +32,6 @@ type Guard interface {
 	TakesAck(ack jsapi.AckReply) bool
 	// DomainAPI returns the prefix of the API subjects that name this server's domain, or "".
 	DomainAPI() string
-	// Granted returns the patterns to which the permissions of a sender allow publishing. Deny rules still apply. The slice is read-only.
-	Granted(sender Sender) []string
 }
 
 // Sender has the permissions of a connection.
@@ -42,6 +40,8 @@ type Sender interface {
 	MayPublish(to []byte) bool
 	// MaySubscribe reports whether they allow a subscription without a queue group.
 	MaySubscribe(to []byte) bool
+	// PublishPatterns returns the patterns of their allow list for publishing. Deny rules still apply. The slice is read-only.
+	PublishPatterns() []string
 }
 
 // Claim is a message whose header fields or ack may need rights; see package rights.
@@ -62,7 +62,6 @@ func (ownerless) Unmet(Claim) *rights.Need                               { retur
 func (ownerless) UnmetByExporter(*Table, ident.Conn, Claim) *rights.Need { return nil }
 func (ownerless) Capturer([]byte) *jsapi.StreamConfig                    { return nil }
 func (ownerless) TakesAck(jsapi.AckReply) bool                           { return false }
-func (ownerless) Granted(Sender) []string                                { return nil }
 func (ownerless) DomainAPI() string                                      { return "" }
 
 // LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject; see jsapi.IsRequest.

@@ -44,8 +44,6 @@ type Link struct {
 	stoodBy bool
 	// unannounced is the number of entries at the start of LeafInterest.known that AnnounceInitial has yet to announce.
 	unannounced int
-	// knowsAPI is set once announceAPI has run.
-	knowsAPI bool
 }
 
 // The weights with which a primary announces HomeGroup. A server that has lost power or its routes cannot be made to withdraw, so the others
@@ -161,38 +159,14 @@ func (li *LeafInterest) Links() []*Link { return li.links }
 // AnnounceInitial announces up to n of the interests that existed before the link, and reports whether there are more.
 func (li *LeafInterest) AnnounceInitial(l *Link, n int) (more bool) {
 	l.unannounced = min(l.unannounced, len(li.known))
-	if l.unannounced > n && !l.knowsAPI {
-		l.knowsAPI = true
-		li.announceAPI(l)
-	}
 	for ; n > 0 && l.unannounced > 0; n-- {
 		l.unannounced-- // from the end, because forget moves the last entry
-		li.announceKnown(l, l.unannounced)
-	}
-	return l.unannounced > 0
-}
-
-// announceAPI announces the JetStream API ahead of its turn. A far end that knew the subjects of acks, but not yet those of pull requests,
-// would let every +NXT pass.
-func (li *LeafInterest) announceAPI(l *Link) {
-	offers, _ := li.index.internal.AppendOverlapping(nil, []byte("$JS.API.CONSUMER.MSG.NEXT.>"))
-	offers, _ = li.index.internal.AppendOverlapping(offers, []byte("$JS.*.API.CONSUMER.MSG.NEXT.>"))
-	slices.SortFunc(offers, func(a, b *Sub) int { return strings.Compare(a.Pattern, b.Pattern) })
-	for _, s := range offers {
-		for _, queue := range [...]string{"", HomeGroup} {
-			if at, known := li.at[interestKey{s.Pattern, queue}]; known && namesAPI(s.Pattern) {
-				li.announceKnown(l, at)
-			}
+		k := &li.known[l.unannounced]
+		if count := l.sees(k, li.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
+			l.Announce(k.pattern, k.queue, count)
 		}
 	}
-}
-
-// announceKnown announces an entry of known, if the link sees any of its subscriptions.
-func (li *LeafInterest) announceKnown(l *Link, at int) {
-	k := &li.known[at]
-	if count := l.sees(k, li.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
-		l.Announce(k.pattern, k.queue, count)
-	}
+	return l.unannounced > 0
 }
 
 // sees returns the count to announce for k, of whose subscriptions theirs came from the link's own origin.
