@@ -208,6 +208,8 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	if v.expire(now); in.lookup(m.To) == nil {
 		return false
 	}
+	ofConsumer := bytes.HasPrefix(m.Reply, ackPrefix)
+	r.pulls = r.pulls || ofConsumer // a mapping or a further import can hide that from EndWithdrawn
 	if r.muted() {
 		in.owner.mutedResponses++
 		v.renew(r) // the leader still serves the request, and the import may return
@@ -222,8 +224,6 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
 	}
 	var next *response
-	ofConsumer := bytes.HasPrefix(m.Reply, ackPrefix)
-	r.pulls = r.pulls || ofConsumer // a mapping or a further import can hide that from EndWithdrawn
 	switch {
 	case len(m.Reply) == 0 || ofConsumer:
 	case r.withdrawn:

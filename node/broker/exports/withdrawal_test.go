@@ -29,7 +29,7 @@ func TestResponsesLastAsLongAsTheRequestIsPermitted(t *testing.T) {
 		{name: "conversation", prefix: "help.", reply: "more", afterWithdrawal: 3},
 		{name: "pull", prefix: "$JS.API.CONSUMER.MSG.NEXT.S.", reply: "$JS.ACK.S.me.1"},
 		{name: "pull in a domain", prefix: "$JS.hub.API.CONSUMER.MSG.NEXT.S.", reply: "$JS.ACK.S.me.1"},
-		{name: "pull under another name", prefix: "next.", reply: "$JS.ACK.S.me.1", afterWithdrawal: 1},
+		{name: "pull under another name", prefix: "next.", reply: "$JS.ACK.S.me.1"},
 	} {
 		for _, change := range []struct {
 			name, there, here       string
