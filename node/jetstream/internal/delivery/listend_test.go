@@ -62,19 +62,21 @@ func TestOnlyListsHoldUpdatesBack(t *testing.T) {
 
 func TestLongerListsHoldUpdatesBackForLonger(t *testing.T) {
 	for _, c := range []struct {
-		keys  int
-		pause time.Duration
+		keys   int
+		policy jsapi.DeliverPolicy
+		pause  time.Duration
 	}{
-		{keys: 10, pause: 110 * time.Millisecond},
-		{keys: 500, pause: 600 * time.Millisecond},
-		{keys: 2500, pause: listEndPauseMax},
+		{keys: 10, policy: jsapi.DeliverByStartSequence, pause: 110 * time.Millisecond},
+		{keys: 500, policy: jsapi.DeliverByStartSequence, pause: 600 * time.Millisecond},
+		{keys: 2500, policy: jsapi.DeliverByStartSequence, pause: listEndPauseMax},
+		{keys: 500, policy: jsapi.DeliverAll, pause: listEndPauseMin},
 	} {
 		w := newWorld()
 		w.streamName = "KV_B"
 		for range c.keys - 1 {
 			w.publish(fakeMessage{subject: "key"})
 		}
-		w.openList("KV_B", jsapi.DeliverAll)
+		w.openList("KV_B", c.policy)
 		for range c.keys {
 			w.commit()
 		}
