@@ -57,7 +57,7 @@ func (d *Dispatcher) RewindUnsent(now int64, group ident.Group, propose func(c *
 func (c *activeConsumer) needsRewind() bool {
 	// These clients notice a gap, or their own server moves the consumer for them.
 	recovers := stream.IsLocal(c.key.id) || c.config.Ordered() || c.config.IsStoredReader() || c.config.Direct
-	if !c.withoutAcks() || recovers || c.rewinding || c.state() == nil {
+	if !c.withoutAcks() || recovers || c.state() == nil {
 		return false
 	}
 
