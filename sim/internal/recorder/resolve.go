@@ -147,6 +147,9 @@ func (x *resolver) findWriter(seq uint64, m *message) bool {
 	switch {
 	case m == nil:
 		return x.addUnwanted(seq)
+	case m.marker:
+		// No client writes markers, but a publish without a payload has the same fingerprint.
+		x.addUnseen(seq, m)
 	case len(x.unanswered[m.fingerprint]) > 0:
 		// Of equal messages, the earliest fits whenever any does. It need not be the one whose condition held.
 		candidates := x.unanswered[m.fingerprint]
