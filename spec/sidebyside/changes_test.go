@@ -143,4 +143,24 @@ var restoreDifferences = []difference{
 			return consumersIn(got) == s.beforeRestore || s.steps[len(s.steps)-2].crosswise && consumersIn(want) == s.beforeRestore
 		},
 	},
+	{
+		what: "a message that reached max_deliver survives the restore of a stream with interest retention",
+		why: "The reference server removes such a message if the ack floor in the backup has passed it. In its own backups, it takes a " +
+			"later ack to move that floor. Weir's backups have the floor that both servers report.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"retention":"interest"}
+			sub to
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","deliver_subject":"to","max_deliver":2}}
+			pub s.a x
+			wait 100s
+			pub s.a y
+			pub $JS.ACK.S.c.1.2.3.1.0 +ACK
+			restore S
+			api STREAM.INFO.S`,
+		reference: `"messages":0`, weir: `"messages":1`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			justRestored := len(s.steps) >= 2 && s.steps[len(s.steps)-2].restore
+			sameProgress := consumersIn(want) == consumersIn(got)
+			return justRestored && s.retention == "interest" && sameProgress && redelivered(want) < redelivered(got)
+		},
+	},
 }
