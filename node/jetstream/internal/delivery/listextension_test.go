@@ -36,7 +36,10 @@ func (w *fakeWorld) overwrite(seq uint64) {
 func (w *fakeWorld) readRound() {
 	w.finishReads(func(int) int { return 0 })
 	w.commit()
+	w.tick(0)
 }
+
+func (w *fakeWorld) heartbeats() int { return strings.Count(w.history(), jsapi.StatusIdleHeartbeat) }
 
 // listed returns the keys up to the first pending count of 0, and whether there was one.
 func (w *fakeWorld) listed() (keys []string, ended bool) {
@@ -61,7 +64,7 @@ func TestListGoesOnToTheNewValueOfAKeyThatItHasMissed(t *testing.T) {
 		{name: "overwritten", stream: "KV_B", meanwhile: func(w *fakeWorld) { w.overwrite(2) }, want: []string{"a", "c", "b"}},
 		{name: "last key overwritten", stream: "KV_B", meanwhile: func(w *fakeWorld) { w.overwrite(3) }, want: []string{"a", "b", "c"}},
 		{
-			name: "overwritten behind a second delivery", stream: "KV_B", want: []string{"a", "c", "d", "b"},
+			name: "overwritten behind an update", stream: "KV_B", want: []string{"a", "c", "d", "b"},
 			meanwhile: func(w *fakeWorld) {
 				w.publish(fakeMessage{subject: "d"})
 				w.commit()
@@ -83,6 +86,9 @@ func TestListGoesOnToTheNewValueOfAKeyThatItHasMissed(t *testing.T) {
 			if diff := cmp.Diff(c.want, keys); diff != "" || !ended {
 				t.Errorf("ended: %t; keys (-want +got):\n%s", ended, diff)
 			}
+			if w.heartbeats() > 0 {
+				t.Errorf("a heartbeat has come early:%s", w.history())
+			}
 		})
 	}
 }
@@ -98,5 +104,29 @@ func TestListEndsAlthoughItMissesAKeyInEveryRound(t *testing.T) {
 
 	if keys, ended := w.listed(); !ended || len(keys) != listExtensionsMax+1 {
 		t.Errorf("ended: %t, after %q; want the end after %d extensions", ended, keys, listExtensionsMax)
+	}
+}
+
+func TestExtendedListEndsAtOnceIfTheNewValueIsRemoved(t *testing.T) {
+	for name, beforeRemoval := range map[string]func(*fakeWorld){
+		"pending":  func(*fakeWorld) {},
+		"proposed": func(w *fakeWorld) { w.dispatcher.Flush(w.now) },
+		"recorded": (*fakeWorld).commit,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := openColdList("KV_B", "a", "b", "c")
+			w.overwrite(2)
+			w.finishReads(func(int) int { return 0 })
+			beforeRemoval(w)
+			w.remove(4)
+			for range 3 {
+				w.readRound()
+			}
+
+			keys, _ := w.listed()
+			if !cmp.Equal(keys, []string{"a", "c"}) || w.heartbeats() != 1 {
+				t.Errorf("sent%s\nwant the keys a and c, and one heartbeat", w.history())
+			}
+		})
 	}
 }
