@@ -1,10 +1,11 @@
 package delivery
 
-// A list can lose its Listing, for example when the leader changes. It then misses a key that is overwritten after its delivery is recorded,
-// but before it is sent. The new value is not in the pending counts that were recorded, so nats.js would end the list without that key.
+// A list may have no Listing, for example after a change of leader. If a key is then overwritten after its delivery is recorded, but before
+// the message is sent, the outbox skips that message. The recorded pending counts do not include the new value, so nats.js would stop
+// before it.
 //
-// The list is therefore extended: its last message reports how many messages are pending when it is sent. The client reads on to the new
-// value, and may get other keys twice.
+// The list is therefore extended: the message that would have ended it reports how many messages are pending at that moment. The client
+// reads on to the new value, and may get other keys twice.
 
 // listExtensionsMax bounds the extensions of a list, because beside fast writers each extension can miss another key.
 const listExtensionsMax = 8

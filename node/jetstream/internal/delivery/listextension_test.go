@@ -130,3 +130,19 @@ func TestExtendedListEndsAtOnceIfTheNewValueIsRemoved(t *testing.T) {
 		})
 	}
 }
+
+// The next update shows the client a gap, from which it recovers. A heartbeat would end its list instead.
+func TestNoHeartbeatEndsAnExtendedListThatHasLostItsLastDelivery(t *testing.T) {
+	w := openColdList("KV_B", "a", "b", "c")
+	w.overwrite(2)
+	w.readRound()
+
+	w.listen("in", 0)
+	w.readRound()
+	w.listen("in", 1)
+	w.readRound()
+
+	if keys, _ := w.listed(); !cmp.Equal(keys, []string{"a", "c"}) || w.heartbeats() > 0 {
+		t.Errorf("sent%s\nwant the keys a and c, and no heartbeat", w.history())
+	}
+}
