@@ -149,6 +149,41 @@ func TestAPipelinedQueueIsDecidedEitherWay(t *testing.T) {
 	}
 }
 
+// Only the info shows that none of the unanswered deletes has taken effect. The TTLs let the messages leave at any time, as the simulator
+// does for a stream with interest retention whose consumers change.
+func TestUnansweredDeletesOfDueMessagesAreDecidedEitherWay(t *testing.T) {
+	const messages, deletes = 40, 20
+	for counted, want := range map[uint64]check.Verdict{messages - 1: check.Linearizable, messages: check.Violated} {
+		var records []history.Record
+		for seq := uint64(1); seq <= messages; seq++ {
+			records = append(records, put("a", seq))
+			records[seq-1].TTL = 1
+		}
+		for i := range uint64(deletes) {
+			records = append(records, history.Record{Kind: history.DeleteMsg, At: i + 2})
+		}
+		records = inTurn(append(records, history.Record{Kind: history.DeleteMsg, At: messages}, info(1, messages, counted))...)
+		for i := range deletes {
+			unanswered(messages+i, records)
+		}
+
+		rules := &check.Rules{AcksRemove: true, Complete: true}
+		if result := check.Decide(records, nil, rules, check.Options{Steps: 100_000}); result.Verdict != want {
+			t.Errorf("with %d messages: %v", counted, result)
+		}
+	}
+}
+
+// An unanswered delete is still needed for a message that is not due.
+func TestAnUnansweredDeleteExplainsALossBeforeTheTTL(t *testing.T) {
+	for deleted, want := range map[uint64]check.Verdict{1: check.Linearizable, 2: check.Violated} {
+		records := unanswered(1, inTurn(lease(1, 1000), history.Record{Kind: history.DeleteMsg, At: deleted}, missing(1)))
+		if result := check.Decide(records, nil, &check.Rules{Complete: true}, check.Options{}); result.Verdict != want {
+			t.Errorf("with a delete of %d: %v", deleted, result)
+		}
+	}
+}
+
 func TestAQueueWithALimitTakesLinearTime(t *testing.T) {
 	const jobs = 3000
 	var records []history.Record

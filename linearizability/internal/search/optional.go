@@ -90,6 +90,20 @@ func (s *Search) worthKeeping(f *frontier, state *models.State) bool {
 	return hadEffect && !removedNeeded
 }
 
+// removesOnlyDue reports whether all that an optional delete or purge has done is to remove messages that may have left anyway, by an ack
+// or a TTL. The state that keeps them explains every answer that the state without them explains, so the operation is not needed here.
+func (s *Search) removesOnlyDue(f *frontier, r *history.Record, state *models.State) bool {
+	// A purge with Keep can also make messages due, and a message that expires in order takes older ones with it.
+	onlyRemoves := r.Kind == history.DeleteMsg || r.Kind == history.Purge && r.Keep == 0
+	leavesAlone := s.Limits.ExpiresOutOfOrder && s.Limits.StaysExpired && !s.Limits.SubjectsInOrder && !s.Limits.LastInOrder
+
+	stays := func(seq uint64) bool {
+		missed, _ := s.try(f, &history.Record{Kind: history.GetSeq, Outcome: history.OK, At: seq})
+		return missed == nil
+	}
+	return onlyRemoves && leavesAlone && !slices.ContainsFunc(state.Removed(), stays)
+}
+
 // gatherClues reads the whole history once. It returns nil if no operation is optional.
 func (s *Search) gatherClues() *clues {
 	if len(s.byReturn) == len(s.Records) {

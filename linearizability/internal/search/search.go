@@ -210,7 +210,7 @@ func (s *Search) step(f *frontier, i int) *frontier {
 		return nil
 	}
 	state, edits := s.try(f, r)
-	if state == nil || r.Optional() && !s.worthKeeping(f, state) {
+	if state == nil || r.Optional() && (!s.worthKeeping(f, state) || s.removesOnlyDue(f, r, state)) {
 		return nil
 	}
 

@@ -81,13 +81,14 @@ func TestPruningAndPiecesDoNotChangeTheVerdict(t *testing.T) {
 			records = history.Resolve(records, &history.Final{Last: math.MaxUint64}, false)
 
 			p := search.Problem{Limits: s.limits, LastSeq: math.MaxUint64, Steps: math.MaxInt, Bytes: math.MaxInt}
+			p.Limits.StaysExpired = p.Limits.ExpiresOutOfOrder && rapid.Bool().Draw(t, "stays expired")
 			p.PieceLength = rapid.IntRange(0, 4).Draw(t, "piece")
 			for i := range records {
 				p.Records = append(p.Records, &records[i])
 			}
 			plain := plainSearch(p)
 			if pruned := search.Run(p).Found; pruned != plain {
-				t.Fatalf("pruned: %v, plain: %v\n%s", pruned, plain, listing(s.limits, records))
+				t.Fatalf("pruned: %v, plain: %v\n%s", pruned, plain, listing(p.Limits, records))
 			}
 			verdicts[plain]++
 		}
