@@ -2,7 +2,7 @@
 // and sends nothing.
 //
 // It also looks into the servers: at the catalog, for the stream and the limits that a request meets, and at the stored messages, for the
-// sequences of unanswered publishes and for writers that it does not see. No answer is ever corrected from there.
+// effects of unanswered requests and for writers that it does not see. No answer is ever corrected from there.
 //
 // These histories are weaker than those of the plan's streams. They have no read-back, a message without a recorded publish counts as
 // published when a server stored it, and a queue with a consumer that is not recorded may lose any message at any time.
@@ -88,6 +88,8 @@ type Stream struct {
 	// StoredAt has the sequences of the unanswered publishes in Records, by their IDs. It has a refused publish if no other one
 	// explains a stored message.
 	StoredAt map[uint64]uint64
+	// RemovedAfter is as in check.Rules.
+	RemovedAfter map[uint64]uint64
 	// Numbers has the deliveries to which the rules of consumers apply, by their IDs.
 	Numbers map[uint64]Numbers
 	// Recorded counts the publishes and reads that the history stands for, and LeftOut the others by their reason.
@@ -141,11 +143,17 @@ func (r *Run) Add(domain string, w World, checker *invariant.Checker) *Site {
 	}
 	r.sites = append(r.sites, s)
 
-	other := checker.OnStored
+	onStored, onRemoved := checker.OnStored, checker.OnRemoved
 	checker.OnStored = func(group ident.Group, stored *effect.Effect) {
 		s.noteStored(group, stored)
-		if other != nil {
-			other(group, stored)
+		if onStored != nil {
+			onStored(group, stored)
+		}
+	}
+	checker.OnRemoved = func(group ident.Group, removed *effect.Effect) {
+		s.noteRemoved(group, removed)
+		if onRemoved != nil {
+			onRemoved(group, removed)
 		}
 	}
 	return s

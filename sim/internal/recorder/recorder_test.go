@@ -2,6 +2,7 @@ package recorder
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -150,5 +151,42 @@ func TestAStoredRefusalIsNotTakenForAnotherWriter(t *testing.T) {
 	s.resolve(false)
 	if len(s.Records) != 1 || s.Records[0].Code != 10008 || s.StoredAt[s.Records[0].ID] != 1 {
 		t.Errorf("%+v, stored at %v", s.Records, s.StoredAt)
+	}
+}
+
+// Each unanswered delete doubles the orders to try, and only the info shows which of them have taken effect.
+func TestTheRemovalsOfTheServersGuideTheSearch(t *testing.T) {
+	for _, c := range []struct {
+		unanswered, counted int
+		guided              bool
+		want                check.Verdict
+	}{
+		{unanswered: 20, counted: 29, guided: true, want: check.Linearizable},
+		{unanswered: 20, counted: 29, guided: false, want: check.Undecided},
+		{unanswered: 4, counted: 25, guided: true, want: check.Violated},
+	} {
+		s := newScript()
+		for seq := range 30 {
+			s.publish("", fmt.Sprint(`"seq":`, seq+1))
+		}
+		for i := range c.unanswered {
+			s.site.Begin(Message{Subject: "$JS.API.STREAM.MSG.DELETE.S", Body: fmt.Appendf(nil, `{"seq":%d}`, i+2)})
+		}
+		s.site.checker.OnRemoved(s.group, &effect.Effect{Kind: effect.Forget, Seq: 3, LastSeq: 3})
+		s.publish("", `"seq":31`)
+		s.site.checker.OnRemoved(s.group, &effect.Effect{Kind: effect.Forget, Seq: 2, LastSeq: 3})
+		s.ask("$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`{"state":{"first_seq":1,"last_seq":31,"messages":%d}}`, c.counted))
+		s.resolve(false)
+
+		if want := map[uint64]uint64{2: 31, 3: 30}; !maps.Equal(s.RemovedAfter, want) {
+			t.Fatalf("removed after %v, want %v", s.RemovedAfter, want)
+		}
+		rules := &check.Rules{Complete: true}
+		if c.guided {
+			rules.RemovedAfter = s.RemovedAfter
+		}
+		if result := check.Decide(s.Records, nil, rules, check.Options{Steps: 200_000}); result.Verdict != c.want {
+			t.Errorf("%+v: %v", c, result)
+		}
 	}
 }

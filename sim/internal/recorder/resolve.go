@@ -17,6 +17,9 @@ import (
 type contents struct {
 	messages map[uint64]*message
 	last     uint64
+	// held has the sequences of the messages that are still there, in order. removedAfter has the others, as in Stream.RemovedAfter.
+	held         []uint64
+	removedAfter map[uint64]uint64
 	// boots is World.Boots at the first message.
 	boots int
 }
@@ -37,7 +40,7 @@ type message struct {
 func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
 	c := s.stored[group]
 	if c == nil {
-		c = &contents{messages: map[uint64]*message{}, boots: s.world.Boots()}
+		c = &contents{messages: map[uint64]*message{}, removedAfter: map[uint64]uint64{}, boots: s.world.Boots()}
 		s.stored[group] = c
 	}
 	if stored.Seq <= c.last {
@@ -55,7 +58,30 @@ func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
 	if m.incr != "" {
 		m.counter = counterOf(m.incr, totalIn(stored.Payload))
 	}
-	c.messages[stored.Seq], c.last = m, stored.Seq
+	c.messages[stored.Seq], c.last, c.held = m, stored.Seq, append(c.held, stored.Seq)
+}
+
+// noteRemoved is called whenever a replica removes messages. The first replica to do so is not behind any other.
+func (s *Site) noteRemoved(group ident.Group, removed *effect.Effect) {
+	c := s.stored[group]
+	if c == nil {
+		return
+	}
+	note := func(first, last uint64) bool {
+		from, _ := slices.BinarySearch(c.held, first)
+		to := from
+		for ; to < len(c.held) && c.held[to] <= last; to++ {
+			c.removedAfter[c.held[to]] = c.last
+		}
+		c.held = slices.Delete(c.held, from, to)
+		return true
+	}
+
+	if removed.Kind == effect.ForgetSet {
+		removed.Seqs.Ranges(note)
+	} else {
+		note(removed.Seq, removed.LastSeq)
+	}
 }
 
 // resolver finds the publish behind each sequence of a stream. It knows publishes by their positions in the history.
@@ -81,7 +107,7 @@ type resolver struct {
 
 // resolve names the publish behind each stored message and each value that was read, and drops the publishes that came to nothing.
 func (st *Stream) resolve(wrongClocks bool) {
-	st.StoredAt = map[uint64]uint64{}
+	st.StoredAt, st.RemovedAfter = map[uint64]uint64{}, st.stored().removedAfter
 	x := newResolver(st, wrongClocks)
 	for seq := uint64(1); seq <= x.last; seq++ {
 		m := st.stored().messages[seq]
