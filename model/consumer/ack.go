@@ -73,6 +73,7 @@ func (s *State) acknowledge(b *Batch, d Delivery, sample bool) (reply bool) {
 	before := s.urgency()
 	switch s.policy.ack {
 	case jsapi.AckAll:
+		s.readerAt = max(s.readerAt, d.ConsumerSeq)
 		s.ackThrough(b, d.StreamSeq)
 	case jsapi.AckFlowControl:
 		if d.ConsumerSeq <= s.floor.Consumer {
@@ -135,6 +136,9 @@ func (s *State) raiseFloor(wasFirst bool) {
 	case wasFirst:
 		s.floor.Consumer = max(s.floor.Consumer, first.cseq-1)
 		s.floor.Stream = max(s.floor.Stream, first.seq-1)
+	}
+	if first == nil || wasFirst {
+		s.readerAt = max(s.readerAt, s.floor.Consumer) // max_ack_pending no longer counts these deliveries either
 	}
 }
 

@@ -163,6 +163,8 @@ type State struct {
 	remainders Remainders
 	claim      claim
 	outcomes   Outcomes
+	// readerAt is what ReaderAt returns, or 0 if this replica has not learnt it yet. It is not replicated.
+	readerAt uint64
 
 	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }

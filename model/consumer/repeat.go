@@ -1,5 +1,7 @@
 package consumer
 
+import "cmp"
+
 // Under the ack policy "all", an ack also covers the earlier deliveries that a failed leader has recorded but never sent. So the next
 // leader has the pending messages delivered again, in the order of the stream and before any newer message. Each of them counts as a
 // redelivery, because a client may have had the message.
@@ -16,6 +18,10 @@ func (s *State) NextToRepeat(from uint64) (seq uint64, found bool) {
 	}
 	return 0, false
 }
+
+// ReaderAt returns the consumer sequence up to which no delivery is left in the buffer of the reader, under the ack policy "all". Unlike
+// the ack floor, it tells the ack of a message from that of its repeat. Replicas may differ in it.
+func (s *State) ReaderAt() uint64 { return min(cmp.Or(s.readerAt, s.floor.Consumer), s.delivered.Consumer) }
 
 // repeat queues the first RepeatMax pending messages from a sequence on, as far as they need that, ahead of all other redeliveries.
 func (s *State) repeat(b *Batch, from uint64) {

@@ -35,7 +35,7 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	s.pending.clear()
 	s.exhausted.dropRange(b, s.cursor, math.MaxUint64, s.remainders.exhausted()) // earlier ones are not redelivered, and stay owed
 	s.unsent, s.creditLimit = 0, 0
-	s.outlets.after = 0
+	s.outlets.after, s.readerAt = 0, 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	s.wake(b, before)

@@ -52,14 +52,15 @@ func _() {
 	_ = x[repeatDone-0]
 	_ = x[repeatQueueing-1]
 	_ = x[repeatAwaitingReader-2]
+	_ = x[repeatPacing-3]
 }
 
-const _repeatPhase_name = "repeatDonerepeatQueueingrepeatAwaitingReader"
+const _repeatPhase_name = "repeatDonerepeatQueueingrepeatAwaitingReaderrepeatPacing"
 
-var _repeatPhase_index = [...]uint8{0, 10, 24, 44}
+var _repeatPhase_index = [...]uint8{0, 10, 24, 44, 56}
 
 func (i repeatPhase) String() string {
-	if i < 0 || i > 2 {
+	if i < 0 || i > 3 {
 		return "repeatPhase(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

@@ -1,0 +1,41 @@
+package delivery
+
+import "weir/model/consumer"
+
+// Only max_ack_pending limits what a push subscriber holds, and the repeats after a failure (repeat.go) do not count against it. On top of a
+// full window they could overflow the client's buffer, which loses messages. Or they could delay each later message beyond its ack wait, so
+// that all of those come twice.
+//
+// So until the reader is past the repeats, the window counts deliveries instead of messages. An ack names its delivery, and so frees the
+// places of all earlier ones. Places also become free with time, because the reader may have lost deliveries, or may ignore repeats. That
+// happens at the rate of one window for each ack wait, which a reader must exceed anyway to avoid redeliveries.
+
+// needsPacing reports whether the reader of a push consumer may hold, or is yet to get, more deliveries than max_ack_pending counts.
+func (c *activeConsumer) needsPacing(state *consumer.State) bool {
+	// The client of a pull consumer limits its buffer by itself.
+	windowed := c.push != nil && c.config.MaxAckPending > 0 && c.ackWait > 0
+	return windowed && (state.NumQueued() > 0 || c.deliveriesHeld(state) > state.NumAckPending())
+}
+
+// deliveriesHeld returns how many deliveries a reader that keeps up may still have before it.
+func (c *activeConsumer) deliveriesHeld(state *consumer.State) int {
+	r := &c.repetition
+	if at := state.ReaderAt(); at != r.readerAt {
+		r.readerAt = at
+		r.readerSince = c.now
+	}
+
+	nanosEach := max(c.ackWait/int64(c.config.MaxAckPending), 1)
+	finished := (c.now - r.readerSince) / nanosEach
+	return int(max(int64(state.Delivered().Consumer-r.readerAt)-finished, 0))
+}
+
+// pacedRoom returns how many deliveries may be proposed in the phase repeatPacing. If none may, the consumer is pumped again.
+func (c *activeConsumer) pacedRoom(state *consumer.State) int {
+	// The one place beyond the window lets a reader that has lost everything show that at once, with its ack.
+	room := c.config.MaxAckPending + 1 - c.deliveriesHeld(state) - c.promised()
+	if room <= 0 {
+		c.backOff() // the ack of a repeat changes no pending message, and so wakes nobody
+	}
+	return max(room, 0)
+}

@@ -1,0 +1,157 @@
+package delivery
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/rules"
+)
+
+const paceAckWait = 30 * time.Second
+
+// slowReader takes a fixed time for each message of a push consumer, and keeps the others in a buffer.
+type slowReader struct {
+	w    *fakeWorld
+	pace time.Duration
+	// It acknowledges the sequences that ackEvery divides. With skipsRepeats, it does so only the first time.
+	ackEvery     uint64
+	skipsRepeats bool
+
+	buffer []jsapi.AckReply
+	// longest is the greatest length of buffer, and idle the time for which it was empty.
+	longest int
+	idle    time.Duration
+	// handled counts how often it has worked on each message.
+	handled map[uint64]int
+}
+
+// newSlowReader returns a reader that needs two thirds of the ack wait for a full window, on a stream with that many messages.
+func newSlowReader(window, messages int) *slowReader {
+	w := newWorld()
+	w.rules = rules.Latest
+	config := pushAll()
+	config.Name, config.AckWait, config.MaxAckPending = "C", paceAckWait, window
+	w.createConsumer(1, &config)
+	for range messages {
+		w.publish(fakeMessage{subject: "a"})
+	}
+	w.listen("in", 1)
+	return &slowReader{w: w, pace: paceAckWait * 2 / 3 / time.Duration(window), ackEvery: 1, handled: map[uint64]int{}}
+}
+
+func (r *slowReader) receive() {
+	r.w.decideAll()
+	for _, s := range r.w.sent {
+		delivery, _ := jsapi.ParseAckReply(s.reply)
+		r.buffer = append(r.buffer, delivery)
+	}
+	r.w.sent = nil
+	r.longest = max(r.longest, len(r.buffer))
+}
+
+// work lets the time for one message pass.
+func (r *slowReader) work() {
+	r.receive()
+	r.w.tick(int64(r.pace))
+	if len(r.buffer) == 0 {
+		r.idle += r.pace
+		return
+	}
+
+	d := r.buffer[0]
+	r.buffer = r.buffer[1:]
+	r.handled[d.StreamSeq]++
+	if skipped := r.skipsRepeats && r.handled[d.StreamSeq] > 1; d.StreamSeq%r.ackEvery == 0 && !skipped {
+		ack := command.Command{Kind: command.Ack, Consumer: 1, StreamSeq: d.StreamSeq, ConsumerSeq: d.ConsumerSeq, Deliveries: d.Delivered}
+		r.w.entry = append(r.w.entry, ack)
+		r.w.decideEntry()
+	}
+}
+
+// workUntil works until a message has been handled.
+func (r *slowReader) workUntil(t *testing.T, seq int) {
+	t.Helper()
+	for r.handled[uint64(seq)] == 0 {
+		if r.work(); r.idle > paceAckWait {
+			t.Fatalf("message %d does not come", seq)
+		}
+	}
+}
+
+func TestRepeatsDoNotPileUpAtASlowReader(t *testing.T) {
+	for _, c := range []struct {
+		window, ackEvery int
+		// The leader fails after the reader has handled each of these messages, and the last deliveries before that are lost.
+		failsAt      []int
+		lost         int
+		skipsRepeats bool
+	}{
+		{window: 200, ackEvery: 1, failsAt: []int{300}},
+		{window: 200, ackEvery: 1, failsAt: []int{300}, lost: 30},
+		{window: 200, ackEvery: 1, failsAt: []int{300}, lost: 200},
+		{window: 200, ackEvery: 1, failsAt: []int{300, 310, 500, 501}},
+		{window: 200, ackEvery: 1, failsAt: []int{300}, skipsRepeats: true},
+		{window: 200, ackEvery: 40, failsAt: []int{300}, lost: 30},
+		{window: 200, ackEvery: 20, failsAt: []int{300}, lost: 200},
+		{window: 200, ackEvery: 20, failsAt: []int{300}, skipsRepeats: true},
+		{window: 200, ackEvery: 100, failsAt: []int{20}},
+		{window: 4, ackEvery: 1, failsAt: []int{6}},
+		{window: 4, ackEvery: 1, failsAt: []int{6}, lost: 1},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			messages := 8 * c.window
+			r := newSlowReader(c.window, messages)
+			r.ackEvery, r.skipsRepeats = uint64(c.ackEvery), c.skipsRepeats
+			for _, seq := range c.failsAt {
+				r.workUntil(t, seq)
+				r.receive()
+				r.buffer = r.buffer[:len(r.buffer)-c.lost]
+				r.w.failOver()
+			}
+			r.workUntil(t, messages)
+
+			if r.longest > c.window+1 {
+				t.Errorf("the reader has held %d messages", r.longest)
+			}
+			// A reader that holds nothing gets a message for each part of the ack wait, until it has enough for an ack.
+			if most := paceAckWait / time.Duration(c.window) * time.Duration(c.ackEvery); r.idle > most {
+				t.Errorf("the reader has waited for %v, want at most %v", r.idle, most)
+			}
+			firstAfterFailures := uint64(c.failsAt[len(c.failsAt)-1] + c.window + 1)
+			for seq := uint64(1); seq <= uint64(messages); seq++ {
+				if n := r.handled[seq]; n == 0 || n > 1 && seq >= firstAfterFailures {
+					t.Fatalf("message %d has come %d times", seq, n)
+				}
+			}
+			if phase := r.w.dispatcher.find(testGroup, 1).repetition.phase; phase != repeatDone {
+				t.Errorf("the consumer is still in the phase %v", phase)
+			}
+		})
+	}
+}
+
+func TestRepeatsDelayNoReaderThatHasRoom(t *testing.T) {
+	r := newSlowReader(10, 4)
+	r.receive()
+	r.w.tick(int64(paceAckWait / 2))
+	r.w.failOver()
+	r.w.expectSent(t, "1/2 2/2 3/2 4/2 5/1")
+}
+
+func TestStepDownPassesThePacingOn(t *testing.T) {
+	r := newSlowReader(4, 4)
+	r.receive()
+	r.w.failOver()
+	r.receive()
+	if r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+		t.Error("the next leader would send a whole window to a reader that holds one")
+	}
+
+	r.workUntil(t, 5)
+	if !r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+		t.Error("the next leader would repeat messages, although the reader is past all repeats")
+	}
+}
