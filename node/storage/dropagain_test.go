@@ -46,3 +46,15 @@ func TestRepeatedDropSparesAGroupThatIsBack(t *testing.T) {
 		t.Error("the files of the new replica are gone")
 	}
 }
+
+func TestFailureToSetAGroupAsidePromisesNoFurtherAttempt(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s, _ := open(t, fs)
+	save(t, s, 3, 1)
+	fs.Inject(memfs.Fault{On: memfs.OpRename, Err: vfs.ErrExhausted, Times: 1})
+
+	asides := []event.Aside{{Group: 3, Dir: event.AsideDir("today-3")}}
+	if err := do(t, s, event.Op{Kind: event.Drop, Group: 3, Asides: asides}); err == nil || vfs.Retriable(err) {
+		t.Fatalf("got %v, want an error that does not count as passing", err)
+	}
+}

@@ -245,7 +245,11 @@ func (s *Storage) drop(op *event.Op) error {
 		return err
 	}
 	if len(op.Asides) > 0 {
-		return s.moveGroupAside(&op.Asides[0])
+		if err := s.moveGroupAside(&op.Asides[0]); err != nil {
+			// The cause is not wrapped, because a vfs.Retriable error would promise another attempt. Only settleAsides makes one.
+			return fmt.Errorf("move them to %s: %v; restart the server to finish that", op.Asides[0].Dir, err)
+		}
+		return nil
 	}
 	return s.tryRemoval(id, &removal{dir: g.dir, deleteNow: op.Reap, unerased: g.blocks.Unerased()})
 }
