@@ -64,19 +64,32 @@ func (p *Plan) WrongClocks() bool {
 // ClocksAgree reports whether the majority of the servers has the right time at every moment, and every server can tell: few clocks
 // are wrong, and nothing else happens to servers and the links between them.
 func (p *Plan) ClocksAgree() bool {
-	nodes := uint64(0)
+	var ahead, behind uint64 // the servers whose clocks may be wrong in each direction
+	note := func(nodes uint64, millis int64) {
+		if millis < 0 {
+			behind |= nodes
+		} else {
+			ahead |= nodes
+		}
+	}
 	for i, offset := range p.Cluster.ClocksMillis {
 		if offset != 0 {
-			nodes |= 1 << i
+			note(1<<i, offset)
 		}
 	}
 	for i := range p.Faults {
 		switch f := &p.Faults[i]; {
 		case f.Kind == FaultClock && f.Leads == 0:
-			nodes |= f.Nodes
+			note(f.Nodes, f.N)
 		case f.Kind != FaultSlow && f.Kind != FaultReset:
 			return false
 		}
 	}
-	return p.Nodes > 2 && bits.OnesCount64(nodes) <= (p.Nodes-1)/2 && !p.Drifts()
+
+	// A server takes the median of the clocks that it reaches. When routes break, two clocks that err in the same direction can move it.
+	// That is a known limitation ("Wrong clocks" in docs/limitations.md).
+	if p.Cluster.ResetPerMille > 0 && max(bits.OnesCount64(ahead), bits.OnesCount64(behind)) > 1 {
+		return false
+	}
+	return p.Nodes > 2 && bits.OnesCount64(ahead|behind) <= (p.Nodes-1)/2 && !p.Drifts()
 }

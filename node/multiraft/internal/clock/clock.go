@@ -2,6 +2,8 @@
 // wrong clock must not decide alone.
 //
 // Servers sample each other's clocks. A server that is more than Tolerance from the median uses the median until its clock is corrected.
+// Only the clocks in reach count, so two wrong clocks of five can prevail while other servers are down or cut off.
+//
 // With only two clocks, or while isolated, a server ignores a jump that no other server confirms. A server that has just started prefers
 // the earlier of two clocks, which expires nothing early, unless its log is newer. A standalone server uses its own clock.
 //
@@ -36,8 +38,6 @@ type Clock struct {
 	// last is the newest time that was read, at the monotone time lastMono.
 	last, lastMono int64
 	peers          []peer
-	// mostClocks is the largest number of clocks that were compared at one time, including the local one.
-	mostClocks int
 	// wrong is set while the local clock is ignored.
 	wrong bool
 	// compared is set once another server's clock has been sampled, which makes trusted meaningful.
@@ -169,9 +169,6 @@ func (c *Clock) Forget(server ident.Server) {
 	c.peers = slices.DeleteFunc(c.peers, func(p peer) bool { return p.server == server })
 }
 
-// SetMembers gives the number of servers in the cluster, so that the clocks of removed servers no longer count as out of reach.
-func (c *Clock) SetMembers(count int) { c.mostClocks = min(c.mostClocks, count) }
-
 // decide compares the clocks.
 func (c *Clock) decide() {
 	if len(c.peers) == 0 && !c.compared {
@@ -190,14 +187,6 @@ func (c *Clock) decide() {
 		offsets = append(offsets, c.trusted) // the previous cluster time breaks the tie
 	case len(offsets) == 2:
 		offsets = append(offsets, c.likelier(offsets[0], offsets[1]))
-	default:
-		// Two wrong clocks of five must not become a majority when the routes to two right ones break. So the previous cluster time takes
-		// the place of the clocks that are out of reach, but never has a majority of the votes by itself.
-		c.mostClocks = max(c.mostClocks, len(offsets))
-		largestOdd := c.mostClocks - (c.mostClocks+1)%2
-		for votes := min(largestOdd, 2*len(offsets)-1); len(offsets) < votes; {
-			offsets = append(offsets, c.trusted)
-		}
 	}
 	c.compared = true
 	slices.Sort(offsets)

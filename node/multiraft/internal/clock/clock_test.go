@@ -90,45 +90,37 @@ func TestMinorityOfClocksDecidesNothing(t *testing.T) {
 	})
 }
 
-// Of five servers, 2 and 3 have wrong clocks, and the routes to the right clocks of 4 and 5 break.
-func TestWrongClocksGainNoMajorityFromBrokenRoutes(t *testing.T) {
-	const now = 10_000 * second
-	for _, ahead := range [][2]int64{{90, 3600}, {3600, 3600}, {-90, -3600}, {-90, -90}} {
-		c := clock.New(0, now)
-		c.Heard(4, 0, 0, now)
-		c.Heard(5, 0, 0, now)
-		c.Heard(2, 0, 0, now+ahead[0]*second)
-		c.Heard(3, 0, 0, now+ahead[1]*second)
-		for _, lost := range []ident.Server{4, 5} {
-			c.Forget(lost)
-			c.Heard(2, 0, 0, now+ahead[0]*second)
-			if got := c.Read(0, now); got != now {
-				t.Errorf("with clocks %d s ahead and without server %d, the time is %d s off", ahead, lost, (got-now)/second)
-			}
+// Of five servers, 4 and 5 are down. The local clock then goes wrong without a step that the server could see, so its previous cluster
+// time is wrong too and must not outvote the two right clocks.
+func TestTwoRightClocksOutvoteOneWhileOtherServersAreDown(t *testing.T) {
+	const start, rounds = 1_700_000_000 * second, 30
+	for _, test := range []struct {
+		name string
+		// paused is the time that both local clocks miss, and gains is what the local wall clock gains in each second.
+		paused, gains int64
+	}{
+		{name: "the virtual machine was paused", paused: 15 * second},
+		{name: "the clock drifts", gains: second / 2},
+	} {
+		c := clock.New(0, start)
+		for _, server := range []ident.Server{2, 3, 4, 5} {
+			c.Heard(server, 0, 0, start)
 		}
+		c.Forget(4)
+		c.Forget(5)
 
-		// Three clocks are a majority of five, so together they can still move the time.
-		c.Heard(2, 0, 0, 2*now)
-		c.Heard(3, 0, 0, 2*now)
-		if got := c.Read(0, 2*now); got != 2*now {
-			t.Errorf("after three clocks have stepped, the time is %d s off", (got-2*now)/second)
+		var off int64
+		for round := range int64(rounds) {
+			mono := (round + 1) * second
+			own, right := start+mono+(round+1)*test.gains, start+mono+test.paused
+			c.Read(mono, own)
+			c.Heard(2, mono, mono, right)
+			c.Heard(3, mono, mono, right)
+			off = c.Read(mono, own) - right
 		}
-	}
-}
-
-func TestTwoClocksAreAMajorityOfAClusterThatHasShrunkToThree(t *testing.T) {
-	const now, corrected = 10_000 * second, 20_000 * second
-	c := clock.New(0, now)
-	for _, server := range []ident.Server{2, 3, 4, 5} {
-		c.Heard(server, 0, 0, now)
-	}
-	c.Forget(4)
-	c.Forget(5)
-	c.SetMembers(3)
-
-	c.Heard(2, 0, 0, corrected)
-	if got := c.Read(0, corrected); got != corrected {
-		t.Errorf("the time is %d s off", (got-corrected)/second)
+		if max(off, -off) > clock.Tolerance {
+			t.Errorf("%s: the time is %d s off", test.name, off/second)
+		}
 	}
 }
 
