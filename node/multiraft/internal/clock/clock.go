@@ -8,7 +8,7 @@
 // the earlier of two clocks, which expires nothing early, unless its log is newer. A standalone server uses its own clock.
 //
 // A machine that resumes from a suspend sees its wall clock leap ahead, just as if that clock had gone wrong. Only new samples of the
-// other clocks tell the two apart. Until they arrive, the time is in doubt (DoubtUntil).
+// other clocks tell the two apart. The time is in doubt until enough of them arrive, so a silent minority delays nothing (DoubtUntil).
 //
 // The caller supplies all clock readings, in nanoseconds; wall times are unix times.
 package clock
@@ -46,6 +46,8 @@ type Clock struct {
 	logged int64
 	// doubtEnd is doubtNanos after the monotonic time at which the local clock last leapt ahead of the cluster time, or 0.
 	doubtEnd int64
+	// beforeLeap is what trusted was before that leap.
+	beforeLeap int64
 }
 
 type peer struct {
@@ -77,7 +79,7 @@ func New(mono, wall int64) Clock {
 
 // Read returns the cluster time. It moves backwards only by more than Tolerance, when the clocks that it follows do.
 func (c *Clock) Read(mono, wall int64) int64 {
-	jumped := wall - mono - c.own
+	jumped, before := wall-mono-c.own, c.trusted
 	c.own = wall - mono
 	if jumped > Tolerance || jumped < -Tolerance {
 		c.decide()
@@ -85,7 +87,7 @@ func (c *Clock) Read(mono, wall int64) int64 {
 		c.trusted = c.own
 	}
 	if jumped > Tolerance && c.Ahead() > 0 {
-		c.doubtEnd = mono + doubtNanos
+		c.doubtEnd, c.beforeLeap = mono+doubtNanos, before
 	}
 	c.last = max(mono+c.trusted, c.last+max(mono-c.lastMono, 0))
 	if c.last-(mono+c.trusted) > Tolerance {
@@ -96,7 +98,8 @@ func (c *Clock) Read(mono, wall int64) int64 {
 }
 
 // DoubtUntil returns the monotonic time until which the cluster time is in doubt at the latest, or 0 if it is not in doubt. The doubt
-// begins when the local clock leaps ahead. It ends when the leap is confirmed, or when all other clocks have been sampled since.
+// begins when the local clock leaps ahead. It ends when the leap is confirmed, when at least half of the other clocks have been sampled
+// since and have not leapt, or when all of them have been sampled since.
 //
 // If the leap is right, the cluster time is behind meanwhile, and a message with such a timestamp would expire too early.
 func (c *Clock) DoubtUntil() int64 {
@@ -105,8 +108,17 @@ func (c *Clock) DoubtUntil() int64 {
 	}
 
 	leapAt := c.doubtEnd - doubtNanos
-	outdated := func(p peer) bool { return p.lastSent < leapAt }
-	if refuted := len(c.peers) > 0 && !slices.ContainsFunc(c.peers, outdated); refuted {
+	sampled, refuting := 0, 0
+	for i := range c.peers {
+		if p := &c.peers[i]; p.lastSent >= leapAt {
+			sampled++
+			// Not c.trusted: while some samples are from before a suspend, one wrong clock can be the median.
+			if agree(p.offset(), c.beforeLeap) {
+				refuting++
+			}
+		}
+	}
+	if sampled > 0 && (2*refuting >= len(c.peers) || sampled == len(c.peers)) {
 		return 0
 	}
 	return c.doubtEnd

@@ -172,26 +172,40 @@ func TestOvertakenAnswersAreIgnored(t *testing.T) {
 }
 
 func TestALeapIsInDoubtUntilOtherClocksAreSampled(t *testing.T) {
-	const start, hour, leapAt = 1_700_000_000 * second, 3600 * second, 10 * second
+	const start, minute, hour, leapAt = 1_700_000_000 * second, 60 * second, 3600 * second, 10 * second
 	for _, test := range []struct {
-		name string
-		leap int64
+		name    string
+		servers int
+		leap    int64
 		// answers are the leaps of the other clocks that are sampled afterwards, and waits is the time that passes then.
 		answers []int64
 		waits   int64
 		doubted bool
 		ahead   int64
 	}{
-		{name: "no sample yet", leap: hour, doubted: true, ahead: hour},
-		{name: "all machines were suspended", leap: hour, answers: []int64{hour}},
-		{name: "one clock disagrees", leap: hour, answers: []int64{0}, doubted: true, ahead: hour},
-		{name: "the local clock is wrong", leap: hour, answers: []int64{0, 0}, ahead: hour},
-		{name: "nobody answers", leap: hour, waits: 2 * second, ahead: hour},
-		{name: "a step back shortens no life", leap: -hour, ahead: -hour},
+		{name: "no sample yet", servers: 3, leap: hour, doubted: true, ahead: hour},
+		{name: "nobody answers", servers: 3, leap: hour, waits: 2 * second, ahead: hour},
+		{name: "a step back shortens no life", servers: 3, leap: -hour, ahead: -hour},
+
+		{name: "the local clock is wrong", servers: 2, leap: hour, answers: []int64{0}, ahead: hour},
+		{name: "the local clock is wrong", servers: 3, leap: hour, answers: []int64{0, 0}, ahead: hour},
+		// A suspend that the answering clock has missed looks the same.
+		{name: "the local clock is wrong, and one server is silent", servers: 3, leap: hour, answers: []int64{0}, ahead: hour},
+		{name: "the local clock is wrong, and two servers are silent", servers: 5, leap: hour, answers: []int64{0, 0}, ahead: hour},
+
+		{name: "a suspend", servers: 2, leap: hour, answers: []int64{hour}},
+		{name: "a suspend", servers: 3, leap: hour, answers: []int64{hour}},
+		{name: "a suspend, and one answer", servers: 5, leap: hour, answers: []int64{hour}, doubted: true, ahead: hour},
+		{name: "a suspend", servers: 5, leap: hour, answers: []int64{hour, hour}},
+		{name: "a suspend that one clock has missed", servers: 3, leap: hour, answers: []int64{0, hour}},
+		{name: "a suspend that one clock has missed", servers: 5, leap: hour, answers: []int64{0, hour}, doubted: true, ahead: hour},
+		{name: "a suspend, and a slow clock answers", servers: 3, leap: hour, answers: []int64{minute}, doubted: true, ahead: hour - minute},
+		{name: "a suspend, and the local clock is fast", servers: 3, leap: hour + minute, answers: []int64{hour, hour}, ahead: minute},
 	} {
 		c := clock.New(0, start)
-		c.Heard(1, second, second, start+second)
-		c.Heard(2, second, second, start+second)
+		for other := range test.servers - 1 {
+			c.Heard(ident.Server(other+1), second, second, start+second)
+		}
 
 		c.Read(leapAt, start+leapAt+test.leap)
 		for i, leap := range test.answers {
@@ -200,7 +214,8 @@ func TestALeapIsInDoubtUntilOtherClocksAreSampled(t *testing.T) {
 		c.Read(leapAt+test.waits, start+leapAt+test.waits+test.leap)
 
 		if doubted := c.DoubtUntil() != 0; doubted != test.doubted || c.Ahead() != test.ahead {
-			t.Errorf("%s: in doubt: %t, ahead by %d; want %t and %d", test.name, doubted, c.Ahead(), test.doubted, test.ahead)
+			t.Errorf("%s (%d servers): in doubt: %t, ahead by %d; want %t and %d",
+				test.name, test.servers, doubted, c.Ahead(), test.doubted, test.ahead)
 		}
 	}
 }
