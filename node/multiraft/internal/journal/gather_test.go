@@ -114,25 +114,36 @@ func TestChangeDuringAGatheringCancelsItsDraft(t *testing.T) {
 	}
 }
 
-func TestReplicasGetDraftsOnlyIfAnAppendHasBeenFast(t *testing.T) {
+func TestReplicasGetNoDraftsWhileSlowSyncsLimitTheDisk(t *testing.T) {
+	type timed struct {
+		bytes int
+		took  time.Duration
+	}
+	const small, large, long = PrewriteBytesDefault - 1, PrewriteBytesDefault, bandwidthBoundSyncs * slowSync
 	for _, c := range []struct {
 		name      string
-		appends   []time.Duration
+		appends   []timed
 		anyDisk   bool
 		wantDraft bool
 	}{
-		{name: "slow syncs", appends: []time.Duration{slowSync, 5 * slowSync}},
-		{name: "fast syncs on a busy volume", appends: []time.Duration{slowSync, slowSync - 1, 5 * slowSync}, wantDraft: true},
-		{name: "slow syncs in a simulation", appends: []time.Duration{slowSync}, anyDisk: true, wantDraft: true},
+		{name: "slow syncs", appends: []timed{{1, slowSync}, {large, long - 1}}},
+		{name: "slow syncs and low bandwidth", appends: []timed{{1, slowSync}, {large, long}}, wantDraft: true},
+		{name: "slow syncs and no large append yet", appends: []timed{{1, slowSync}, {small, slowSync}}, wantDraft: true},
+		{name: "bandwidth that falls", appends: []timed{{large, slowSync}, {large, long}, {small, slowSync}}, wantDraft: true},
+		{name: "bandwidth that returns", appends: []timed{{1, slowSync}, {large, long}, {large, slowSync}, {small, long}}},
+		{name: "append without entries", appends: []timed{{0, 1}, {large, slowSync}}},
+		{name: "fast syncs", appends: []timed{{1, slowSync}, {1, slowSync - 1}, {large, slowSync}}, wantDraft: true},
+		{name: "syncs too fast for the clock", appends: []timed{{1, 0}, {large, slowSync}}, wantDraft: true},
+		{name: "slow syncs in a simulation", appends: []timed{{large, slowSync}}, anyDisk: true, wantDraft: true},
 	} {
 		s := &stage{}
 		j := New(&s.step, s, 1e9)
 		s.journal = j
-		for _, took := range c.appends {
+		for _, a := range c.appends {
 			var out event.Outputs
-			j.Append(wal.Write{Group: 3, Entries: []wal.Entry{{Data: []byte("x")}}})
+			j.Append(wal.Write{Group: 3, Entries: []wal.Entry{{Data: make([]byte, a.bytes)}}})
 			j.Flush(&out, false)
-			s.step.Mono += int64(took)
+			s.step.Mono += int64(a.took)
 			j.Persisted(&event.Completion{Kind: event.Persist, Ticket: out.Storage[0].Ticket})
 		}
 

@@ -21,16 +21,21 @@ const (
 	PrewriteBytesDefault = 2 << 20
 	// messagesMax is how many messages that size may consist of. For small messages the processor is the limit, not the disk.
 	messagesMax = 1024
-	// slowSync is the duration of a sync from which the two further syncs of a draft cost a replicated stream more than writing its payloads
-	// twice. On volumes of 125 MB/s, drafts gained with 5 ms added to each sync, drew level with 8 ms, and lost with 12 ms.
+	// slowSync is the duration of a sync from which the two further syncs of a draft can cost a replicated stream more than writing its
+	// payloads twice. On volumes of 125 MB/s, drafts gained with 5 ms added to each sync, drew level with 8 ms, and lost with 12 ms.
 	slowSync = 8 * time.Millisecond
+	// bandwidthBoundSyncs is the duration of a large append, in syncs, from which drafts pay however slow the syncs are. A draft adds two
+	// syncs and saves one of two writes of the payloads, so it breaks even at five. But an append with a draft also takes five syncs on a
+	// volume with ample bandwidth, if the log prepares a segment meanwhile.
+	bandwidthBoundSyncs = 6
 	// skippedInterval is the time between two warnings that a draft was skipped.
 	skippedInterval = time.Minute
 )
 
 // drafting is what the server has learnt since its start about whether its disk suits drafts.
 type drafting struct {
-	fastSyncs  bool  // an append has taken less than slowSync
+	syncNanos  int64 // duration of the fastest append; 0 before the first
+	syncBound  bool  // slow syncs, rather than bandwidth, have limited the latest large append
 	stopped    bool  // see msgstore.ErrDraftSync
 	quietUntil int64 // monotonic time until which no skipped draft is logged
 }
@@ -38,8 +43,11 @@ type drafting struct {
 // noteAppend records how long an append with entries of the given size took.
 func (d *drafting) noteAppend(bytes int, nanos int64) {
 	// Only the fastest append shows what a sync costs. The others have also waited for bandwidth, which is what drafts save.
-	if bytes > 0 && nanos < int64(slowSync) {
-		d.fastSyncs = true
+	if bytes > 0 && (d.syncNanos == 0 || nanos < d.syncNanos) {
+		d.syncNanos = max(nanos, 1)
+	}
+	if bytes >= PrewriteBytesDefault {
+		d.syncBound = d.syncNanos >= int64(slowSync) && nanos < bandwidthBoundSyncs*d.syncNanos
 	}
 }
 
