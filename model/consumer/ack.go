@@ -156,6 +156,7 @@ func (s *State) sample(b *Batch, d Delivery, e *entry) {
 // message is not pending, or if the consumer sequence is below the ack floor or was never assigned. It is confirmed either way.
 func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	s.result(b, d.StreamSeq != 0 && s.policy.ack != jsapi.AckNone)
+	s.readerAt = max(s.readerAt, d.ConsumerSeq)
 	e := s.pending.find(d.StreamSeq)
 	if e == nil || e.phase.failed() || d.ConsumerSeq <= s.floor.Consumer || d.ConsumerSeq > s.delivered.Consumer {
 		return

@@ -6,9 +6,26 @@ import "weir/model/consumer"
 // full window they could overflow the client's buffer, which loses messages. Or they could delay each later message beyond its ack wait, so
 // that all of those come twice.
 //
-// So until the reader is past the repeats, the window counts deliveries instead of messages. An ack names its delivery, and so frees the
-// places of all earlier ones. Places also become free with time, because the reader may have lost deliveries, or may ignore repeats. That
-// happens at the rate of one window for each ack wait, which a reader must exceed anyway to avoid redeliveries.
+// So until the reader is past the repeats, the window counts deliveries instead of messages. An ack or a NAK names its delivery, and so
+// frees the places of all earlier ones. Places also become free with time, because the reader may have lost deliveries, or may ignore
+// repeats. That happens at the rate of one window for each ack wait, which a reader must exceed anyway to avoid redeliveries.
+
+// readerPosition says how far a reader had got at one time, in consumer sequences.
+type readerPosition struct {
+	// answered is the value of consumer.State.ReaderAt, which it has had since that time.
+	answered uint64
+	since    int64
+	// past is at least answered. The reader is taken to hold no delivery up to there.
+	past uint64
+}
+
+// locateReader returns the reader's position now. It is at most one window behind, however many deliveries have timed out, so that no
+// message is held back for longer than an ack wait.
+func (c *activeConsumer) locateReader(state *consumer.State) readerPosition {
+	answered, delivered := state.ReaderAt(), state.Delivered().Consumer
+	held := min(delivered-answered, uint64(max(c.config.MaxAckPending, 0)))
+	return readerPosition{answered: answered, since: c.now, past: delivered - held}
+}
 
 // needsPacing reports whether the reader of a push consumer may hold, or is yet to get, more deliveries than max_ack_pending counts.
 func (c *activeConsumer) needsPacing(state *consumer.State) bool {
@@ -19,15 +36,14 @@ func (c *activeConsumer) needsPacing(state *consumer.State) bool {
 
 // deliveriesHeld returns how many deliveries a reader that keeps up may still have before it.
 func (c *activeConsumer) deliveriesHeld(state *consumer.State) int {
-	r := &c.repetition
-	if at := state.ReaderAt(); at != r.readerAt {
-		r.readerAt = at
-		r.readerSince = c.now
+	reader := &c.repetition.reader
+	if state.ReaderAt() != reader.answered {
+		*reader = c.locateReader(state)
 	}
 
 	nanosEach := max(c.ackWait/int64(c.config.MaxAckPending), 1)
-	finished := (c.now - r.readerSince) / nanosEach
-	return int(max(int64(state.Delivered().Consumer-r.readerAt)-finished, 0))
+	finished := (c.now - reader.since) / nanosEach
+	return int(max(int64(state.Delivered().Consumer-reader.past)-finished, 0))
 }
 
 // pacedRoom returns how many deliveries may be proposed in the phase repeatPacing. If none may, the consumer is pumped again.

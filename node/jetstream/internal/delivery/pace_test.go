@@ -141,6 +141,33 @@ func TestRepeatsDelayNoReaderThatHasRoom(t *testing.T) {
 	r.w.expectSent(t, "1/2 2/2 3/2 4/2 5/1")
 }
 
+func TestEarlierTimeoutsDoNotHoldTheRepeatsBack(t *testing.T) {
+	r := newSlowReader(2, 2)
+	for range 10 {
+		r.receive()
+		r.w.tick(int64(paceAckWait))
+	}
+	r.receive()
+	r.w.failOver()
+	r.w.expectSent(t, "1/12")
+	r.w.tick(int64(paceAckWait/2) + RetryNanos)
+	r.w.expectSent(t, "2/12")
+}
+
+func TestNakOfARepeatFreesItsPlace(t *testing.T) {
+	r := newSlowReader(1, 1)
+	r.receive()
+	r.w.failOver()
+	r.w.expectSent(t, "1/2")
+
+	for attempt := uint64(2); attempt < 5; attempt++ {
+		r.w.entry = append(r.w.entry, command.Command{Kind: command.Nak, Consumer: 1, StreamSeq: 1, ConsumerSeq: attempt, Deliveries: attempt})
+		r.w.decideEntry()
+		r.w.tick(RetryNanos)
+		r.w.expectSent(t, fmt.Sprint("1/", attempt+1))
+	}
+}
+
 func TestStepDownPassesThePacingOn(t *testing.T) {
 	r := newSlowReader(4, 4)
 	r.receive()
