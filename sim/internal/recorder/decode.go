@@ -22,6 +22,7 @@ const (
 	headerCommit   = "Nats-Batch-Commit"
 	headerSize     = "Nats-Msg-Size"
 	headerSource   = "Nats-Stream-Source"
+	headerStatus   = "Status"
 
 	headerExpectLast    = "Nats-Expected-Last-Sequence"
 	headerExpectSubject = "Nats-Expected-Last-Subject-Sequence"

@@ -32,7 +32,7 @@ type content struct {
 func contentOf(subject string, header, payload []byte) content {
 	c, identity := content{payload: checksum(payload), header: headerChecksum(header), incr: response.Field(header, "Nats-Incr")}, subject
 	if len(header) > 0 {
-		for _, name := range []string{headerMsgID, headerRollup, headerBatchID, headerBatchSeq, headerSource} {
+		for _, name := range []string{headerMsgID, headerRollup, headerBatchID, headerBatchSeq, headerSource, headerStatus} {
 			if value := response.Field(header, name); value != "" {
 				identity += " " + name + value
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/linearizability/check"
+	"weir/linearizability/history"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/sim/internal/invariant"
@@ -150,6 +151,18 @@ func TestAStoredRefusalIsNotTakenForAnotherWriter(t *testing.T) {
 	s.publish("", `"error":{"code":503,"err_code":10008,"description":"the message was not stored"}`)
 	s.resolve(false)
 	if len(s.Records) != 1 || s.Records[0].Code != 10008 || s.StoredAt[s.Records[0].ID] != 1 {
+		t.Errorf("%+v, stored at %v", s.Records, s.StoredAt)
+	}
+}
+
+// The users of the scenario "reload" are not recorded, and their forged heartbeats are as empty as the owner's message.
+func TestAForgedHeartbeatIsNotTakenForARefusedPublish(t *testing.T) {
+	s := newScript()
+	q := &request{Message: Message{Subject: "a"}}
+	s.begin(s.decodePublish(&q.Message), q).End([]byte("NATS/1.0 503\r\n\r\n"), nil)
+	s.store("Status: 100")
+	s.resolve(false)
+	if refused := s.Records[0]; refused.Outcome != history.Rejected || s.StoredAt[refused.ID] != 0 {
 		t.Errorf("%+v, stored at %v", s.Records, s.StoredAt)
 	}
 }
