@@ -159,9 +159,13 @@ func (p *puller) proposeRuns(state consumer.Ahead, divisible int) {
 			short = r
 		}
 		messages -= count
+		// The run may turn out shorter, or empty, if its messages exceed max_bytes. So they count towards min_ack_pending only once they
+		// are delivered, which pumps again.
+		unacked := p.backlog.unacked
 		for range count {
 			p.backlog.deliver(c.withoutAcks())
 		}
+		p.backlog.unacked = unacked
 	}
 }
 

@@ -148,3 +148,15 @@ func TestDismissedRequestGetsNoMessage(t *testing.T) {
 	w.commit()
 	expect(t, w.took(), "a 409")
 }
+
+func TestMinAckPendingCountsOnlyRunsThatWereDelivered(t *testing.T) {
+	for _, c := range []struct{ maxBytes, want string }{{"1", "a 409"}, {"1000", "a, a 409, b"}} {
+		w := grouped(jsapi.PriorityOverflow)
+		w.pull("a", `{"batch":1,"group":"g","max_bytes":`+c.maxBytes+`}`)
+		w.pull("b", `{"batch":1,"group":"g","min_ack_pending":1}`)
+		w.publish(fakeMessage{subject: "s"})
+		w.publish(fakeMessage{subject: "s"})
+		w.commit()
+		expect(t, w.took(), c.want)
+	}
+}
