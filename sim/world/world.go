@@ -319,13 +319,13 @@ func (w *World) handle(e *sched.Event) {
 			return
 		}
 		m.handle(e)
-	case network.Opened, network.Broken, network.Deliver:
+	case network.Opened, network.Broken, network.Deliver, network.Suspect:
 		if m.Paused {
 			m.held = append(m.held, *e)
 			return
 		}
 		w.mesh.Handle(e)
-	case network.Connect, network.Suspect, network.Transmit:
+	case network.Connect, network.Transmit:
 		w.mesh.Handle(e)
 	case evLine:
 		w.lines.Handle(e)

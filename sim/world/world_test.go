@@ -112,6 +112,26 @@ func TestPausedNodeGetsEverythingAfterwards(t *testing.T) {
 	}
 }
 
+func TestPausedNodeDoesNotRunWhenItsRoutesTimeOut(t *testing.T) {
+	p := plan.Healthy(1, 3)
+	p.Faults = []plan.Fault{
+		{AtMillis: 2_000, DurMillis: 20_000, Kind: plan.FaultPause, Nodes: 1},
+		{AtMillis: 2_000, DurMillis: 30_000, Kind: plan.FaultPartition, Nodes: 1},
+	}
+	w := New(p, &trace.Trace{})
+	w.Start(&notingClients{})
+	m := w.machines[0]
+
+	w.RunUntil(21_000_000_000, never)
+	if m.routeLostAt != 0 {
+		t.Fatalf("a paused node has learned of a lost route at %d", m.routeLostAt)
+	}
+	w.RunUntil(23_000_000_000, never)
+	if m.routeLostAt != 22_000_000_000 {
+		t.Fatalf("the node has learned of the lost route at %d, and not when it resumed", m.routeLostAt)
+	}
+}
+
 func TestSuspendOfAMachineStopsOnlyItsMonotonicClock(t *testing.T) {
 	p := plan.Healthy(1, 3)
 	p.Faults = []plan.Fault{{AtMillis: 100, DurMillis: 500, Kind: plan.FaultPause, On: plan.WholeMachine}}

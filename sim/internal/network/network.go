@@ -20,8 +20,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The kinds of events of a mesh. Deliver, Opened and Broken concern the process in Event.Node: the owner may hold them
-// back while it is paused. The others concern the network alone.
+// The kinds of events of a mesh. Deliver, Opened, Broken and Suspect concern the process in Event.Node: the owner may hold
+// them back while it is paused. The others concern the network alone.
 const (
 	// KindFirst is the lowest kind; lower ones belong to the owner of the queue.
 	KindFirst uint8 = 64 + iota
