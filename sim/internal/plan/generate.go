@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"weir/disk/memfs"
@@ -78,6 +79,9 @@ func AddOperator(p *Plan, options Options) {
 	g := &generator{Plan: p, options: options}
 	g.addUpgrade(options.Profile)
 	g.addOperations()
+	if p.Nodes == 2 {
+		boundReplicas(reflect.ValueOf(p), 0, 2) // the workloads of a cluster ask for three
+	}
 }
 
 // generator fills in a plan. Its methods named draw... and add... decide by the seed whether the plan gets something; those named make...

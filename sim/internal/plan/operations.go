@@ -101,25 +101,25 @@ func (p *Plan) MakeRollout() {
 	p.Solos = nil // their accounts have no space for more replicas
 	p.Async = nil // it cannot be replicated
 	p.Graph = nil // its clients scale streams down
-	replicateAll(reflect.ValueOf(p))
+	boundReplicas(reflect.ValueOf(p), 3, 3)
 	p.Ops = slices.DeleteFunc(p.Ops, func(op Op) bool { return op.Kind == OpScale || op.Kind == OpPeerRemove || op.Kind == OpScratch })
 }
 
-// replicateAll gives three replicas to the streams of every workload in a plan.
-func replicateAll(v reflect.Value) {
+// boundReplicas brings the number of replicas of the streams of every workload in a plan into a range.
+func boundReplicas(v reflect.Value, least, most int64) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		replicateAll(v.Elem())
+		boundReplicas(v.Elem(), least, most)
 	case reflect.Slice:
 		for i := range v.Len() {
-			replicateAll(v.Index(i))
+			boundReplicas(v.Index(i), least, most)
 		}
 	case reflect.Struct:
 		if replicas := v.FieldByName("Replicas"); replicas.CanInt() {
-			replicas.SetInt(3)
+			replicas.SetInt(min(max(replicas.Int(), least), most))
 		}
 		for i := range v.NumField() {
-			replicateAll(v.Field(i))
+			boundReplicas(v.Field(i), least, most)
 		}
 	default:
 	}
