@@ -97,7 +97,7 @@ func (s *SingleClient) createConsumer(r *keyed.Rand) {
 		// A new leader settles the credit of the former one, which the model cannot foresee. Any limit on deliveries rules credit out.
 		c.config["max_deliver"] = 1000
 	}
-	s.putConsumer(c, func(config *jsapi.ConsumerConfig) {
+	s.putConsumer(c, func(config *jsapi.ConsumerConfig, _ *singleClientAnswer) {
 		c.model = s.model.AddConsumer(c.name, config)
 		s.consumers = append(s.consumers, c)
 	})
@@ -117,8 +117,12 @@ func (s *SingleClient) updateConsumer(c *modelConsumer, r *keyed.Rand) {
 	if c.config["ack_policy"] != "none" {
 		c.config["max_ack_pending"] = r.Between(2, 12)
 	}
-	s.putConsumer(c, func(config *jsapi.ConsumerConfig) {
+	s.putConsumer(c, func(config *jsapi.ConsumerConfig, a *singleClientAnswer) {
 		if slices.Contains(s.consumers, c) {
+			// The messages that a new leader has queued are due, so they end at once if the new filters do not select them.
+			if int(a.AckPending) < len(c.model.Pending) && s.mayRepeat(c) {
+				c.model.Repeat(0, len(c.model.Pending))
+			}
 			c.model.UpdateConfig(config)
 			return
 		}
@@ -129,7 +133,7 @@ func (s *SingleClient) updateConsumer(c *modelConsumer, r *keyed.Rand) {
 }
 
 // putConsumer asks for the consumer's configuration, and compares what the consumer says then.
-func (s *SingleClient) putConsumer(c *modelConsumer, apply func(*jsapi.ConsumerConfig)) {
+func (s *SingleClient) putConsumer(c *modelConsumer, apply func(*jsapi.ConsumerConfig, *singleClientAnswer)) {
 	body := map[string]any{"stream_name": s.spec.Name, "config": c.config}
 	s.api("CONSUMER.DURABLE.CREATE."+s.spec.Name+"."+c.name, body, func(a *singleClientAnswer) {
 		config := new(jsapi.ConsumerConfig)
@@ -140,7 +144,7 @@ func (s *SingleClient) putConsumer(c *modelConsumer, apply func(*jsapi.ConsumerC
 		case differing(c.config, a.Config) != "":
 			s.wrong("solo-consumer", "step %d: %v was answered with %s", s.step, c.config, a.Config)
 		default:
-			apply(config)
+			apply(config, a)
 			s.compare(c, a)
 		}
 		s.proceed()
@@ -225,7 +229,12 @@ func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *sc
 // beginsAtAckFloor reports whether a fetch shows that a new leader repeats the pending messages of a consumer with the ack policy "all".
 // The client cannot tell a failover from a step-down, which repeats nothing, so the model follows the first delivery and predicts the rest.
 func (s *SingleClient) beginsAtAckFloor(c *modelConsumer, got []handoff) bool {
-	if c.config["ack_policy"] != "all" || len(got) == 0 || len(c.model.Pending) == 0 || got[0].Seq != c.model.Pending[0].Seq {
+	return len(got) > 0 && len(c.model.Pending) > 0 && got[0].Seq == c.model.Pending[0].Seq && s.mayRepeat(c)
+}
+
+// mayRepeat reports whether a consumer has the ack policy "all", and may have got a new leader since its last fetch.
+func (s *SingleClient) mayRepeat(c *modelConsumer) bool {
+	if c.config["ack_policy"] != "all" {
 		return false
 	}
 	if s.spec.Account != "" {
