@@ -158,3 +158,39 @@ func TestNoInputReachesAnAssertion(t *testing.T) {
 		})
 	})
 }
+
+// reentrant is a server whose client publishes from within a status, as it does if a stream captures its reply subject.
+type reentrant struct {
+	erratic
+}
+
+func (e *reentrant) Alive(ident.Server) bool                       { return true }
+func (e *reentrant) Down(ident.Group) bool                         { return e.leader == 0 }
+func (e *reentrant) Captures(ident.Group, *Message) bool           { return true }
+func (e *reentrant) HasInterest(*Message) bool                     { return true }
+func (e *reentrant) Connected(ident.Conn) bool                     { return true }
+func (e *reentrant) Pass(ident.Server, ident.Group, *Message) bool { return true }
+
+func (e *reentrant) Keeps(ident.Server, ident.Group) (logPosition, bool) {
+	return logPosition{term: e.term}, true
+}
+
+func (e *reentrant) SendStatus(*Message, []byte) {
+	e.leader = 2
+	e.relay.Send(e.now, group, &Message{Subject: []byte("S")})
+}
+
+func TestPublishFromWithinTheDeletionOfItsStreamGetsConfirmed(t *testing.T) {
+	e := &reentrant{erratic{now: 1, term: 1}}
+	e.relay = newRelay(e)
+	pull := Message{Request: true, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.W"), Reply: []byte("S"), Payload: []byte(shortHeartbeats)}
+	e.relay.Send(e.now, group, &pull)
+
+	e.relay.Forget(group)
+	if l := e.relay.queues[group]; l == nil || l.sent.commands.empty() {
+		t.Fatal("the relay keeps no publish")
+	}
+	if !e.relay.kept.unsettled[group] {
+		t.Error("no tick will have the publish confirmed")
+	}
+}

@@ -144,8 +144,10 @@ func (r *Relay) Forget(group ident.Group) {
 		return
 	}
 
+	// These go before the first answer, which can re-enter Send and so make new entries for the group.
 	delete(r.queues, group)
 	delete(r.busy, group)
+	delete(r.kept.unsettled, group)
 	r.forgetSuspended(group)
 	r.forgetOutstanding(group, l)
 	for _, f := range l.formers {
