@@ -44,7 +44,8 @@ type Directory struct {
 
 // Open reads the log and the catalog. The key is empty for a directory without encryption.
 func Open(dir datadir.Dir, key string) (*Directory, error) {
-	dir.Files = tolerant{dir.Files}
+	files := &tolerant{FS: dir.Files}
+	dir.Files = files
 	view, err := dir.Decrypted(key)
 	if err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func Open(dir datadir.Dir, key string) (*Directory, error) {
 		d.old = new(storage.OldEntries)
 		d.Notes = append(d.Notes, fmt.Sprintf("entries of old releases are replayed by newer rules: %v", err))
 	}
-	if err := d.readLog(); err != nil {
+	if err := d.readLog(files); err != nil {
 		return nil, fmt.Errorf("read the log: %w", err)
 	}
 	if err := d.readCatalog(); err != nil {
@@ -64,8 +65,14 @@ func Open(dir datadir.Dir, key string) (*Directory, error) {
 	return d, nil
 }
 
-func (d *Directory) readLog() error {
+func (d *Directory) readLog(files *tolerant) error {
+	// Zeros at the end of the log would pass for a torn write, so the scan that decides which logs are complete must see the read errors.
+	files.strictSegments = true
 	found, err := wal.Scan(d.fs, "wal", nil)
+	files.strictSegments = false
+	if errors.Is(err, vfs.ErrIO) {
+		found, err = wal.Recovered{Incomplete: true}, nil
+	}
 	if errors.Is(err, vfs.ErrNotExist) {
 		d.Notes = append(d.Notes, "there is no log")
 		return nil

@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"testing"
 
@@ -18,6 +19,7 @@ import (
 	"weir/cmd/internal/datadir"
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
+	"weir/disk/wal"
 	"weir/model/archive"
 	"weir/model/command"
 	"weir/spec/gate"
@@ -71,9 +73,32 @@ func (r *recording) disk(lost ...string) *memfs.FS {
 	return fs
 }
 
+// lastAppend returns the newest segment of the log, and the offset at which its last append begins.
+func (r *recording) lastAppend() (name string, offset int64) {
+	scan := func(fs *memfs.FS) wal.SegmentInfo {
+		dir := datadir.Dir{Files: fs}
+		segments := must(wal.Scan(must(dir.Decrypted(r.Key)), "wal", nil)).Segments
+		return segments[len(segments)-1]
+	}
+	whole := scan(r.disk())
+	name = fmt.Sprintf("wal/%016x.seg", whole.ID)
+	size := len(r.Disks[0][name].Data)
+
+	scanPrefix := func(kept int) wal.SegmentInfo {
+		fs := r.disk("wal/mark")
+		f := must(fs.Open(name))
+		must(f.WriteAt(make([]byte, size-kept), int64(kept)))
+		check(f.Close())
+		return scan(fs)
+	}
+	needed := sort.Search(size, func(kept int) bool { return scanPrefix(kept).Appends == whole.Appends })
+	return name, scanPrefix(needed - 1).End
+}
+
 type result struct {
 	*Stream
 	messages map[uint64]archive.Message
+	logEnd   uint64
 }
 
 // salvageAll returns the streams of a directory by group.
@@ -81,7 +106,7 @@ func salvageAll(fs *memfs.FS, key string) map[uint64]result {
 	d := must(Open(datadir.Dir{Files: fs}, key))
 	all := map[uint64]result{}
 	for _, f := range must(d.Streams()) {
-		r := result{must(d.Salvage(f)), map[uint64]archive.Message{}}
+		r := result{must(d.Salvage(f)), map[uint64]archive.Message{}, d.ends[f.Group]}
 		check(r.Messages(func(m *archive.Message) error {
 			r.messages[m.Seq] = *m
 			return nil
@@ -166,19 +191,33 @@ func TestRandomDamageInventsNothingAndHidesNoLoss(t *testing.T) {
 		files := slices.DeleteFunc(slices.Sorted(maps.Keys(r.Disks[0])), func(name string) bool {
 			return !strings.Contains(name, "/") || len(r.Disks[0][name].Data) == 0
 		})
+		segment, lastAppend := r.lastAppend()
+		killed := strings.Contains(name, "killed")
 
 		t.Run(path.Base(name), rapid.MakeCheck(func(t *rapid.T) {
 			lost := rapid.SliceOfN(rapid.SampledFrom(files), 0, 2).Draw(t, "lost")
 			fs := r.disk(lost...)
+			marked, torn := !killed && !slices.Contains(lost, "wal/mark"), false
 			for _, name := range rapid.SliceOfN(rapid.SampledFrom(rapid.Permutation(files).Draw(t, "order")), 1, 8).Draw(t, "damaged") {
 				at := rapid.Int64Range(0, 999).Draw(t, "per mille") * 617 % 1000 * int64(len(r.Disks[0][name].Data)) / 1000
 				if !slices.Contains(lost, name) && at < fs.Size(name) {
-					check(fs.Damage(name, memfs.Rot(rapid.IntRange(0, int(memfs.RotUnreadable)).Draw(t, "kind")), at))
+					kind := memfs.Rot(rapid.IntRange(0, int(memfs.RotUnreadable)).Draw(t, "kind"))
+					check(fs.Damage(name, kind, at))
+					marked = marked && name != "wal/mark"
+					if kind != memfs.RotBit {
+						at |= sectorBytes - 1 // the last byte that is damaged
+					}
+					torn = torn || name == segment && at >= lastAppend && kind != memfs.RotUnreadable
 				}
 			}
 
 			before := fs.Digest()
 			for group, got := range salvageAll(fs, r.Key) {
+				// Only the mark can prove that the last append was synced. Without that proof, wrong bytes there are just what a power
+				// failure leaves of a write that nobody was told about, so nothing can show that the stream had a later state.
+				if torn && !marked && got.logEnd < intact[group].logEnd {
+					got.Exact = false
+				}
 				if want, ok := intact[group]; ok {
 					judge(t, want, got, published)
 				}
@@ -210,6 +249,19 @@ func judge(t *rapid.T, want, got result, published map[string]bool) {
 		if !got.Saved.Contains(seq) && !covers(got.Gaps, seq) && !mayBeNewest {
 			t.Fatalf("%s: message %d is lost, and not in the gaps %v", name, seq, got.Gaps)
 		}
+	}
+}
+
+func TestAnUnreadableEndOfTheLogIsNotTakenForATornWrite(t *testing.T) {
+	r := load(releases + "format1-servers1-killed-0.json.gz")
+	segment, lastAppend := r.lastAppend()
+	fs := r.disk()
+	check(fs.Damage(segment, memfs.RotUnreadable, lastAppend))
+
+	// The sector had the publish of message 60 and the removal of message 38.
+	const group = 0x12
+	if got := salvageAll(fs, r.Key)[group]; got.Complete() {
+		t.Errorf("stream %s is called complete with the messages %v", got.Config.Name, rangesOf(&got.Saved))
 	}
 }
 

@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"errors"
+	"path"
 	"regexp"
 
 	"weir/disk/vfs"
@@ -14,7 +15,11 @@ var formatText = regexp.MustCompile(`^weir data [1-9]\d*(, encrypted)?\n$`)
 
 // tolerant is a data directory whose unreadable sectors read as zeros, which checksums then reject, and which has no format file if that is
 // damaged.
-type tolerant struct{ vfs.FS }
+type tolerant struct {
+	vfs.FS
+	// strictSegments leaves the read errors of the log's segments as they are.
+	strictSegments bool
+}
 
 func (t tolerant) Open(name string) (vfs.File, error) {
 	if name == "format" {
@@ -26,6 +31,9 @@ func (t tolerant) Open(name string) (vfs.File, error) {
 	f, err := t.FS.Open(name)
 	if err != nil {
 		return nil, err
+	}
+	if t.strictSegments && path.Ext(name) == ".seg" {
+		return f, nil
 	}
 	return tolerantFile{f}, nil
 }
