@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -233,4 +234,86 @@ func TestMillionPendingMessagesAreQueuedInSlices(t *testing.T) {
 		}
 	}
 	w.expectSent(t, "1/2 2/2 3/2 4/2")
+}
+
+func TestNewLeaderPassesOverARemovedMessage(t *testing.T) {
+	w := pendingWorld(pushAll())
+	w.remove(2)
+	w.failOver()
+	w.expectSent(t, "1/2 3/2 4/2 5/1")
+}
+
+// filteredStream is a fakeStream whose Matches heeds filters without wildcards.
+type filteredStream struct{ *fakeStream }
+
+func (s filteredStream) Matches(filters []string, seq uint64) bool {
+	return len(filters) == 0 || slices.Contains(filters, s.messages[seq-1].subject)
+}
+
+func TestNewLeaderRepeatsNothingThatTheFilterNowExcludes(t *testing.T) {
+	w := newWorld()
+	w.rules = rules.Latest
+	config := pushAll()
+	config.Name, config.AckWait = "C", time.Hour
+	params := consumer.Params{ID: 1, Name: "C", Config: &config, Options: consumer.Options{Stream: "S"}}
+	w.states = append(w.states, consumer.New(params, filteredStream{&w.stream}, w.now))
+	w.dispatcher.StreamLost(w.now, testGroup)
+	w.dispatcher.StreamLed(w.now, testGroup)
+	for _, subject := range []string{"a", "b", "a"} {
+		w.publish(fakeMessage{subject: subject})
+	}
+	w.listen("in", 1)
+	w.expectSent(t, "1/1 2/1 3/1")
+
+	narrowed := config
+	narrowed.FilterSubject = "a"
+	w.updateConsumer(1, &narrowed)
+	w.failOver()
+	w.expectSent(t, "1/2 3/2 4/1")
+	if !w.states[0].AwaitsAck(2, 1) {
+		t.Error("the excluded message no longer waits for its ack")
+	}
+}
+
+func TestExpediteRepeatsNothingUnderOlderRules(t *testing.T) {
+	for version, want := range map[rules.Version]int{rules.Base: 0, rules.Latest: 4} {
+		w := pendingWorld(pushAll())
+		w.rules = version
+		w.states[0].Expedite(w.batch(), 1)
+		if queued := w.states[0].NumQueued(); queued != want {
+			t.Errorf("version %v: %d messages are queued, want %d", version, queued, want)
+		}
+	}
+}
+
+// The state of a consumer is gone before the dispatcher gets the effect of its deletion.
+func TestNewLeaderRepeatsNothingForAConsumerThatIsBeingDeleted(t *testing.T) {
+	w := pendingWorld(pushAll())
+	w.deleteConsumer(w.batch(), w.states[0])
+	w.dispatcher.RepeatPending(testGroup)
+	if phase := w.dispatcher.find(testGroup, 1).repetition.phase; phase != repeatDone {
+		t.Errorf("the repetition is in phase %v", phase)
+	}
+	w.handOn()
+	w.expectSent(t, "")
+}
+
+func TestPacedConsumerLeavesNothingInDoubtOnceItIsDeleted(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		config := pushAll()
+		config.MaxAckPending = 4
+		w := pendingWorld(config)
+		w.failOver()
+		w.decideAll()
+		if phase := w.dispatcher.find(testGroup, 1).repetition.phase; phase != repeatPacing {
+			t.Fatalf("the repetition is in phase %v, want pacing", phase)
+		}
+
+		if deleted {
+			w.deleteConsumer(w.batch(), w.states[0])
+		}
+		if inFull := w.dispatcher.Resign(w.now, testGroup, nil); inFull != deleted {
+			t.Errorf("deleted %t: Resign returns %t", deleted, inFull)
+		}
+	}
 }

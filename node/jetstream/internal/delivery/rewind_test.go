@@ -183,3 +183,16 @@ func TestRemovalBeforeAResetDoesNotShiftLaterSequences(t *testing.T) {
 		t.Errorf("sent%s\nwant the consumer sequence 1 last", w.history())
 	}
 }
+
+func TestSecondHandoverDoesNotRepeatARewindInFlight(t *testing.T) {
+	w := coldWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.cold = false
+	if first, second := w.rewind(), w.rewind(); first != 1 || second != 0 {
+		t.Fatalf("the handovers propose %d and %d rewinds, want 1 and 0", first, second)
+	}
+	w.dispatcher.StreamLost(w.now, testGroup)
+	w.applyEntry()
+
+	w.dispatcher.StreamLed(w.now, testGroup)
+	w.expectSent(t, "1/1 2/1 3/1 4/1")
+}
