@@ -187,3 +187,26 @@ func TestHeldFilesStopNoAppend(t *testing.T) {
 		})
 	}
 }
+
+// Only a held file is a reason to try the next one. After an I/O error, the next removal could succeed and hide that error.
+func TestFailedRemovalOfASegmentStopsTheLog(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	l, _, err := Open(fs, "wal", Options{SegmentBytes: 2 * pageBytes})
+	must(t, err)
+	const last = 30
+	for index := uint64(1); index <= last; index++ {
+		must(t, l.Append([]Write{{Group: 1, Entries: []Entry{{Term: 1, Index: index, Data: make([]byte, 5000)}}}}))
+	}
+	must(t, l.Append([]Write{{Group: 1, Compact: last, Entries: []Entry{{Term: 1, Index: last + 1}}}}))
+
+	fs.Inject(memfs.Fault{On: memfs.OpRemove, Err: vfs.ErrIO, Times: 1})
+	for more := true; more && err == nil; {
+		more, err = l.PrepareNext(pageBytes)
+	}
+	if !errors.Is(err, vfs.ErrIO) || !strings.Contains(err.Error(), "remove segment") || len(l.spare.released) < 2 {
+		t.Fatalf("got %v with %d released files, want the failed removal of one of several", err, len(l.spare.released))
+	}
+	if err := l.Append([]Write{{Group: 1, Entries: []Entry{{Term: 1, Index: last + 2}}}}); !errors.Is(err, vfs.ErrIO) {
+		t.Errorf("the next append returns %v, want the I/O error", err)
+	}
+}
