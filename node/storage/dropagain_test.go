@@ -58,3 +58,20 @@ func TestFailureToSetAGroupAsidePromisesNoFurtherAttempt(t *testing.T) {
 		t.Fatalf("got %v, want an error that does not count as passing", err)
 	}
 }
+
+func TestRepeatedDropSucceedsIfTheQuarantinedFilesAreGone(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s, _ := open(t, fs)
+	save(t, s, 3, 1)
+	fs.Inject(memfs.Fault{On: memfs.OpRemove, Err: vfs.ErrExhausted})
+	if err := do(t, s, event.Op{Kind: event.Drop, Group: 3, Reap: true}); !vfs.Retriable(err) {
+		t.Fatalf("got %v, want a passing error", err)
+	}
+
+	fs.Heal()
+	must(t, fs.Rename("data/"+quarantineDir+"/3", "data/elsewhere")) // as an operator may do
+	must(t, do(t, s, event.Op{Kind: event.Drop, Group: 3, Again: true}))
+	if len(s.shard(3).undropped) > 0 {
+		t.Error("the removal is kept for another attempt")
+	}
+}
