@@ -21,7 +21,9 @@ func (s *State) NextToRepeat(from uint64) (seq uint64, found bool) {
 
 // ReaderAt returns the consumer sequence up to which no delivery is left in the buffer of the reader, under the ack policy "all". Unlike
 // the ack floor, it tells the ack of a message from that of its repeat. Replicas may differ in it.
-func (s *State) ReaderAt() uint64 { return min(cmp.Or(s.readerAt, s.floor.Consumer), s.delivered.Consumer) }
+func (s *State) ReaderAt() uint64 {
+	return min(cmp.Or(s.readerAt, s.floor.Consumer), s.delivered.Consumer)
+}
 
 // repeat queues the first RepeatMax pending messages from a sequence on, as far as they need that, ahead of all other redeliveries.
 func (s *State) repeat(b *Batch, from uint64) {
