@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,6 +24,14 @@ import (
 
 // newHost starts a server with JetStream on a real disk, after changes of its options.
 func newHost(t testing.TB, dir string, changes ...func(*Options)) *Host {
+	t.Helper()
+	h := openHost(t, dir, changes...)
+	go func() { _ = h.Run() }() // it ends with Shutdown
+	return h
+}
+
+// openHost is newHost without the call of Run.
+func openHost(t testing.TB, dir string, changes ...func(*Options)) *Host {
 	t.Helper()
 	disk, err := osfs.New(dir)
 	if err != nil {
@@ -49,7 +58,6 @@ func newHost(t testing.TB, dir string, changes ...func(*Options)) *Host {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go func() { _ = h.Run() }() // it ends with Shutdown
 	return h
 }
 
@@ -151,6 +159,35 @@ func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
 	h.sysmon.stop()
 	close(h.quit)
 	if err := errors.Join(h.closeListeners(), h.node.Storage().Close()); err != nil {
+		t.Error(err)
+	}
+}
+
+// countedListener counts the calls of Close.
+type countedListener struct {
+	net.Listener
+	closes atomic.Int32
+}
+
+func (l *countedListener) Close() error {
+	l.closes.Add(1)
+	return l.Listener.Close()
+}
+
+// Only the first Close of a listener waits for a running Accept. If Run made that call, a client could get in after LameDuck has returned.
+func TestLameDuckAloneClosesTheListeners(t *testing.T) {
+	h := openHost(t, t.TempDir(), func(o *Options) { o.MQTT = &MQTT{Listen: "127.0.0.1:0"} })
+	mqtt := &countedListener{Listener: h.mqtt}
+	h.mqtt = mqtt
+	var running sync.WaitGroup
+	running.Go(func() { _ = h.Run() }) // it reports the closed ports
+
+	h.LameDuck()
+	running.Wait()
+	if closes := mqtt.closes.Load(); closes != 1 {
+		t.Errorf("the MQTT port was closed %d times, want once", closes)
+	}
+	if err := h.Shutdown(); err != nil {
 		t.Error(err)
 	}
 }

@@ -69,7 +69,8 @@ func (h *Host) runAll() error {
 		}
 	}
 	err := h.acceptLoop(h.listener, auth.Standard)
-	if err != nil {
+	// LameDuck closes the other listeners itself. Only the first Close waits for a running Accept, so that call must not be made here.
+	if err != nil && !h.Closing() {
 		err = errors.Join(err, h.closeListeners())
 	}
 	for range others {
