@@ -34,7 +34,8 @@ func (c *activeConsumer) needsPacing(state *consumer.State) bool {
 	return windowed && (state.NumQueued() > 0 || c.deliveriesHeld(state) > state.NumAckPending())
 }
 
-// deliveriesHeld returns how many deliveries a reader that keeps up may still have before it.
+// deliveriesHeld returns how many deliveries a reader that keeps up may still have before it. After an ack or a NAK, it first
+// updates the reader's position.
 func (c *activeConsumer) deliveriesHeld(state *consumer.State) int {
 	reader := &c.repetition.reader
 	if state.ReaderAt() != reader.answered {

@@ -161,11 +161,9 @@ func (p *puller) proposeRuns(state consumer.Ahead, divisible int) {
 		messages -= count
 		// The run may turn out shorter, or empty, if its messages exceed max_bytes. So they count towards min_ack_pending only once they
 		// are delivered, which pumps again.
-		unacked := p.backlog.unacked
 		for range count {
-			p.backlog.deliver(c.withoutAcks())
+			p.backlog.take()
 		}
-		p.backlog.unacked = unacked
 	}
 }
 
@@ -268,14 +266,21 @@ func (p *puller) nextInGroup() *request {
 
 // deliver advances the backlog by one delivery.
 func (b *backlog) deliver(withoutAcks bool) {
-	if b.queued > 0 {
-		b.queued--
-	} else if b.pending > 0 {
-		b.pending--
-		if !withoutAcks {
-			b.unacked++
-		}
+	if isNew := b.take(); isNew && !withoutAcks {
+		b.unacked++
 	}
+}
+
+// take removes the next message from those that wait, and reports whether it has never been delivered.
+func (b *backlog) take() (isNew bool) {
+	switch {
+	case b.queued > 0:
+		b.queued--
+	case b.pending > 0:
+		b.pending--
+		return true
+	}
+	return false
 }
 
 // pinClient pins the client of a request.
