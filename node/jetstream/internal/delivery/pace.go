@@ -19,12 +19,22 @@ type readerPosition struct {
 	past uint64
 }
 
-// locateReader returns the reader's position now. It is at most one window behind, however many deliveries have timed out, so that no
-// message is held back for longer than an ack wait.
-func (c *activeConsumer) locateReader(state *consumer.State) readerPosition {
-	answered, delivered := state.ReaderAt(), state.Delivered().Consumer
-	held := min(delivered-answered, uint64(max(c.config.MaxAckPending, 0)))
-	return readerPosition{answered: answered, since: c.now, past: delivered - held}
+// Deliveries that have timed out can be many windows, so the reader is taken to be at most this many windows behind. No message is then held
+// back for longer than an ack wait.
+const (
+	windowsBehindAtFailure = 1
+	// The second window is for the places that time has freed during a slow message. If an ack erased those, they would add up.
+	windowsBehindAtAck = 2
+)
+
+// locateReader updates the reader's position. It never moves back, so a reader holds nothing after a reset of the consumer.
+func (c *activeConsumer) locateReader(state *consumer.State, windowsBehindMax uint64) {
+	r := &c.repetition.reader
+	delivered := state.Delivered().Consumer
+	heldMax := min(windowsBehindMax*uint64(max(c.config.MaxAckPending, 0)), delivered)
+	r.answered = state.ReaderAt()
+	r.since = c.now
+	r.past = max(r.past, r.answered, delivered-heldMax)
 }
 
 // needsPacing reports whether the reader of a push consumer may hold, or is yet to get, more deliveries than max_ack_pending counts.
@@ -39,7 +49,7 @@ func (c *activeConsumer) needsPacing(state *consumer.State) bool {
 func (c *activeConsumer) deliveriesHeld(state *consumer.State) int {
 	reader := &c.repetition.reader
 	if state.ReaderAt() != reader.answered {
-		*reader = c.locateReader(state)
+		c.locateReader(state, windowsBehindAtAck)
 	}
 
 	nanosEach := max(c.ackWait/int64(c.config.MaxAckPending), 1)

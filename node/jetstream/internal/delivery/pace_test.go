@@ -133,6 +133,65 @@ func TestRepeatsDoNotPileUpAtASlowReader(t *testing.T) {
 	}
 }
 
+// During a slow message, places become free with time. The deliveries that fill them must still count after the next ack.
+func TestRepeatsDoNotPileUpAtAnUnevenReader(t *testing.T) {
+	// Every tenth message is slow. The times are in tenths of the time that a message may take on average.
+	for _, c := range []struct{ window, quick, slow int }{
+		{window: 50, quick: 2, slow: 60},
+		{window: 200, quick: 4, slow: 45},
+		{window: 200, quick: 7, slow: 20},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			failsAt, messages := c.window*3/2, 8*c.window
+			r := newSlowReader(c.window, messages)
+			r.pace = paceAckWait / time.Duration(10*c.window)
+			for step := 1; r.handled[uint64(messages)] == 0; step++ {
+				if step > 2*messages {
+					t.Fatal("the reader does not get to the last message")
+				}
+				tenths := c.quick
+				if step%10 == 0 {
+					tenths = c.slow
+				}
+				for range tenths - 1 {
+					r.receive()
+					r.w.tick(int64(r.pace))
+				}
+				r.work()
+				if step == failsAt {
+					r.receive()
+					r.w.failOver()
+				}
+			}
+
+			if freedDuringOne := (c.slow + 9) / 10; r.longest > c.window+1+freedDuringOne {
+				t.Errorf("the reader has held %d messages", r.longest)
+			}
+			for seq := failsAt + c.window + 1; seq <= messages; seq++ {
+				if n := r.handled[uint64(seq)]; n != 1 {
+					t.Fatalf("message %d has come %d times", seq, n)
+				}
+			}
+		})
+	}
+}
+
+// The reader hangs while the repeats time out again and again, and then acknowledges none of them.
+func TestTimeoutsOfRepeatsHoldNothingBackForLong(t *testing.T) {
+	const window = 10
+	r := newSlowReader(window, 2*window)
+	r.skipsRepeats = true
+	r.receive()
+	r.w.failOver()
+	for range 100 {
+		r.receive()
+		r.w.tick(int64(paceAckWait / 10))
+	}
+
+	r.pace = time.Millisecond
+	r.workUntil(t, 2*window)
+}
+
 func TestRepeatsDelayNoReaderThatHasRoom(t *testing.T) {
 	r := newSlowReader(10, 4)
 	r.receive()
