@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
@@ -190,6 +191,83 @@ func TestTimeoutsOfRepeatsHoldNothingBackForLong(t *testing.T) {
 
 	r.pace = time.Millisecond
 	r.workUntil(t, 2*window)
+}
+
+// The reader acknowledges nothing after a failure. The consumer is updated, and a new reader begins with an empty buffer.
+func TestUpdateDuringARepetitionHoldsNothingBackForLong(t *testing.T) {
+	for _, c := range []struct {
+		window, newWindow int
+		hangs, newAckWait time.Duration
+	}{
+		{window: 1000, newWindow: 1000, newAckWait: paceAckWait},
+		{window: 1000, newWindow: 100, newAckWait: paceAckWait},
+		{window: 1000, newWindow: 10, newAckWait: paceAckWait},
+		{window: 10, newWindow: 10, hangs: 10 * time.Minute, newAckWait: paceAckWait},
+		{window: 10, newWindow: 10, hangs: 10 * time.Minute, newAckWait: 5 * time.Minute},
+	} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			r := newSlowReader(c.window, 2*c.window)
+			r.receive()
+			r.w.failOver()
+			for range c.hangs / time.Second {
+				r.receive()
+				r.w.tick(int64(time.Second))
+			}
+			r.receive()
+			r.w.listen("in", 0)
+			r.buffer = nil
+
+			config := pushAll()
+			config.Name, config.AckWait, config.MaxAckPending = "C", c.newAckWait, c.newWindow
+			r.w.updateConsumer(1, &config)
+			r.w.listen("in", 1)
+
+			var waited time.Duration
+			for r.receive(); len(r.buffer) == 0 && waited < 3*time.Hour; r.receive() {
+				r.w.tick(int64(time.Second))
+				waited += time.Second
+			}
+			if most := c.newAckWait + time.Second; waited > most {
+				t.Errorf("the reader has waited for %v, want at most %v", waited, most)
+			}
+		})
+	}
+}
+
+// The reader hangs for longer than an ack wait, and its client drops what exceeds two windows. The next ack would cover a dropped message.
+func TestReaderThatHangsAtAFailoverLosesNothing(t *testing.T) {
+	const window, messages = 40, 240
+	r := newSlowReader(window, messages)
+	r.pace = 250 * time.Millisecond
+	receive := func() {
+		r.receive()
+		r.buffer = r.buffer[:min(len(r.buffer), 2*window)]
+	}
+
+	r.workUntil(t, window*3/2)
+	receive()
+	r.w.failOver()
+	for range 45 {
+		receive()
+		r.w.tick(int64(time.Second))
+	}
+	for receive(); r.handled[messages] == 0 && r.idle <= paceAckWait; receive() {
+		r.work()
+	}
+	if len(r.handled) != messages {
+		t.Errorf("the reader has missed %d messages", messages-len(r.handled))
+	}
+}
+
+func TestRepeatsComeWithTheLargestWindow(t *testing.T) {
+	r := newSlowReader(math.MaxInt, 1)
+	r.receive()
+	r.w.listen("in", 0)
+	r.w.failOver()
+	r.receive()
+	r.w.tick(int64(time.Second))
+	r.w.listen("in", 1)
+	r.w.expectSent(t, "1/2 2/1")
 }
 
 func TestRepeatsDelayNoReaderThatHasRoom(t *testing.T) {
