@@ -53,7 +53,7 @@
 #   race         the concurrent packages, node/embedded and cmd under the race detector
 #   plants       every planted bug from a new seed, the tests that use planted bugs, and the lessons
 #   exhaust      the exhaustive searches of replication
-#   fuzz         every fuzz target for FUZZTIME, by default ten seconds
+#   fuzz         every fuzz target for FUZZTIME, by default ten seconds, with the same Go as the part toolchain
 #   properties   the random tests with a new seed, except in the packages that the part "tests" runs with that seed
 #   simulation   new seeds for DURATION; it lists the functions that no seed entered, which suggest the next scenario
 
