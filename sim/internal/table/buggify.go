@@ -36,7 +36,7 @@ var BuggifySites = []string{
 	"unload-state",      // under a memory limit, even a small state is dropped before a snapshot is loaded
 	"narrow-window",     // the window for forwarded publishes holds only a few
 	"keep-few-copies",   // a forwarded publish waits until the earlier ones are answered
-	"drain-leader",      // a server begins a failover although the leader stays
+	"drain-leader",      // a server begins a failover although the leader stays, unless it has pull requests there
 	"full-route",        // a message waits as if the route to its leader took no more
 	"sweep-requests",    // the copies of requests are searched for abandoned ones
 	"forget-results",    // the replicas drop the results of forwarded publishes

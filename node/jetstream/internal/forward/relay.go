@@ -248,7 +248,8 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	isNext := !r.Busy(group) || l.letsPass(now, m)
 	delivered := isNext && r.deliver(group, l, m)
 	if delivered {
-		if r.buggify.Now("drain-leader", 5) {
+		// A failover withdraws the pull requests, and so can lose deliveries that take no ack. Only a real failure may cost those.
+		if r.buggify.Now("drain-leader", 5) && !l.sent.requests.hasPulls() {
 			r.drain(group, l)
 		}
 		return
