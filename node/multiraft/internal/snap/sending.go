@@ -24,6 +24,8 @@ type sending struct {
 	// pinning says that a Pin is under way, saving that a checkpoint has to be made first.
 	pinning, saving bool
 	until           int64
+	// erased says that a message of the group has been erased meanwhile.
+	erased bool
 	// asked are the requested pieces not yet sent. The next one is read no earlier than freeAt.
 	asked  []read
 	freeAt int64
@@ -62,6 +64,15 @@ func (t *Transfers) Offer(group ident.Group, to ident.Server, member uint64) {
 
 // Busy notes that clients publish.
 func (t *Transfers) Busy() { t.busyUntil = t.step.Mono + busyNanos }
+
+// Erased notes that a message of a group is overwritten in its block.
+func (t *Transfers) Erased(group ident.Group) {
+	for _, s := range t.sendings {
+		if s.group == group {
+			s.erased = true
+		}
+	}
+}
 
 // Saved notes that a checkpoint of a group has become durable.
 func (t *Transfers) Saved(group ident.Group) {
@@ -254,7 +265,10 @@ func (t *Transfers) ended(s *sending, p *peers.Peer, f *peerwire.Frame) {
 	t.endSending(s, f.OK)
 	switch name := t.env.Name(s.group); {
 	case string(f.Reason) == string(textDamaged):
-		t.step.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
+		// An erasure between two pieces leaves the receiver with half of a message, which looks like damage. The verification tells.
+		if !s.erased {
+			t.step.Log(event.Warn, fmt.Sprintf("Server %q finds the snapshot of %s damaged; verifying the local copy", p.Hello.Name, name))
+		}
 		t.env.Refused(s.group, Damaged)
 	case string(f.Reason) == string(textUnusable) && t.env.Leads(s.group):
 		t.step.Log(event.Error, fmt.Sprintf("Server %q can not restore the state of %s from here", p.Hello.Name, name))

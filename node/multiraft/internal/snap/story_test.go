@@ -34,6 +34,7 @@ import (
 //	last SERVER                         a failure after the switch stops the replica there
 //	disk SERVER on|off
 //	busy SERVER                         clients publish
+//	erase SERVER                        a message is overwritten in its block there
 //	down|up SERVER
 //	reconnect SERVER SERVER             their session is replaced at once, and the frames on it are lost
 //	forget SERVER                       the replica on the server ends
@@ -123,6 +124,8 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.last = true
 	case "disk":
 		s.halted = word(d, 1) == "off"
+	case "erase":
+		s.transfers.Erased(group)
 	case "busy":
 		s.transfers.Busy()
 	case "down", "up":
