@@ -191,6 +191,9 @@ func TestTimeoutsOfRepeatsHoldNothingBackForLong(t *testing.T) {
 
 	r.pace = time.Millisecond
 	r.workUntil(t, 2*window)
+	if most := (windowsBehindMax - 1) * paceAckWait; r.idle > most {
+		t.Errorf("the reader has waited for %v, want at most %v", r.idle, most)
+	}
 }
 
 // The reader acknowledges nothing after a failure. The consumer is updated, and a new reader begins with an empty buffer.
