@@ -6,6 +6,7 @@ import (
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenarios/disks"
+	"weir/sim/internal/scenarios/features"
 )
 
 // Direction makes the directed plans of a plant that needs more to coincide than its scenario often draws. They begin as plan.Healthy with
@@ -20,26 +21,27 @@ type Direction struct {
 
 // Directions are indexed by the name of the plant.
 var Directions = map[string]Direction{
-	"balance-to-slow-disk":      {3, "disks", disks.OnlySlow},
-	"catch-up-keeps-removed":    {3, "disks", disks.AwayFromBucket},
-	"catch-up-matches-files":    {3, "disks", disks.AwayFromBucket},
-	"catch-up-mixes-histories":  {3, "disks", disks.AwayFromMirror},
-	"counts-forgotten-entries":  {3, "blackout", returnWithLongerLog},
-	"draft-error-stops-log":     {1, "", failDrafts},
-	"drafts-after-failed-sync":  {1, "", failDrafts},
-	"healthy-right-after-stall": {3, "disks", disks.OnlyLogHangs},
-	"lineage-ignores-end":       {1, "graph", onlyRestore},
-	"move-acks-early":           {3, "moves", loseMovedMessages},
-	"mqtt-will-twice":           {3, "mqtt", restartTogether},
-	"read-before-term":          {1, "", readAtRestarts},
-	"readers-start-stale":       {3, "readers", strandLeaderOfReaders},
-	"restored-origin-doubles":   {1, "graph", onlyRestore},
-	"skips-fsync":               {1, "", cutPowerAfterPublishes},
-	"snapshot-keeps-feed":       {3, "graph", missDeletionOfCopy},
-	"sourcing-skips-gap":        {3, "sourcing", loseExternalDeliveries},
-	"start-trusts-cache":        {1, "", cutPowerAfterFailedSync},
-	"stopz-counts-on-hung-disk": {3, "disks", disks.OnlyStoreHangs},
-	"sweep-by-cached-views":     {1, "random-config", sweepInSteps},
+	"balance-to-slow-disk":       {3, "disks", disks.OnlySlow},
+	"catch-up-keeps-removed":     {3, "disks", disks.AwayFromBucket},
+	"catch-up-matches-files":     {3, "disks", disks.AwayFromBucket},
+	"catch-up-mixes-histories":   {3, "disks", disks.AwayFromMirror},
+	"counts-forgotten-entries":   {3, "blackout", returnWithLongerLog},
+	"draft-error-stops-log":      {1, "", failDrafts},
+	"drafts-after-failed-sync":   {1, "", failDrafts},
+	"healthy-right-after-stall":  {3, "disks", disks.OnlyLogHangs},
+	"lineage-ignores-end":        {1, "graph", onlyRestore},
+	"mirror-keeps-expiry-cursor": {1, "bursts", features.OnlyMirror},
+	"move-acks-early":            {3, "moves", loseMovedMessages},
+	"mqtt-will-twice":            {3, "mqtt", restartTogether},
+	"read-before-term":           {1, "", readAtRestarts},
+	"readers-start-stale":        {3, "readers", strandLeaderOfReaders},
+	"restored-origin-doubles":    {1, "graph", onlyRestore},
+	"skips-fsync":                {1, "", cutPowerAfterPublishes},
+	"snapshot-keeps-feed":        {3, "graph", missDeletionOfCopy},
+	"sourcing-skips-gap":         {3, "sourcing", loseExternalDeliveries},
+	"start-trusts-cache":         {1, "", cutPowerAfterFailedSync},
+	"stopz-counts-on-hung-disk":  {3, "disks", disks.OnlyStoreHangs},
+	"sweep-by-cached-views":      {1, "random-config", sweepInSteps},
 }
 
 // settledMillis is when a healthy cluster has formed, and its first streams have leaders.

@@ -105,6 +105,9 @@ func startBursts(e *scenario.Env) scenario.Running {
 	if e.Values["workers"] != 0 {
 		b.kind = burstWorkers
 	}
+	if e.Values["mirror"] != 0 {
+		b.kind = burstMirror
+	}
 	b.drawStream(r)
 	b.drawFields(r)
 	if b.kind == burstWorkers {

@@ -2,6 +2,7 @@ package features
 
 import (
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
 )
 
@@ -9,6 +10,9 @@ import (
 // numbers again. The origin has no limits and gets only publishes. All other requests go to the mirror or source.
 
 const burstOrigin = "BURSTS_ORIGIN"
+
+// OnlyMirror makes the stream of the bursts a mirror.
+func OnlyMirror(p *plan.Plan, _ *keyed.Rand) { p.Scenario(BurstsRow.Name).Values["mirror"] = 1 }
 
 // copies reports whether the stream is a mirror or source.
 func (b *bursts) copies() bool { return b.kind == burstMirror || b.kind == burstSource }
