@@ -37,7 +37,8 @@ func (gs *Groups) auditGroup(g *Group) {
 		return
 	}
 
-	// A replica that is fenced because it differs from a fetched state keeps its own machine. The stream has the one that fits the new files.
+	// A replica that stops during the installation of a snapshot, or is fenced because it differs from that snapshot, keeps its own machine.
+	// The stream has the one that fits the new files.
 	applies := g.Replica != nil && g.Replica.Broken() == nil
 	assert.True(!applies || g.Replica.Machine() == g.Stream, "a stream has the state machine of its replica", id)
 	assert.True(!gs.status.catalog.detached() || !g.serving, "no stream is served while the catalog is detached", id)

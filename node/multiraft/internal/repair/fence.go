@@ -10,8 +10,8 @@ import (
 )
 
 // A replica with a corrupt log, checkpoint or state may have forgotten votes or acknowledgements. It is fenced: it stops for good, and a
-// replica with a new Raft id on the same server fetches everything again. Its files are kept until then. The only replica of a stream stays
-// stopped, with its data.
+// replica with a new Raft id on the same server fetches everything again. Its files are kept until then, unless a snapshot has already
+// replaced them. The only replica of a stream stays stopped, with its data.
 
 // Fence stops the local replica of a stream, logs the reason and requests a replacement.
 func (r *Repairer) Fence(group ident.Group, why error) {
