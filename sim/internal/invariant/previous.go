@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the simulator's previous release can read. That is 993e9700, the last release whose newest version is
+// This file describes what the simulator's previous release can read. That is b4506e75, the last release whose newest version is
 // rules.Previous. The file uses that release's numbers and none of today's constants, so that a new kind or layout counts as too new without
 // anybody saying so. Only a new field in an old kind needs a case here.
 //
@@ -29,7 +29,7 @@ var (
 )
 
 const (
-	previousVersion       = 14
+	previousVersion       = 15
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
@@ -41,7 +41,7 @@ const (
 	consumerSection, previousConsumerFlags = 6, 5
 	consumerBeginFlag                      = 1 << 7
 
-	// A stream has at most one section of this kind.
+	// A stream has at most two sections of this kind, with the numbers 0 and 1.
 	uploadsSection = 11
 
 	// A head in one of these layouts continues with the version of the rules.
@@ -57,7 +57,7 @@ func previousOpens(format string) bool {
 		"weir data 8\n", "weir data 8, encrypted\n", "weir data 9\n", "weir data 9, encrypted\n",
 		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
 		"weir data 12\n", "weir data 12, encrypted\n", "weir data 13\n", "weir data 13, encrypted\n",
-		"weir data 14\n", "weir data 14, encrypted\n",
+		"weir data 14\n", "weir data 14, encrypted\n", "weir data 15\n", "weir data 15, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -114,8 +114,8 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 			layoutMax = previousCatalogLayout
 		case !slices.Contains(previousSections, kind):
 			return fmt.Sprintf("a section of kind %d", kind)
-		case kind == uploadsSection && s.ID != uploadsSection<<56:
-			return fmt.Sprintf("section %#x, where it knows only one of that kind", s.ID)
+		case kind == uploadsSection && s.ID > uploadsSection<<56|1:
+			return fmt.Sprintf("section %#x, where it knows only two of that kind", s.ID)
 		}
 		if s.Data[0] > layoutMax {
 			return fmt.Sprintf("section %#x in layout %d", s.ID, s.Data[0])
