@@ -24,8 +24,7 @@ var (
 // verbsOfHelp follow "weir help" in sentences about the command itself.
 var verbsOfHelp = []string{"lists", "prints"}
 
-// brokenPointers returns a sentence for each pointer of a text that leads nowhere. A former topic counts as broken, because its reader
-// would have to choose among the heirs of the page.
+// brokenPointers returns a sentence for each pointer of a text that leads nowhere.
 func brokenPointers(text string, pages []Page) (broken []string, checked int) {
 	text = strings.ReplaceAll(text, `\"`, `"`)
 	text = continuation.ReplaceAllStringFunc(text, func(joint string) string {

@@ -4,8 +4,7 @@
 // Each of the three interfaces has a real implementation (node/host, transport/tcp, disk/osfs) and a simulated one in sim. A node emits
 // outputs in the order in which they arose and reads the clock once per batch of inputs. It is not safe for concurrent use.
 //
-// Other programs should start a server with package embedded. Assembling one from this package and its neighbours is deprecated: the names
-// that release 0.4.0 exported keep working, and later ones are private.
+// Other programs start a server with package embedded.
 package node
 
 import (

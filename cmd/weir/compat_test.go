@@ -15,7 +15,7 @@ import (
 	"weir/spec/compat"
 )
 
-// commandList has every command and flag that a release has offered.
+// commandList has the commands and flags that releases have offered.
 const commandList = "../../spec/compat/testdata/commands.txt"
 
 // commandLine returns the facts about the commands and flags of root, and about the flags of the server.
@@ -34,10 +34,6 @@ func commandLine(root *cobra.Command) compat.Facts {
 
 func describeCommand(facts compat.Facts, path string, c *cobra.Command) {
 	facts[path] = "command"
-	// Releases have recorded these two as pages with commands below them. TestEveryReleasedTopicLeadsToItsPage checks their pages.
-	if c.IsAdditionalHelpTopicCommand() || path == "weir backup" || path == "weir mqtt" {
-		facts[path] = "help topic"
-	}
 	describeFlag := func(f *pflag.Flag) {
 		facts[path+" --"+f.Name] = f.Value.Type()
 		if f.Shorthand != "" {
@@ -47,8 +43,8 @@ func describeCommand(facts compat.Facts, path string, c *cobra.Command) {
 	c.LocalFlags().VisitAll(describeFlag)
 	c.InheritedFlags().VisitAll(describeFlag)
 	for _, sub := range c.Commands() {
-		// Hidden commands are those that weir starts itself, unless they are hidden for being deprecated.
-		if sub.Hidden && sub.Deprecated == "" {
+		// Hidden commands are those that weir starts itself. The pages of the manual are for people, and may be renamed.
+		if sub.Hidden || sub.IsAdditionalHelpTopicCommand() {
 			continue
 		}
 		for _, name := range append([]string{sub.Name()}, sub.Aliases...) {
@@ -57,7 +53,7 @@ func describeCommand(facts compat.Facts, path string, c *cobra.Command) {
 	}
 }
 
-func TestCommandsAndFlagsAreCompatibleWithEveryRelease(t *testing.T) {
+func TestCommandsAndFlagsAreCompatibleWithTheLastRelease(t *testing.T) {
 	current := commandLine(rootCommand())
 	text, err := os.ReadFile(commandList)
 	if err != nil || len(text) == 0 {
@@ -66,6 +62,9 @@ func TestCommandsAndFlagsAreCompatibleWithEveryRelease(t *testing.T) {
 	recorded := compat.Parse(string(text))
 	for _, broken := range compat.Breaks(recorded, current) {
 		t.Error(broken)
+	}
+	if t.Failed() {
+		t.Log(compat.Remedy)
 	}
 
 	if os.Getenv("RECORD_RELEASE") == "" || t.Failed() {

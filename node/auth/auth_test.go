@@ -210,8 +210,8 @@ func TestInvalidEntriesAreRefused(t *testing.T) {
 
 func TestReplyMayBeSpentAsOftenAndAsLongAsGranted(t *testing.T) {
 	r := NewReplies(Responses{Max: 2, ExpiresNanos: 100})
-	r.Grant([]byte("x"), 0)
-	r.Grant([]byte("y"), 0)
+	r.Add([]byte("x"), 0)
+	r.Add([]byte("y"), 0)
 	for i, want := range []bool{true, true, false, false} {
 		if got := r.Spend([]byte("x"), 10); got != want {
 			t.Errorf("spending %d: %v", i+1, got)
@@ -220,7 +220,7 @@ func TestReplyMayBeSpentAsOftenAndAsLongAsGranted(t *testing.T) {
 	if r.Spend([]byte("y"), 101) || r.Spend([]byte("z"), 0) {
 		t.Error("spent without a grant")
 	}
-	r.Grant([]byte("x"), 200)
+	r.Add([]byte("x"), 200)
 	if !r.Spend([]byte("x"), 300) {
 		t.Error("a second grant begins anew")
 	}
@@ -230,8 +230,8 @@ func TestGrantsAreBounded(t *testing.T) {
 	r := NewReplies(Responses{Max: -1, ExpiresNanos: -1})
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range 3 * RepliesMax {
-		r.Grant(fmt.Appendf(nil, "r%d", i), int64(i))
-		r.Grant(fmt.Appendf(nil, "again%d", random.IntN(10)), int64(i))
+		r.Add(fmt.Appendf(nil, "r%d", i), int64(i))
+		r.Add(fmt.Appendf(nil, "again%d", random.IntN(10)), int64(i))
 		if r.Len() > RepliesMax || len(r.order) > 2*RepliesMax+2 {
 			t.Fatalf("%d grants, order of %d", r.Len(), len(r.order))
 		}
@@ -244,7 +244,7 @@ func TestGrantsAreBounded(t *testing.T) {
 func TestExpiredGrantsLeaveByThemselves(t *testing.T) {
 	r := NewReplies(Responses{Max: 1, ExpiresNanos: 10})
 	for i := range int64(1000) {
-		r.Grant(fmt.Appendf(nil, "r%d", i), i)
+		r.Add(fmt.Appendf(nil, "r%d", i), i)
 		if r.Len() > 12 {
 			t.Fatalf("%d grants", r.Len())
 		}

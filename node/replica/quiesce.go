@@ -21,9 +21,7 @@ var wakeContext = make([]byte, 8)
 // Quiesced reports whether the replica is quiesced.
 func (r *Replica) Quiesced() bool { return r.quiesced }
 
-// CanQuiesce reports whether the replica leads an idle group in which every member has every entry.
-func (r *Replica) CanQuiesce() bool { return r.canQuiesce(nil) }
-
+// canQuiesce reports whether the replica leads an idle group in which every member that is not absent has every entry.
 func (r *Replica) canQuiesce(absent []ident.Server) bool {
 	// Only ticks end a transfer that has failed, and it can outlast the one that Raft knows.
 	transferring := r.Transferring() || r.node.transferring()

@@ -8,12 +8,12 @@ func TestLeaderStaysAwakeDuringATransferThatOnlyRaftKnows(t *testing.T) {
 	w.elect(1, 2)
 	w.work(1, 2, 3)
 	r := w.host(1).replica
-	if !r.CanQuiesce() {
+	if !r.canQuiesce(nil) {
 		t.Fatal("the idle leader cannot quiesce")
 	}
 
 	r.node.TransferLeader(2)
-	if r.CanQuiesce() {
+	if r.canQuiesce(nil) {
 		t.Error("the leader would quiesce, and never end the transfer")
 	}
 }

@@ -14,9 +14,6 @@ var subsystems = []string{
 	"internal", "event", "auth",
 }
 
-// forwarding are the directories of node that hold only aliases for programs written against earlier releases.
-var forwarding = []string{"batch", "callout", "exports", "slicer", "view"}
-
 // behindBridge are the subsystems that see of the broker only the packages in bridge.
 var (
 	behindBridge = []string{"jetstream", "multiraft", "replica"}
@@ -28,7 +25,7 @@ func checkSubsystems(r *report, m *module, s *source) {
 	dir, inNode := strings.CutPrefix(s.dir, "node/")
 	own := top(dir)
 	rank := slices.Index(subsystems, own)
-	if inNode && rank < 0 && !slices.Contains(forwarding, own) {
+	if inNode && rank < 0 {
 		r.add(s, s.file.Package, "subsystem", "node/"+own+" is not a subsystem; move it into the one that owns it")
 		return
 	}
@@ -37,8 +34,6 @@ func checkSubsystems(r *report, m *module, s *source) {
 		target, ok := strings.CutPrefix(path, m.path+"/node/")
 		other := top(target)
 		switch {
-		case ok && slices.Contains(forwarding, other):
-			r.add(s, spec.Pos(), "subsystem", "node/"+other+" is deprecated; import the package that it forwards to")
 		case !ok || !inNode:
 		case slices.Index(subsystems, other) < rank:
 			r.add(s, spec.Pos(), "subsystem", own+" imports "+other+", which is above it; declare an interface for what it needs")
@@ -61,8 +56,6 @@ func TestSubsystemsImportDownwardsAndThroughTheBridge(t *testing.T) {
 		{"node/replica/raftwire", "multiraft", 1},
 		{"node/broker", "replica", 1},
 		{"node/attic", "event", 1},
-		{"node/view", "monitor/collector", 0},
-		{"cmd/weir", "view", 1},
 		{"cmd/weir", "host", 0},
 	} {
 		s := parse(t, fmt.Sprintf("package x\nimport _ %q\n", "weir/node/"+c.imports))

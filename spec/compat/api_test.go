@@ -8,21 +8,18 @@ import (
 	"testing"
 )
 
-// apiList has every name that a release has offered.
+// apiList has the names that releases have offered.
 const apiList = "testdata/api.txt"
 
 // offered are the packages of which everything exported is offered. So are the types that their declarations mention, with their
 // fields, methods and constants. CONTRIBUTING.md has the same list.
-//
-// Releases up to 0.4.0 also offered the parts of a server, such as node/host and node/engine. apiList keeps those names working, and no
-// later release adds to them.
 var offered = []string{
 	"linearizability/check", "linearizability/history", "linearizability/models", "linearizability/seqlin", "linearizability/witness",
 	"node/embedded",
 	"sim", "sim/plan", "sim/weirtest", "sim/weirtest/faultgen",
 }
 
-func TestOfferedPackagesAreCompatibleWithEveryRelease(t *testing.T) {
+func TestOfferedPackagesAreCompatibleWithTheLastRelease(t *testing.T) {
 	m := load(t, "../..")
 	text, err := os.ReadFile(apiList)
 	if err != nil || len(text) == 0 {
@@ -34,10 +31,10 @@ func TestOfferedPackagesAreCompatibleWithEveryRelease(t *testing.T) {
 		t.Error(broken)
 	}
 	if t.Failed() {
-		t.Log("programs rely on these: keep the old name or signature beside the new one, and mark it Deprecated")
+		t.Log(Remedy)
 	}
 
-	// One parameter of an inner type would offer that type for good, with all its fields and methods.
+	// One parameter of an inner type would offer that type too, with all its fields and methods.
 	t.Run("no part of the server is offered through a type", func(t *testing.T) {
 		for _, name := range slices.Sorted(maps.Keys(m.record(offered))) {
 			dir, _, _ := strings.Cut(name, ".")

@@ -1,8 +1,8 @@
 // Package compat compares what Weir offers to other programs with what earlier releases offered.
 //
-// Two lists in testdata hold the [Facts] that any release has offered: api.txt for the Go packages, which the tests of this package check,
-// and commands.txt for the command line, which those of cmd/weir check. Each release adds its facts to the lists with [Record]. No fact is
-// ever removed.
+// Two lists in testdata hold the [Facts] that releases have offered: api.txt for the Go packages, which the tests of this package check,
+// and commands.txt for the command line, which those of cmd/weir check. Each release adds its facts to the lists with [Record]. A change
+// that breaks a fact on purpose deletes the fact's line, and gives the upgrade step in the changelog.
 package compat
 
 import (
@@ -12,6 +12,10 @@ import (
 	"slices"
 	"strings"
 )
+
+// Remedy tells the author of a change what to do about the results of [Breaks].
+const Remedy = "programs of users rely on these; if users gain by the break, give the upgrade step under \"Action required\" in CHANGELOG.md " +
+	"and delete these lines from the list in spec/compat/testdata, and otherwise undo the change"
 
 // Facts maps each thing that a program can name, such as a function or a flag, to what the program may assume about it.
 // In a description, the types of this module stand in ‹brackets›, by the name under which they are defined.

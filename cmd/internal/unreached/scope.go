@@ -21,7 +21,7 @@ var countedTrees = slices.Concat(coreTrees, []string{
 
 // The following code is left out, because it only checks or words a message, or because no running server executes it.
 var (
-	sparedFile     = regexp.MustCompile(`_test\.go|test/|testdata|32bit|audit\.go|enum_string|salvage|natsmqtt|deprecated|describe|advisories|monitoring`)
+	sparedFile     = regexp.MustCompile(`_test\.go|test/|testdata|32bit|audit\.go|enum_string|salvage|natsmqtt|describe|advisories|monitoring`)
 	sparedFunction = regexp.MustCompile(`^([Aa]udit|[Dd]escribe|Warning|warn|log[A-Z]|Error$|Stats$|String$|check$)`)
 	bookkeeping    = regexp.MustCompile(`^(assert\.|fmt\.|panic\(|([\w.]+\.)?Log\()`)
 )

@@ -44,7 +44,7 @@ func TestNewPermissionsChangeTheLimitOnResponses(t *testing.T) {
 		p.setPermissions(permissions, nil)
 
 		reply := []byte("_INBOX.a")
-		p.replies.Grant(reply, 0)
+		p.replies.Add(reply, 0)
 		responses := 0
 		for p.mayPublish(reply) {
 			responses++
