@@ -15,7 +15,7 @@ import (
 	"weir/cmd/internal/connect"
 	"weir/cmd/internal/importer"
 	"weir/cmd/internal/terminal"
-	"weir/node/auth/keyfile"
+	"weir/disk/textfile"
 )
 
 // importAccount has the flags of weir import that can differ between accounts.
@@ -79,7 +79,7 @@ func (o *importFlags) accounts() (all []*importAccount, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("--accounts: %w", err)
 	}
-	for i, line := range strings.Split(string(keyfile.Decode(text)), "\n") {
+	for i, line := range strings.Split(string(textfile.Decode(text)), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

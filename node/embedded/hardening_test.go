@@ -61,7 +61,7 @@ func (a *authority) sign(name string, template *x509.Certificate) (*x509.Certifi
 		signer = key
 	}
 	if name == "marked" {
-		mark = string(byteOrderMark)
+		mark = "\uFEFF"
 	}
 	template.Subject = pkix.Name{CommonName: name}
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)

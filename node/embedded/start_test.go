@@ -56,7 +56,7 @@ func TestRemoteWaitsForItsCredentialsAndAccount(t *testing.T) {
 	leaf.await("Error trying to connect as leafnode", 1)
 	user := a.user(a.key, nil)
 	credentials := must(jwt.FormatUserConfig(user.JWT, must(user.signer.Seed())))
-	writeFile(t, filepath.Join(leaf.dir, "late.creds"), string(byteOrderMark)+string(credentials))
+	writeFile(t, filepath.Join(leaf.dir, "late.creds"), "\uFEFF"+string(credentials))
 	hub.await("Leafnode connection created", 1)
 }
 
@@ -204,7 +204,7 @@ func TestKeyWithoutACertificateIsIgnoredWhereAServerIsDialed(t *testing.T) {
 }
 
 func TestFilesMayBeginWithAByteOrderMark(t *testing.T) {
-	s, r, mark := newTestServer(t, true), newRealm(), string(byteOrderMark)
+	s, r, mark := newTestServer(t, true), newRealm(), "\uFEFF"
 	writeFile(t, filepath.Join(s.dir, "operator.jwt"), mark+r.operator.signs(r.claims))
 	writeFile(t, filepath.Join(s.dir, "part.conf"), mark+"# a comment\nmax_payload: 77\ntls { "+newAuthority(t).issue("marked").options+" }")
 	file := s.write(r.config(memoryResolver) + "operator: \"@DIR@/operator.jwt\"\ninclude part.conf")
@@ -214,6 +214,16 @@ func TestFilesMayBeginWithAByteOrderMark(t *testing.T) {
 	writeFile(t, file, mark+"port: 1\nprot: 2")
 	if _, err := load(&Options{ConfigFile: file}, nil); err == nil || !strings.HasPrefix(err.Error(), file+`:2:1: unknown field "prot"`) {
 		t.Error(err)
+	}
+}
+
+func TestConfigurationMayBeInUTF16(t *testing.T) {
+	s := newTestServer(t, true)
+	for name, text := range map[string]string{"a.conf": "include b.conf\r\n", "b.conf": "include c.conf\r\n", "c.conf": "max_payload: 77\r\n"} {
+		writeFile(t, filepath.Join(s.dir, name), "\xff\xfe"+strings.Join(strings.Split(text, ""), "\x00")+"\x00")
+	}
+	if loaded, err := load(&Options{ConfigFile: filepath.Join(s.dir, "a.conf")}, nil); err != nil || loaded.MaxPayloadBytes != 77 {
+		t.Errorf("the included option is not read: %v", err)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/cmd/internal/terminal"
+	"weir/disk/textfile"
 	"weir/node/auth/keyfile"
 )
 
@@ -66,5 +67,5 @@ func readKey(file string) (nkeys.KeyPair, error) {
 // readText reads a text file, which may have a byte order mark.
 func readText(file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
-	return keyfile.Decode(text), err
+	return textfile.Decode(text), err
 }

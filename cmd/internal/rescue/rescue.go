@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
 	"weir/model/jsapi"
@@ -174,7 +175,7 @@ func (r *Rescue) rescueStreams(ctx context.Context, agreed *assessment) error {
 
 // rescueEach asks for the rescue of each stream, notes the outcomes in refusals, and returns how many were refused.
 func (r *Rescue) rescueEach(ctx context.Context, streams []jsapi.ImpairedStream, refusals map[streamKey]error) (refused int) {
-	r.say("Rescuing %s...", count(len(streams), "stream"))
+	r.say("Rescuing %s...", english.Plural(len(streams), "stream", ""))
 	var mutex sync.Mutex
 	rescued, reported := 0, time.Now()
 
@@ -220,7 +221,7 @@ func (r *Rescue) finish(now *assessment, refusals map[streamKey]error) error {
 		}
 		return "no majority without " + serverNames(now.missingOf(s))
 	})
-	return fmt.Errorf("%s could not be rescued; see `weir help lost-majority`, and run this again", count(len(left), "stream"))
+	return fmt.Errorf("%s could not be rescued; see `weir help lost-majority`, and run this again", english.Plural(len(left), "stream", ""))
 }
 
 // pause waits between two attempts. If ctx ends, the next request fails.

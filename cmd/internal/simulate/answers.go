@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/sim/question"
 )
 
@@ -54,9 +56,10 @@ func (a *answers) add(seed uint64, answer *question.Answer) {
 func (a *answers) print(w io.Writer, q *question.Question, total *summary) {
 	var streams []string
 	for _, s := range q.Streams {
-		streams = append(streams, s.Name+" with "+counted(s.Replicas, "replica"))
+		streams = append(streams, s.Name+" with "+english.Plural(s.Replicas, "replica", ""))
 	}
-	fmt.Fprintf(w, "%s of %v on %s, %s:\n", counted(a.runs, "run"), q.Duration, counted(q.Servers, "server"), strings.Join(streams, ", "))
+	fmt.Fprintf(w, "%s of %v on %s, %s:\n",
+		english.Plural(a.runs, "run", ""), q.Duration, english.Plural(q.Servers, "server", ""), strings.Join(streams, ", "))
 	if len(a.seeds) > 0 {
 		a.printFigures(w, q)
 	}
@@ -193,7 +196,7 @@ func (a *answers) printNotes(w io.Writer) {
 		case i < notesShown:
 			fmt.Fprintf(w, "Note: in %d of %d runs (first with seed %d), %s.\n", len(seeds), a.runs, seeds[0], note)
 		case i == notesShown:
-			fmt.Fprintf(w, "(%s left out; --seed shows all of one run)\n", counted(len(a.notes)-i, "rarer note"))
+			fmt.Fprintf(w, "(%s left out; --seed shows all of one run)\n", english.Plural(len(a.notes)-i, "rarer note", ""))
 		}
 	}
 }
@@ -206,7 +209,8 @@ func printSearched(w io.Writer, total *summary) {
 		parts = append(parts, fmt.Sprintf("%d linearizable by Porcupine, %d not linearizable, %d undecided", h.Linearizable, h.Violated, h.Undecided))
 	}
 	if reasons := slices.Sorted(maps.Keys(h.NotSearched)); len(reasons) > 0 {
-		parts = append(parts, fmt.Sprintf("%s not searched by Porcupine (%s)", counted(sumOf(h.NotSearched), "request"), strings.Join(reasons, ", ")))
+		parts = append(parts, fmt.Sprintf("%s not searched by Porcupine (%s)",
+			english.Plural(sumOf(h.NotSearched), "request", ""), strings.Join(reasons, ", ")))
 	}
 	fmt.Fprintf(w, "Histories: %s\n", cmp.Or(strings.Join(parts, "; "), "none"))
 }

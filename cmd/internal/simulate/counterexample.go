@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/sim"
 	"weir/sim/explorer"
 	"weir/sim/explorer/recording"
@@ -45,7 +47,7 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 	}
 	faults, ops := shrink.Size(small)
 	fmt.Fprintf(stdout, "seed %d shrunk in %s to %s and %s: weir sim --replay %s.json\n",
-		out.seed, counted(runs, "run"), counted(ops, "operation"), counted(faults, "fault"), base)
+		out.seed, english.Plural(runs, "run", ""), english.Plural(ops, "operation", ""), english.Plural(faults, "fault", ""), base)
 	fmt.Fprintf(stdout, "to see this run in a browser, open %s.html\n", base)
 }
 
@@ -76,14 +78,14 @@ func save(dir, name string, recorded *recording.Recording, result *sim.Result) (
 
 // printCounterexample prints the timeline of a failed run, which ends with its first violation.
 func printCounterexample(w io.Writer, r *recording.Recording) {
-	fmt.Fprintf(w, "\nCounterexample with %s:\n", counted(r.Servers, "server"))
+	fmt.Fprintf(w, "\nCounterexample with %s:\n", english.Plural(r.Servers, "server", ""))
 	if scenarios := plan.ScenariosOf(r.Plan); len(scenarios) > 0 {
 		fmt.Fprintf(w, "  (the steps of these scenarios are not listed: %s)\n", strings.Join(scenarios, ", "))
 	}
 
 	moments := r.Timeline()
 	if omitted := len(moments) - momentsMax; omitted > 0 {
-		fmt.Fprintf(w, "  (after %s)\n", counted(omitted, "earlier step"))
+		fmt.Fprintf(w, "  (after %s)\n", english.Plural(omitted, "earlier step", ""))
 		moments = moments[omitted:]
 	}
 	for _, m := range moments {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/linearizability/historyfile"
 	"weir/sim"
 	"weir/sim/explorer"
@@ -108,7 +110,7 @@ func saveHistories(name string, result *sim.Result, stdout io.Writer) error {
 	for _, s := range result.Seen.Recorded {
 		if n := sumOf(s.LeftOut); n > 0 && answerOf(result) != nil {
 			reasons := strings.Join(slices.Sorted(maps.Keys(s.LeftOut)), ", ")
-			fmt.Fprintf(stdout, "weir sim: --save leaves out %s to %s (%s)\n", counted(n, "request"), path.Base(s.Name), reasons)
+			fmt.Fprintf(stdout, "weir sim: --save leaves out %s to %s (%s)\n", english.Plural(n, "request", ""), path.Base(s.Name), reasons)
 		}
 	}
 	return errors.Join(historyfile.Write(file, histories), file.Close())

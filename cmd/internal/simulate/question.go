@@ -9,6 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
+	"weir/disk/textfile"
 	"weir/sim"
 	"weir/sim/question"
 	"weir/sim/verdict"
@@ -39,13 +42,14 @@ func (o *Options) loadQuestion(stdout io.Writer) bool {
 	return err == nil
 }
 
+// readUpTo returns at most that many bytes of the decoded text of a file.
 func readUpTo(name string, bytes int64) ([]byte, error) {
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	return io.ReadAll(io.LimitReader(file, bytes))
+	return io.ReadAll(io.LimitReader(textfile.NewReader(file), bytes))
 }
 
 // shellWord quotes a file name for a command that the user can paste.
@@ -106,7 +110,7 @@ func printTimeline(w io.Writer, answer *question.Answer, findings []verdict.Find
 		fmt.Fprintf(w, "  %8.3fs  %-*s  %s\n", m.At.Seconds(), width, m.Who, m.What)
 	}
 	if omitted := all - len(moments); omitted > 0 {
-		fmt.Fprintf(w, "  (%s left out; --html shows the whole run)\n", counted(omitted, "line"))
+		fmt.Fprintf(w, "  (%s left out; --html shows the whole run)\n", english.Plural(omitted, "line", ""))
 	}
 	for _, f := range findings {
 		fmt.Fprintf(w, "  %9s  %-*s  %s: %s\n", "", width, "VIOLATION", f.Class, f.Detail)

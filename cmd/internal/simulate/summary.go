@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/linearizability/history"
 	"weir/sim"
 	"weir/sim/plan"
@@ -153,9 +155,10 @@ func percent(part, whole int) int { return 100 * part / max(whole, 1) }
 // printVerdict says whether the runs have passed, and which of the main checks had something to examine.
 func (s *summary) printVerdict(w io.Writer) {
 	if s.failed == 0 {
-		fmt.Fprintf(w, "No violation was found in %s with %s.\n", counted(s.runs, "run"), counted(sumOf(s.faults), "fault"))
+		fmt.Fprintf(w, "No violation was found in %s with %s.\n",
+			english.Plural(s.runs, "run", ""), english.Plural(sumOf(s.faults), "fault", ""))
 	} else {
-		fmt.Fprintf(w, "Violations were found in %d of %s.\n", s.failed, counted(s.runs, "run"))
+		fmt.Fprintf(w, "Violations were found in %d of %s.\n", s.failed, english.Plural(s.runs, "run", ""))
 	}
 
 	var checked []string
@@ -186,7 +189,7 @@ func (s *summary) print(w io.Writer, o *Options, servers int) {
 	}
 
 	fmt.Fprintf(w, "Simulated %s for %s of virtual time, with %s.\n",
-		counted(servers, "server"), s.virtual.Round(time.Second), counted(s.operations, "client operation"))
+		english.Plural(servers, "server", ""), s.virtual.Round(time.Second), english.Plural(s.operations, "client operation", ""))
 	s.printVerdict(w)
 	// The sentence does not depend on the counts, because only the anomalies with a name are counted.
 	fmt.Fprintln(w, "The checks tolerate some results, such as a request that fails while its server is down;")
@@ -206,7 +209,7 @@ func (s *summary) printDetails(w io.Writer) {
 	injected := sumOf(s.faults)
 
 	s.printVerdict(w)
-	fmt.Fprintf(w, "Simulated %s of virtual time in %s:\n", s.virtual.Round(time.Second), counted(s.runs, "run"))
+	fmt.Fprintf(w, "Simulated %s of virtual time in %s:\n", s.virtual.Round(time.Second), english.Plural(s.runs, "run", ""))
 	if s.triggered == 0 {
 		row("injected faults", "%d", injected)
 	} else {
@@ -261,14 +264,6 @@ func countLines(counts map[string]int) (lines []string) {
 		}
 	}
 	return lines
-}
-
-// counted returns a number with its noun, such as "1 run" or "2 runs".
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // progressLine says how far a sweep is, and how long the remaining seeds will take at its pace so far. done is not 0.

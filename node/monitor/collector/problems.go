@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/event"
@@ -181,12 +183,12 @@ func (d *diagnosis) addServerDown(s *meta.Server, lack *absence) {
 		p.Since = d.ago(d.monoAge(contact.HeardNanos))
 	}
 	if lack.replicas > 0 {
-		p.What += ", so a replica is missing from " + count(lack.replicas, "stream")
+		p.What += ", so a replica is missing from " + english.Plural(lack.replicas, "stream", "")
 	}
 
 	if lack.needed > 0 {
 		p.Remedy += fmt.Sprintf("Do not wipe, replace or remove the server while its data directory exists: %s of messages of %s, such as %s.",
-			monitor.LastCopyWarning, count(lack.needed, "stream"), lack.example)
+			monitor.LastCopyWarning, english.Plural(lack.needed, "stream", ""), lack.example)
 	} else {
 		p.Remedy += "If the server is permanently lost, start an empty server with the same name (see weir help replace-server), " +
 			"or remove the lost server with: " +
@@ -258,12 +260,4 @@ func (d *diagnosis) checkSources(g *Group) {
 		}
 		d.add(p)
 	}
-}
-
-// count writes a number with its noun.
-func count[N int | uint64](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/subject"
@@ -74,7 +76,8 @@ func (d *diagnosis) checkQueue(g *Group) {
 	}
 	d.add(monitor.Problem{
 		Kind: kind, Account: g.Entry.Account, Stream: g.Entry.Name, Since: d.ago(d.age(lost.Last)),
-		What:    fmt.Sprintf("the limits of the stream have removed %s that no consumer was going to deliver", count(lost.Messages, "unacknowledged message")),
+		What: fmt.Sprintf("the limits of the stream have removed %s that no consumer was going to deliver",
+			english.Plural(int(lost.Messages), "unacknowledged message", "")),
 		Remedy:  "Make sure that a consumer reads each subject, or " + raiseLimits,
 		Command: monitor.ShellCommand("nats consumer report", g.Entry.Name),
 	})
@@ -89,7 +92,8 @@ func (d *diagnosis) consumerLoss(g *Group, c *consumer.State) *monitor.Problem {
 
 	return &monitor.Problem{
 		Kind: monitor.ProblemConsumerLoss, Since: d.ago(d.age(missed.Last)),
-		What:   fmt.Sprintf("the limits of the stream have removed at least %s that the consumer had not received", count(missed.Messages, "message")),
+		What: fmt.Sprintf("the limits of the stream have removed at least %s that the consumer had not received",
+			english.Plural(int(missed.Messages), "message", "")),
 		Remedy: "Start or add workers, or " + raiseLimits,
 	}
 }
@@ -103,7 +107,7 @@ func (d *diagnosis) givenUp(c *consumer.State) *monitor.Problem {
 	return &monitor.Problem{
 		Kind: monitor.ProblemUnacknowledged, Item: "max_deliver", Since: d.ago(d.age(failed.Last)),
 		What: fmt.Sprintf("the consumer has stopped delivering %s at max_deliver, without storing a dead letter",
-			count(failed.Messages, "message")),
+			english.Plural(int(failed.Messages), "message", "")),
 		Remedy: "Check why the consumer's workers fail. To collect such messages, give the consumer a dead-letter subject. See weir help consumers.",
 	}
 }
@@ -116,7 +120,8 @@ func (d *diagnosis) evictedUnacked(g *Group, c *consumer.State) *monitor.Problem
 
 	return &monitor.Problem{
 		Kind: monitor.ProblemUnacknowledged, Item: "limits", Since: d.ago(d.age(o.SilentSince)),
-		What:   fmt.Sprintf("the limits of the stream have removed %s that no worker has acknowledged", count(o.Unacked.Messages, "delivered message")),
+		What: fmt.Sprintf("the limits of the stream have removed %s that no worker has acknowledged",
+			english.Plural(int(o.Unacked.Messages), "delivered message", "")),
 		Remedy: "Check that the consumer's workers acknowledge their messages, or " + raiseLimits,
 	}
 }
@@ -140,20 +145,22 @@ func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem 
 		return &monitor.Problem{
 			Kind: monitor.ProblemConsumerStuck,
 			What: fmt.Sprintf("the consumer is stuck: deliveries have failed for %v, and its %s fill max_ack_pending while %d more wait",
-				noAck, count(c.NumAckPending(), "unacknowledged message"), c.NumPending()),
+				noAck, english.Plural(c.NumAckPending(), "unacknowledged message", ""), c.NumPending()),
 			Remedy: "Check that the consumer's workers are running and acknowledge their messages. " +
 				"If certain messages keep failing, set max_deliver and a dead-letter subject. See weir help consumers.",
 		}
 	case failing && c.NumRedelivered() > 0:
 		return &monitor.Problem{
-			Kind:   monitor.ProblemConsumerStuck,
-			What:   fmt.Sprintf("the consumer redelivers %s, and nothing was acknowledged for %v", count(c.NumRedelivered(), "message"), noAck),
+			Kind: monitor.ProblemConsumerStuck,
+			What: fmt.Sprintf("the consumer redelivers %s, and nothing was acknowledged for %v",
+				english.Plural(c.NumRedelivered(), "message", ""), noAck),
 			Remedy: "Check why the consumer's workers fail, or raise ack_wait if they are slow.",
 		}
 	case due > 0 && !busy && idle >= unreadAfter && !d.hasClient(g, c):
 		return &monitor.Problem{
-			Kind:   monitor.ProblemConsumerUnread,
-			What:   fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s waiting", idle, count(due, "message")),
+			Kind: monitor.ProblemConsumerUnread,
+			What: fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s waiting",
+				idle, english.Plural(int(due), "message", "")),
 			Remedy: monitor.ProblemConsumerUnread.Remedy(),
 		}
 	}
@@ -226,7 +233,7 @@ func (d *diagnosis) checkSessions(g *Group) {
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemMQTTAbandoned, Account: g.Entry.Account, Session: s.ClientID, Since: d.ago(d.age(s.LeftAt)),
 			What: fmt.Sprintf("the MQTT session has had no client for %v, and keeps %s (%d bytes)",
-				d.age(s.LeftAt).Round(time.Second), count(s.Queued, "message"), s.QueuedBytes),
+				d.age(s.LeftAt).Round(time.Second), english.Plural(s.Queued, "message", ""), s.QueuedBytes),
 			Remedy: "Reconnect the device. " + endSession, Command: "weir mqtt sessions",
 		})
 	}

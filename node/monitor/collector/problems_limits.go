@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/model/jsapi"
 	"weir/node/internal/limits"
 	"weir/node/monitor"
@@ -135,7 +137,7 @@ func (d *diagnosis) addEpisode(e limits.Episode, p monitor.Problem) {
 	if where := slices.DeleteFunc(e.Where[:], func(name string) bool { return name == "" }); len(where) > 0 {
 		latest += " for " + strings.Join(where, " > ")
 	}
-	p.What += fmt.Sprintf(" (%s, %s)", count(e.Count, "time"), latest)
+	p.What += fmt.Sprintf(" (%s, %s)", english.Plural(int(e.Count), "time", ""), latest)
 	p.Server = d.env.Self().Server.Name
 	p.Since = d.ago(d.monoAge(e.First))
 	d.add(p)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"weir/model/meta"
 	"weir/node/monitor"
 )
@@ -13,7 +15,8 @@ func (d *diagnosis) checkRedundancy(entry *meta.Stream) {
 	if placed, why := d.env.Catalog().Shortage(entry, &d.view); placed < entry.Config.Replicas {
 		p := monitor.Problem{
 			Kind: monitor.ProblemReplicasMissing, Account: entry.Account, Stream: entry.Name,
-			What:    fmt.Sprintf("the stream asks for %s, and has %d on the servers of the cluster", count(entry.Config.Replicas, "replica"), placed),
+			What: fmt.Sprintf("the stream asks for %s, and has %d on the servers of the cluster",
+				english.Plural(entry.Config.Replicas, "replica", ""), placed),
 			Remedy:  monitor.ProblemReplicasMissing.Remedy(),
 			Command: "weir placement",
 		}

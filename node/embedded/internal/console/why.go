@@ -5,6 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
 	"weir/model/jsapi"
 	"weir/node/monitor"
 )
@@ -71,7 +74,8 @@ func atMaxAckPending(c *jsapi.ConsumerInfo) bool {
 func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Explanation {
 	config := c.Config
 	filters := strings.Join(clipAll(config.Filters()), ", ")
-	work := fmt.Sprintf("The consumer has %s to deliver and %d unacknowledged", count(int(c.NumPending), "message"), c.NumAckPending)
+	work := fmt.Sprintf("The consumer has %s to deliver and %s unacknowledged",
+		english.Plural(int(c.NumPending), "message", ""), humanize.Comma(int64(c.NumAckPending)))
 	subjects := command("List the subjects that the stream holds", "nats stream subjects", c.Stream)
 
 	e := &Explanation{}
@@ -100,7 +104,8 @@ func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Ex
 		raise := fmt.Sprint("nats consumer edit --max-pending ", 2*config.MaxAckPending)
 		e.Commands = []Command{command("If they do, and can take more", raise, c.Stream, c.Name)}
 	case noMatch:
-		e.Text = fmt.Sprintf("The stream holds %s, and none from the consumer's position on matches %s.", count(int(stream.State.Msgs), "message"), filters)
+		e.Text = fmt.Sprintf("The stream holds %s, and none from the consumer's position on matches %s.",
+			english.Plural(int(stream.State.Msgs), "message", ""), filters)
 		if len(stream.Config.Subjects) > 0 {
 			e.Text += " The stream listens on " + strings.Join(clipAll(stream.Config.Subjects), ", ") + "."
 		}
@@ -134,12 +139,4 @@ func brake(config *jsapi.ConsumerConfig) string {
 		return "With flow control, the consumer waits until the client has processed what it was sent."
 	}
 	return "Each delivery is first synced by a majority of the stream's replicas. If this lasts, see the problems of their servers."
-}
-
-// count writes a number with its noun.
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
