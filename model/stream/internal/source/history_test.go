@@ -115,7 +115,7 @@ func TestAnUnrelatedHistoryDoesNotHideARestore(t *testing.T) {
 		}
 
 		sources.Advance(name, 1, 110, version)
-		want := version.Has(rules.RestoreKnownToOtherSources)
+		want := version == 8
 		if got := reloaded(sources).Taken(name, true).Has(2, 120, []byte("a")); got != want {
 			t.Errorf("version %d: after a restart, taken is %t for the second message", version, got)
 		}
