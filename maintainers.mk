@@ -42,7 +42,7 @@
 # commit, so a soak can be spread over several days.
 #
 #   tests        the tests that the gate skips, such as drills, torture and spec/conformance, and all cases of those that call soak.Cases
-#   upgrades     the upgrade drill from every release that can be upgraded one server at a time
+#   upgrades     the upgrade drill from the previous release
 #   apps         ordinary applications through outages, beside the previous release
 #   costs        the costs of requests, in an instrumented build
 #   platforms    go vet for other systems, and the build for browsers

@@ -21,12 +21,11 @@ func appsDrillCommand() *cobra.Command {
 			"and silences. A silence freezes the leader for 6 s and then kills it. The drill prints failed operations, stalls, duplicates\n" +
 			"and late messages on this binary, earlier releases and nats-server side by side, with a table for the clients of the servers\n" +
 			"that survive and one for those of the server that fails. nats.js is left out if Node.js or its packages are missing.\n\n" +
-			"The exit code is 1 if this binary loses or corrupts data, fails a publish at a step-down or a pause, stalls Consume for more\n" +
-			"than a second at a step-down, or does clearly worse than an earlier release. From cluster version 9 on, it is also 1 if a\n" +
-			"JetStream or MQTT client of a surviving server sees a failed operation, a duplicate, or a stall of more than a second. That\n" +
-			"second begins after the election in a silence, and after the pause in a pause. A worker whose own server was restarted in the\n" +
-			"previous round may see the error \"leadership change\", which ends the pull requests that it had sent through that server.\n" +
-			"From version 10 on, it is also 1 if a worker on a surviving server gets a message only after ack_wait in a kill.",
+			"The exit code is 1 if this binary loses or corrupts data, fails a publish at a step-down or a pause, or does clearly worse than\n" +
+			"an earlier release. It is also 1 if a JetStream or MQTT client of a surviving server sees a failed operation, a duplicate, or a\n" +
+			"stall of more than a second, or in a kill gets a message only after ack_wait. That second begins after the election in a\n" +
+			"silence, and after the pause in a pause. A worker whose own server was restarted in the previous round may see the error\n" +
+			"\"leadership change\", which ends the pull requests that it had sent through that server.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)

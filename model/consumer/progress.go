@@ -198,7 +198,7 @@ func (p *Progress) InferDelays(config *jsapi.ConsumerConfig, takenAt int64) {
 	}
 }
 
-// HasDelays reports whether any pending message has a Due. That needs rules.RestoreKeepsDelays.
+// HasDelays reports whether any pending message has a Due.
 func (p *Progress) HasDelays() bool {
 	return slices.ContainsFunc(p.Pending, func(o Outstanding) bool { return o.Due != 0 })
 }

@@ -12,8 +12,6 @@ import (
 //
 // The spellings are read by KeepSpelling, in a second pass that only a configuration with a time pays for. An UnmarshalJSON method would slow
 // down all of them, and could not know whether unknown fields are an error.
-//
-// Storing a spelling needs rules.ConfigKeepsSpelling.
 
 // spelling is a time as nats-server would return it. It is empty if that is also how a Time is written.
 type spelling string

@@ -37,9 +37,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group id
 		Config: p.Config, JSON: p.configJSON(),
 	}
 	stream.InitialJSON = stream.JSON
-	if m.rules.Has(rules.StreamsBeginRaised) {
-		stream.InitialRules = m.rules
-	}
+	stream.InitialRules = initialRules(m.rules)
 	if refused := m.planner.placeNew(stream, p); refused != nil {
 		return 0, false, refused
 	}
@@ -325,4 +323,15 @@ func (m *Machine) unregister(c command.RemoveServerArgs, out *effect.List) *jsap
 		m.repair(s, &p.View, out)
 	}
 	return nil
+}
+
+// InitialRules returns Stream.InitialRules for a stream that is created now.
+func (m *Machine) InitialRules() rules.Version { return initialRules(m.version) }
+
+// initialRules returns the version at which the log of a stream begins if the catalog creates the stream under v. 0 means rules.Base.
+func initialRules(v rules.Version) rules.Version {
+	if !v.Has(rules.StreamsBeginRaised) {
+		return 0
+	}
+	return v
 }

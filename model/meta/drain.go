@@ -20,8 +20,7 @@ const (
 	Evacuated Drain = "evacuated"
 )
 
-// SetDrain returns the command that begins or ends the drain of a server. A positive maxMoves changes Machine.MaxMoves. It needs
-// rules.Redistribution.
+// SetDrain returns the command that begins or ends the drain of a server. A positive maxMoves changes Machine.MaxMoves.
 func SetDrain(server ident.Server, to Drain, maxMoves int) command.Command {
 	return (&redistribution{Action: setDrain, Server: server, Drain: to, MaxMoves: maxMoves}).command()
 }

@@ -11,7 +11,7 @@ import (
 
 // A stream can turn out not to fit on its new server: it may grow on the way, its files may be larger than its messages, or something else
 // may fill the disk. The replica would never catch up, or would stop the server's other streams. So the catalog's leader gives the move up,
-// and the catalog remembers that, or a drain would choose the same server again. All of this needs rules.PlacementByRoom.
+// and the catalog remembers that, or a drain would choose the same server again.
 
 // Misfit records that the move of a stream to a server was given up.
 type Misfit struct {

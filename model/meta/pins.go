@@ -15,8 +15,7 @@ import (
 // balancing of leaders: it is no reason to keep a bad leader, and has no part in elections. It holds the name of the server, so that it
 // passes to a replacement.
 
-// PinLeader returns the command that pins the leadership of a stream to a server, or removes the pin if the server is 0. It needs
-// rules.PinnedLeaders.
+// PinLeader returns the command that pins the leadership of a stream to a server, or removes the pin if the server is 0.
 func PinLeader(group ident.Group, server ident.Server) command.Command {
 	return (&redistribution{Action: pinLeader, Group: group, Server: server}).command()
 }

@@ -31,8 +31,7 @@ func (r *Rebalance) Running() bool { return r != nil && r.State == jsapi.Rebalan
 // Rebalance returns the latest rebalance, or nil if there has never been one.
 func (m *Machine) Rebalance() *Rebalance { return m.mover.Rebalance }
 
-// StartRebalance returns the command that starts a rebalance, unless one is running. A positive maxMoves changes Machine.MaxMoves. It
-// needs rules.Redistribution, as do the other commands of a rebalance.
+// StartRebalance returns the command that starts a rebalance, unless one is running. A positive maxMoves changes Machine.MaxMoves.
 func StartRebalance(maxMoves int) command.Command {
 	return (&redistribution{Action: startRebalance, MaxMoves: maxMoves}).command()
 }

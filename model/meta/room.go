@@ -12,7 +12,7 @@ import (
 // streams that the command may place. A server reports only the bytes that have reached it. So the catalog records the size of each stream
 // that is on its way (Arrival), or several moves would all be promised the same free space.
 //
-// A view has rooms only under rules.PlacementByRoom. Without them, every server has room for everything.
+// The view of a single server has no rooms, nor have those in entries before version 9. Without rooms, every server has room for everything.
 
 // Room is what a server has reported about its storage, in bytes.
 type Room struct {

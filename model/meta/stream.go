@@ -48,7 +48,7 @@ type Stream struct {
 	Moving bool
 	// Undo is set while the latest change of Replicas is a move that can be cancelled.
 	Undo *Undo
-	// Arrival is set from the placement of new replicas until it has converged, under rules.PlacementByRoom.
+	// Arrival is set from the placement of new replicas until it has converged.
 	Arrival *Arrival
 }
 

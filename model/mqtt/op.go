@@ -124,7 +124,7 @@ type Login struct {
 	// Window bounds the unacknowledged deliveries at QoS 1 and 2, and QueueMax the messages that wait behind them. Both are at least 1.
 	Window   uint16
 	QueueMax uint32
-	// WindowBytes takes the place of WindowBytesMax unless it is 0. It needs rules.MQTTWindowBytes.
+	// WindowBytes takes the place of WindowBytesMax unless it is 0.
 	WindowBytes uint32
 	// Will is nil without one. It is published WillDelay seconds after the connection has ended, or when the session ends.
 	Will      *Message
@@ -263,7 +263,7 @@ func readQoS(r *fields.Reader) uint8 {
 }
 
 // packWindow puts both bounds of a window into one number. Without a bound on bytes, logs, checkpoints and digests are thus the same as
-// before rules.MQTTWindowBytes.
+// before version 11.
 func packWindow(messages uint16, bytes uint32) uint64 { return uint64(bytes)<<16 | uint64(messages) }
 
 func unpackWindow(packed uint64) (messages uint16, bytes uint32) {

@@ -287,13 +287,8 @@ func TestALeafLinkCarriesNoCheckedRequest(t *testing.T) {
 
 func TestCheckedReadsAreRefusedWhereTheyCannotBeChecked(t *testing.T) {
 	const users = `authorization { user: alice, password: x, permissions { check_reads: true, subscribe: "_INBOX_alice.>" } }`
-	for options, want := range map[string]string{
-		"": "needs JetStream",
-		`jetstream { store_dir: "@DIR@" }, hold_version: 10`: "needs cluster version 11",
-	} {
-		alice := newTestServer(t, true).start(options+"\n"+users).connectChecked("alice", nats.UserInfo("alice", "x"))
-		if got := must(alice.Request("$JS.API.INFO", nil, patience)).Data; !strings.Contains(string(got), want) {
-			t.Errorf("got %s, want %q", got, want)
-		}
+	alice := newTestServer(t, true).start(users).connectChecked("alice", nats.UserInfo("alice", "x"))
+	if got := must(alice.Request("$JS.API.INFO", nil, patience)).Data; !strings.Contains(string(got), "needs JetStream") {
+		t.Errorf("got %s, want a refusal that asks for JetStream", got)
 	}
 }

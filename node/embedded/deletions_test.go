@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
-	"weir/model/rules"
 	"weir/node/embedded/internal/resolver"
 	"weir/spec/gate"
 )
@@ -107,7 +106,6 @@ func TestDeletionBesideOlderServersIsNotRepeatedLater(t *testing.T) {
 		more     func(*tenancy) string
 		repeated bool
 	}{
-		{name: "a pinned server", more: func(*tenancy) string { return fmt.Sprintf("hold_version: %d", rules.DeletionsRecorded-1) }},
 		{name: "a hub with the system account", more: func(c *tenancy) string { return fmt.Sprintf(hub, c.system.public) }},
 		{name: "a hub with another account", more: func(c *tenancy) string { return fmt.Sprintf(hub, c.account.public) }, repeated: true},
 	} {

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/engine"
 	"weir/node/event"
@@ -47,7 +46,6 @@ func (f *failover) stepDownInOrder() {
 func TestOnlyAFailureRepeatsPendingMessages(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		hold    rules.Version
 		change  func(*failover)
 		repeats bool
 	}{
@@ -55,12 +53,10 @@ func TestOnlyAFailureRepeatsPendingMessages(t *testing.T) {
 		{name: "silence", change: (*failover).silenceLeader, repeats: true},
 		{name: "step-downs", change: func(f *failover) { f.stepDownInOrder(); f.stepDownInOrder() }},
 		{name: "crash of a follower", change: func(f *failover) { f.kill(f.bystander()); f.finish() }},
-		{name: "crash in a pinned cluster", hold: rules.V14, change: (*failover).killLeader},
-		{name: "crash after the upgrade", hold: rules.V14, change: func(f *failover) { f.finalizeUpgrade(); f.killLeader() }, repeats: true},
 	} {
 		for _, config := range []string{pushesAll, pullsAll} {
 			t.Run(fmt.Sprintf("%s, pull %t", c.name, config == pullsAll), func(t *testing.T) {
-				f := newFailoverOn(newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = c.hold }), "")
+				f := newFailoverOn(newCluster(t, 3), "")
 				f.startReader("S", config)
 				f.listenToPushes()
 				f.store("a", "b", "c")
@@ -105,17 +101,15 @@ func TestReaderOfASilentLeaderPassesOverNothing(t *testing.T) {
 func TestHandoverSkipsNoMessageThatIsBeingRead(t *testing.T) {
 	for _, c := range []struct {
 		name, stream, config string
-		hold                 rules.Version
 	}{
 		{name: "none", stream: "S", config: pushesNone},
 		{name: "all", stream: "S", config: pushesAll},
 		{name: "all on a mirror", stream: "M", config: pushesAll},
-		{name: "all in a pinned cluster", stream: "S", config: pushesAll, hold: rules.V14},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			const messages = 10
 			f := newFailoverOn(newClusterOf(t, 3, func(config *engine.Config) {
-				config.JetStream.CacheBytes, config.JetStream.BlockBytes, config.HoldVersion = 1, 16<<10, c.hold
+				config.JetStream.CacheBytes, config.JetStream.BlockBytes = 1, 16<<10
 			}), "")
 			f.expect(f.origin, "$JS.API.STREAM.CREATE.M", `{"name":"M","num_replicas":3,"mirror":{"name":"S"}}`, `"config"`)
 			for range messages {

@@ -7,15 +7,14 @@ import (
 	"testing"
 
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
 )
 
 // coldBucket returns a bucket with the keys a, b, c and z, of which only z is in memory.
-func coldBucket(t *testing.T, version rules.Version) *listedBucket {
+func coldBucket(t *testing.T) *listedBucket {
 	c := newClusterOf(t, 3, func(config *engine.Config) {
-		config.JetStream.CacheBytes, config.JetStream.BlockBytes, config.HoldVersion = 1, 16<<10, version
+		config.JetStream.CacheBytes, config.JetStream.BlockBytes = 1, 16<<10
 	})
 	b := newListedBucket(&lockstep{cluster: c}, "KV_B", `,"max_msgs_per_subject":1`)
 	b.put("a", "b", "c")
@@ -69,28 +68,26 @@ func TestListOfANewLeaderHasAKeyThatIsOverwrittenDuringItsRead(t *testing.T) {
 		"step-down": func(b *listedBucket) { b.api("LEADER.STEPDOWN", "") },
 		"crash":     func(b *listedBucket) { b.kill(b.leader) },
 	}
-	for _, version := range []rules.Version{rules.V14, rules.Latest} {
-		for library, open := range readers {
-			for name, changeLeader := range changes {
-				t.Run(version.String()+"/"+library+"/"+name, func(t *testing.T) {
-					b := coldBucket(t, version)
-					reader := open(b)
-					b.run(10)
-					changeLeader(b)
-					b.run(60)
+	for library, open := range readers {
+		for name, changeLeader := range changes {
+			t.Run(library+"/"+name, func(t *testing.T) {
+				b := coldBucket(t)
+				reader := open(b)
+				b.run(10)
+				changeLeader(b)
+				b.run(60)
 
-					if got := b.listWhile(reader, func() { b.put("b") }); got != "a b c z" {
-						t.Errorf("the list has the keys %q, want a, b, c and z", got)
-					}
-				})
-			}
+				if got := b.listWhile(reader, func() { b.put("b") }); got != "a b c z" {
+					t.Errorf("the list has the keys %q, want a, b, c and z", got)
+				}
+			})
 		}
 	}
 }
 
 // A removal ends a listing without any change of leader, and no new listing begins.
 func TestListOfNatsJSHasAKeyThatIsOverwrittenAfterItsListingHasFallenBack(t *testing.T) {
-	b := coldBucket(t, rules.Latest)
+	b := coldBucket(t)
 	reader := b.openStored("last_per_subject", natsJSKeysOptions)
 	got := b.listWhile(reader, func() {
 		b.api("MSG.DELETE", `{"seq":1,"no_erase":true}`)

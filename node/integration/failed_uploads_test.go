@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
 )
@@ -54,22 +53,6 @@ func TestPostponedPurgeSurvivesFailover(t *testing.T) {
 	c.kill(leader)
 	c.run(60)
 	c.storeClient((leader + 1) % 3).expectPurgedWhenReplaced()
-}
-
-func TestSparedPurgeIsReportedAsIgnoredUntilTheUpgradeIsFinalized(t *testing.T) {
-	c := newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = rules.V14 })
-	warnings := 0
-	for _, r := range c.rigs {
-		r.logged = func(line event.LogLine) { warnings += strings.Count(line.Text, `Ignored a purge of "$O.b.C.first"`) }
-	}
-	s := c.storeClient(0)
-	s.create("OBJ_b", objectStoreOptions+`,"num_replicas":3`)
-	c.run(20)
-	s.succeed(chunksText("first", 10, 10) + metadataText("first", 2) + purgeChunksText("first"))
-	s.expect(chunksText("second", 10)+metadataText("second", 1)+purgeChunksText("first"), 1, `"purged":2`)
-	if warnings != 1 {
-		t.Errorf("the log has %d warnings, want 1", warnings)
-	}
 }
 
 func TestCleanupOfStoredUploadIsSparedAfterRestart(t *testing.T) {

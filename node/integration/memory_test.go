@@ -11,7 +11,6 @@ import (
 
 	"weir/disk/memfs"
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/node"
 	"weir/node/engine"
 	"weir/node/event"
@@ -184,39 +183,36 @@ func TestErasureCopiesNoLongLogOfAnotherStream(t *testing.T) {
 
 func TestReplicasKeepEntriesOnlyWhileOneLacksThem(t *testing.T) {
 	const size = 10_000
-	for _, hold := range []rules.Version{0, rules.V7} {
-		c := newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = hold })
-		c.create("S", 3)
-		leader := int(c.leaderOf("S")[1] - '1')
-		follower, absent := (leader+1)%3, (leader+2)%3
-		publish := func() {
-			for range 10 {
-				c.expect(leader, "S", strings.Repeat("x", size), `"seq"`)
-				c.run(1)
-			}
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	leader := int(c.leaderOf("S")[1] - '1')
+	follower, absent := (leader+1)%3, (leader+2)%3
+	publish := func() {
+		for range 10 {
+			c.expect(leader, "S", strings.Repeat("x", size), `"seq"`)
+			c.run(1)
 		}
-		expectKept := func(when string, least, most int, servers ...int) {
-			for _, i := range servers {
-				if n := c.rigs[i].replica(meta.FirstGroup).LogBytes(); n < least || n > most {
-					t.Errorf("held at %d, %s: server %d keeps %d bytes, want %d to %d", hold, when, i, n, least, most)
-				}
-			}
-		}
-
-		if publish(); hold == 0 {
-			expectKept("in use", 0, 2*size, 0, 1, 2)
-		}
-		c.run(50)
-		expectKept("at rest", 0, 0, 0, 1, 2)
-
-		c.kill(absent)
-		publish()
-		expectKept("without a server", 10*size, 11*size, leader, follower)
-
-		c.restart(absent)
-		c.run(100)
-		expectKept("after its return", 0, 0, 0, 1, 2)
 	}
+	expectKept := func(when string, least, most int, servers ...int) {
+		for _, i := range servers {
+			if n := c.rigs[i].replica(meta.FirstGroup).LogBytes(); n < least || n > most {
+				t.Errorf("%s: server %d keeps %d bytes, want %d to %d", when, i, n, least, most)
+			}
+		}
+	}
+
+	publish()
+	expectKept("in use", 0, 2*size, 0, 1, 2)
+	c.run(50)
+	expectKept("at rest", 0, 0, 0, 1, 2)
+
+	c.kill(absent)
+	publish()
+	expectKept("without a server", 10*size, 11*size, leader, follower)
+
+	c.restart(absent)
+	c.run(100)
+	expectKept("after its return", 0, 0, 0, 1, 2)
 }
 
 func TestOnlyASmallLimitShrinksCacheAndLogTails(t *testing.T) {

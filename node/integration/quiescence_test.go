@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"weir/model/meta"
-	"weir/model/rules"
-	"weir/node/engine"
 	"weir/node/replica"
 	"weir/spec/gate"
 	"weir/spec/ident"
@@ -53,20 +51,18 @@ func TestGroupsQuiesceWithoutAServerAndWakeWhenItReturns(t *testing.T) {
 
 // If the follower dropped the entries and then took over, the absent server would need a snapshot for one missed message.
 func TestIdleFollowerKeepsWhatAnAbsentServerLacks(t *testing.T) {
-	for _, hold := range []rules.Version{0, rules.V7} {
-		c := newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = hold })
-		c.create("S", 3)
-		c.run(100)
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	c.run(100)
 
-		c.kill(2)
-		c.run(100)
-		c.expect(0, "S", "x", `"seq":1`)
-		c.run(100)
+	c.kill(2)
+	c.run(100)
+	c.expect(0, "S", "x", `"seq":1`)
+	c.run(100)
 
-		for i, r := range c.rigs[:2] {
-			if r.replica(meta.FirstGroup).LogBytes() == 0 {
-				t.Errorf("hold version %d: server %d has dropped the entry", hold, i)
-			}
+	for i, r := range c.rigs[:2] {
+		if r.replica(meta.FirstGroup).LogBytes() == 0 {
+			t.Errorf("server %d has dropped the entry", i)
 		}
 	}
 }

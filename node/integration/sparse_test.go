@@ -7,7 +7,6 @@ import (
 
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/gate"
@@ -59,14 +58,6 @@ func TestOldBucketAndItsMirrorTakeOneBlockEach(t *testing.T) {
 	r.restoreOldBucket()
 	r.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"KV"}}`)
 	r.expectOldBuckets("KV", "M")
-}
-
-func TestCheckpointOfAnOldBucketShrinksWithTheUpgrade(t *testing.T) {
-	r := newRig(t, func(c *engine.Config) { c.HoldVersion = rules.V6 })
-	r.restoreOldBucket()
-	r.pass(30)
-	r.setHold(0)
-	r.expectOldBuckets("KV")
 }
 
 func TestPurgeFreesSpaceWhileTheStreamIsInUse(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/gate"
@@ -18,9 +17,9 @@ import (
 // soleClient is a single server with one client, and with a small log.
 type soleClient struct{ *rig }
 
-func newSoleClient(t *testing.T, hold rules.Version) soleClient {
+func newSoleClient(t *testing.T) soleClient {
 	s := soleClient{newRig(t, func(c *engine.Config) {
-		c.JetStream.CheckpointBytes, c.JetStream.BlockBytes, c.HoldVersion = 32<<10, 32<<10, hold
+		c.JetStream.CheckpointBytes, c.JetStream.BlockBytes = 32<<10, 32<<10
 	})}
 	s.storage.Log.SegmentBytes = 32 << 10
 	s.cutPower()
@@ -85,34 +84,32 @@ func (r *rig) filesWith(dir, text string) map[string]int {
 }
 
 func TestStreamWhoseCheckpointsFailHarmsOnlyItself(t *testing.T) {
-	for _, hold := range []rules.Version{0, rules.Base} {
-		s := newSoleClient(t, hold)
-		s.succeed("$JS.API.STREAM.CREATE.STUCK", `{"name":"STUCK"}`)
-		s.succeed("$JS.API.STREAM.CREATE.BUSY", `{"name":"BUSY","max_msgs":4}`)
-		s.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/groups/10/checkpoint", Err: vfs.ErrIO})
+	s := newSoleClient(t)
+	s.succeed("$JS.API.STREAM.CREATE.STUCK", `{"name":"STUCK"}`)
+	s.succeed("$JS.API.STREAM.CREATE.BUSY", `{"name":"BUSY","max_msgs":4}`)
+	s.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/groups/10/checkpoint", Err: vfs.ErrIO})
 
-		acknowledged, body := 0, strings.Repeat("x", 8<<10)
-		for range 600 {
-			s.succeed("BUSY", body)
-			if !strings.Contains(s.answer("STUCK", body), `"err_code":10023`) {
-				acknowledged++
-			}
+	acknowledged, body := 0, strings.Repeat("x", 8<<10)
+	for range 600 {
+		s.succeed("BUSY", body)
+		if !strings.Contains(s.answer("STUCK", body), `"err_code":10023`) {
+			acknowledged++
 		}
-		const stuckSegments = 32 * 8 / 32
-		limit := 2 * (wal.LiveSegmentsDefault + 2*stuckSegments) // each may be half empty
-		if segments := len(s.disk.Files("data/wal")); acknowledged != 32 || segments > limit {
-			t.Errorf("the stream has taken %d messages, and the log has %d files", acknowledged, segments)
-		}
-
-		s.disk.Heal()
-		s.cutPower()
-		s.succeed("STUCK", body)
-		s.expectMessages("STUCK", acknowledged+1)
 	}
+	const stuckSegments = 32 * 8 / 32
+	limit := 2 * (wal.LiveSegmentsDefault + 2*stuckSegments) // each may be half empty
+	if segments := len(s.disk.Files("data/wal")); acknowledged != 32 || segments > limit {
+		t.Errorf("the stream has taken %d messages, and the log has %d files", acknowledged, segments)
+	}
+
+	s.disk.Heal()
+	s.cutPower()
+	s.succeed("STUCK", body)
+	s.expectMessages("STUCK", acknowledged+1)
 }
 
 func TestDamageToEntryThatCheckpointCoversCostsNothing(t *testing.T) {
-	s := newSoleClient(t, 0)
+	s := newSoleClient(t)
 	s.storage.Log.SegmentBytes = 1 << 20
 	s.cutPower()
 	s.succeed("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
@@ -133,7 +130,7 @@ func TestDamageToEntryThatCheckpointCoversCostsNothing(t *testing.T) {
 }
 
 func TestDamageThatRelocationFindsIsMendedFromMemory(t *testing.T) {
-	s := newSoleClient(t, 0)
+	s := newSoleClient(t)
 	s.succeed("$JS.API.STREAM.CREATE.IDLE", `{"name":"IDLE"}`)
 	s.succeed("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
 	s.succeed("IDLE", "rotten")
@@ -168,7 +165,7 @@ func TestErasedMessageLeavesEveryFile(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSoleClient(t, 0)
+			s := newSoleClient(t)
 			s.succeed("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
 			s.succeed("s.public", "public")
 			s.succeed("s.secret", "secret"+strings.Repeat("x", 40<<10), "Nats-Msg-Id: secret")
@@ -237,25 +234,4 @@ func TestErasedMessageLeavesReplicaThatCatchesUpFromSnapshot(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestSweepUnderHeldVersionSurvivesOrderlyRestart(t *testing.T) {
-	const messages = 20_000
-	s := newSoleClient(t, rules.Base)
-	s.succeed("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>","old.>"],"retention":"interest"}`)
-	for _, c := range [][2]string{{"slow", "s.>"}, {"other", ""}} {
-		s.succeed("$JS.API.CONSUMER.DURABLE.CREATE.S."+c[0],
-			fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"ack_policy":"explicit","filter_subject":%q}}`, c[0], c[1]))
-	}
-	s.succeed("$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["s.>"],"retention":"interest"}`)
-	for range messages / 100 {
-		s.send(1, strings.Repeat("PUB s.x 1\r\nm\r\n", 100))
-	}
-
-	s.succeed("$JS.API.CONSUMER.DELETE.S.other", "")
-	s.stopInOrder()
-	if got := s.health(); got != healthy {
-		t.Error(got)
-	}
-	s.expectMessages("S", messages)
 }

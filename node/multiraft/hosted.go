@@ -20,7 +20,7 @@ type hosted struct {
 	// These end with each term in which the replica leads.
 	serving         bool          // this server leads the group and has announced it
 	proposedVersion uint64        // the configuration version that is proposed to the stream
-	raising         rules.Version // the version of the rules that is proposed to the stream
+	raising         rules.Version // the version of the rules that is proposed to the group
 
 	// These belong to the checkpointer, the spaceKeeper and readiness.go.
 	saves     saveState

@@ -46,7 +46,7 @@ func (gs *Groups) Obsolete() bool {
 func (gs *Groups) Removed() bool { return gs.placement.Removed() }
 
 // Ban proposes to the catalog that a removed server must never be talked to again. The proposal may be lost; meta.Machine.Lost shows its
-// effect. It needs rules.BanRemovedServer.
+// effect.
 func (gs *Groups) Ban(server ident.Server) { gs.proposeToCatalog(new(meta.Ban(server))) }
 
 // FillHello adds the versions and the state of the groups to a handshake.

@@ -6,7 +6,6 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
@@ -56,14 +55,11 @@ func (gs *Groups) entryInLog(found *event.Group) *meta.Stream {
 		return nil
 	}
 
-	entry := &meta.Stream{
+	return &meta.Stream{
 		Account: m.Account, Name: m.Name, Group: found.ID, Created: m.Created, Version: m.Version,
 		Config: config, JSON: m.Config, InitialJSON: m.Config,
+		InitialRules: gs.catalog.InitialRules(), // the log does not say
 	}
-	if version := gs.catalog.Version(); version.Has(rules.StreamsBeginRaised) {
-		entry.InitialRules = version // the log does not say
-	}
-	return entry
 }
 
 // setAsideIfOther sets a recovered log aside, and returns true, if the catalog has given its group to another stream.

@@ -75,7 +75,7 @@ func (r *catalogRun) drawView() {
 
 	r.view.Rooms, r.view.Sizes = nil, nil
 	if r.IntN(4) == 0 {
-		return // as before rules.PlacementByRoom
+		return // as before version 9
 	}
 	r.view.Rooms, r.view.Sizes = map[ident.Server]meta.Room{}, map[ident.Group]int64{}
 	for _, s := range r.oracle.Servers {

@@ -24,14 +24,15 @@ func _() {
 	_ = x[TimerBatches-13]
 	_ = x[TimerArchives-14]
 	_ = x[TimerStatistics-15]
+	_ = x[TimerRaiseRetry-16]
 }
 
-const _TimerKind_name = "GroupDeadlineAppendRetrySpaceProbeDropRetryRestLazyUnreadableTickScrubAskCommitsGatherSliceBatchesArchivesStatistics"
+const _TimerKind_name = "GroupDeadlineAppendRetrySpaceProbeDropRetryRestLazyUnreadableTickScrubAskCommitsGatherSliceBatchesArchivesStatisticsRaiseRetry"
 
-var _TimerKind_index = [...]uint8{0, 13, 24, 34, 43, 47, 51, 61, 65, 70, 73, 80, 86, 91, 98, 106, 116}
+var _TimerKind_index = [...]uint8{0, 13, 24, 34, 43, 47, 51, 61, 65, 70, 73, 80, 86, 91, 98, 106, 116, 126}
 
 func (i TimerKind) String() string {
-	if i < 0 || i > 15 {
+	if i < 0 || i > 16 {
 		return "TimerKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

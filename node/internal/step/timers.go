@@ -42,6 +42,7 @@ const (
 	TimerBatches                        // expire idle atomic batches
 	TimerArchives                       // backups and restores
 	TimerStatistics                     // broadcast STATSZ
+	TimerRaiseRetry                     // propose a group's version again
 )
 
 // Before orders by time and breaks ties deterministically.

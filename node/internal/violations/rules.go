@@ -20,7 +20,7 @@ const (
 		"or let the publisher leave these header fields out"
 	AckExceedsImport Rule = "the ack +NXT does not pass an import unless its sender may pull from the exporter's consumer; " +
 		"import and permit that pull request, or, if the ack is meant for another stream of the same name, narrow the import of acks"
-	RequesterCouldAnswer Rule = "a user with allow_responses could answer its own request beyond a leaf connection or on an older server, " +
+	RequesterCouldAnswer Rule = "a user with allow_responses could answer its own request beyond a leaf connection, " +
 		"and so publish to the reply subject; use an inbox that begins with _INBOX, or let the user publish to the reply subject"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
 )

@@ -22,7 +22,7 @@ type Beat struct {
 	Acked uint64
 	// AckedTerm is the term of the sender's entry at the greater of Acked and Commit, or 0 if that is unknown.
 	AckedTerm uint64
-	// Compacted is the last entry that the leader has dropped from memory, or 0; see rules.BeatNamesCompacted.
+	// Compacted is the last entry that the leader has dropped from memory, or 0.
 	Compacted uint64
 	// Context is Raft's: eight bytes, or none.
 	Context []byte

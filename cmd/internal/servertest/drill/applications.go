@@ -18,7 +18,6 @@ import (
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
 	"weir/linearizability/history"
-	"weir/model/rules"
 	"weir/transport/mqttwire"
 )
 
@@ -31,8 +30,6 @@ type application struct {
 	stores bool
 	// core says that it uses core NATS, which loses the messages that are on their way through a failed server, whoever sent them.
 	core bool
-	// protectedFrom is the cluster version from which it goes on through the failure of another server, if that is later than for the rest.
-	protectedFrom rules.Version
 }
 
 // applications are those that need no other program, in the order in which they start.
@@ -43,7 +40,7 @@ var applications = []application{
 	{name: "KV get", start: (*instance).startKeyGet},
 	{name: "object put", start: (*instance).startObjectPut, stores: true},
 	{name: "object get", start: (*instance).startObjectGet},
-	{name: "busy object get", start: (*instance).startBusyObjectGet, protectedFrom: rules.V10},
+	{name: "busy object get", start: (*instance).startBusyObjectGet},
 	{name: "request", start: (*instance).startRequest, core: true},
 	{name: "leaf subscriber", start: (*instance).startLeafSubscriber, core: true},
 	{name: "MQTT subscriber", start: (*instance).startMQTTSubscriber},
@@ -52,7 +49,7 @@ var applications = []application{
 	{name: "busy Consume", start: busyWorker(consume)},
 	{name: "calm Fetch", start: calmWorker(fetch)},
 	{name: "busy Fetch", start: busyWorker(fetch)},
-	{name: "ordered worker", start: orderedWorker, protectedFrom: rules.V10},
+	{name: "ordered worker", start: orderedWorker},
 }
 
 const (

@@ -88,9 +88,6 @@ func (r *run) underApps(ctx context.Context, leafURL, outage string, result *col
 	if err := l.start(ctx); err != nil {
 		return err
 	}
-	if result.version, err = activeVersion(ctx, r.cluster.Servers[0]); err != nil {
-		return err
-	}
 
 	err = l.runRounds(ctx, outage)
 	for _, in := range l.instances {

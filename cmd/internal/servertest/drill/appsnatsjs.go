@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"weir/model/rules"
 )
 
 //go:embed appsnatsjs.js
@@ -36,7 +34,7 @@ func natsJSApplications(modules string) []application {
 	return []application{
 		{name: "calm nats.js", start: worker(streamName, 0)},
 		{name: "busy nats.js", start: worker(jobStream, jobTime)},
-		{name: "ordered nats.js", start: reader, protectedFrom: rules.V10},
+		{name: "ordered nats.js", start: reader},
 	}
 }
 
@@ -60,8 +58,8 @@ func natsJSBucketApplications(ctx context.Context, modules string) ([]applicatio
 		return in.startNatsJSOnBucket(ctx, modules, "watch", listedKey(in.home))
 	}
 	return []application{
-		{name: "nats.js keys", start: list, protectedFrom: rules.V14},
-		{name: "nats.js watch", start: watch, protectedFrom: rules.V14},
+		{name: "nats.js keys", start: list},
+		{name: "nats.js watch", start: watch},
 	}, nil
 }
 

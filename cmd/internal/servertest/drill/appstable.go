@@ -12,17 +12,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"weir/model/rules"
 )
 
 // column is the result of one kind of server in one outage.
 type column struct {
-	name   string
-	apps   []application
-	rounds int
-	// version is the active cluster version, or 0 if the servers report none.
-	version      rules.Version
+	name         string
+	apps         []application
+	rounds       int
 	observations []observation
 	// failovers has an entry for each round of a kill or a silence.
 	failovers []failover
@@ -172,13 +168,8 @@ func (c *column) remarks() string {
 	if len(c.unrecovered) > 0 {
 		fmt.Fprintf(&b, "%s: these clients had not recovered when a round began: %s\n", c.name, strings.Join(c.unrecovered, ", "))
 	}
-	if !c.protectsSurvivors() {
-		fmt.Fprintf(&b, "%s: failures, duplicates and stalls of %s are tolerated before cluster version %d\n", c.name, ofSurvivors.name, rules.Repeats)
-	}
 	return b.String()
 }
-
-func (c *column) protectsSurvivors() bool { return c.version.Has(rules.Repeats) }
 
 // resumesWithin is the time within which a client has to go on once its stream can have a leader again.
 const resumesWithin = time.Second
@@ -196,11 +187,8 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %d of %d failed", where, c.failed, c.tried))
 		}
 
-		switch {
-		case own.protectsSurvivors() && own.version >= a.protectedFrom && !a.core:
+		if !a.core {
 			r.checkSurvivors(outage, &own, a.name)
-		case outage == stepDownOutage && a.name == consumeApp && c.longestStall() > resumesWithin:
-			r.Late = append(r.Late, fmt.Sprintf("%s: no message for %v", where, c.longestStall().Round(time.Millisecond)))
 		}
 
 		for _, p := range previous {
@@ -226,7 +214,7 @@ func (r *Report) checkSurvivors(outage string, own *column, app string) {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s saw %d failed operations and %d duplicates", who, failed, o.duplicates))
 		}
 		// Each consumer has one worker, so all its workers were on one surviving server.
-		if outage == killOutage && own.version >= rules.V10 && o.late > 0 {
+		if outage == killOutage && o.late > 0 {
 			r.Late = append(r.Late, fmt.Sprintf("%s got %d messages only after ack_wait", who, o.late))
 		}
 		if stall, limit := o.longestStall(), own.stallLimit(outage, o.round); stall > limit {

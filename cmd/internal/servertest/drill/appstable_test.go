@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/servertest/testbed"
-	"weir/model/rules"
 )
 
 func expectTaken(t *testing.T, m *meter, want string) {
@@ -89,14 +88,13 @@ func TestPromisesToApplications(t *testing.T) {
 		{killOutage, "publish", cell{tried: 100, failed: 3, stalls: []time.Duration{requestMax}}, 0, 0},
 		{killOutage, "publish", cell{tried: 100, failed: 20}, 0, 1},
 		{killOutage, "publish", cell{tried: 100, failed: 17, stalls: make([]time.Duration, 4)}, 0, 0}, // in four times as many rounds
-		{stepDownOutage, consumeApp, stalled(pauseTime), 0, 1},
 		{pauseOutage, consumeApp, stalled(pauseTime), 0, 0},
 		{restartOutage, consumeApp, stalled(30 * time.Second), 0, 1},
 	} {
 		var r Report
-		previous := columnOf(c.app, true, before)
+		previous := columnOf(c.app, false, before)
 		previous.wrong = []string{"lost message"}
-		r.checkApps(c.outage, columnOf(c.app, true, c.now), []column{previous})
+		r.checkApps(c.outage, columnOf(c.app, false, c.now), []column{previous})
 		if len(r.Wrong) != c.wrong || len(r.Late) != c.late {
 			t.Errorf("%s, %s, %v: want %d wrong and %d late, got\n%v", c.outage, c.app, c.now, c.wrong, c.late, &r)
 		}
@@ -118,51 +116,28 @@ func TestPromisesToClientsOfSurvivingServers(t *testing.T) {
 		{outage: killOutage, app: "publish", seen: cell{failed: 1}, wrong: 1},
 		{outage: killOutage, app: "request", seen: cell{failed: 1}},
 		{outage: killOutage, app: "busy Fetch", seen: cell{duplicates: 1}, wrong: 1},
-		{outage: killOutage, app: "busy Fetch", seen: cell{late: 100}},
+		{outage: killOutage, app: "busy Fetch", seen: cell{late: 100}, late: 1},
+		{outage: killOutage, app: "ordered worker", seen: stalled(workerAckWait), late: 1},
+		{outage: killOutage, app: "busy object get", seen: cell{failed: 1}, wrong: 1},
 		{outage: killOutage, app: "KV get", seen: stalled(time.Second)},
 		{outage: killOutage, app: "KV get", seen: stalled(time.Second + little), late: 1},
+		{outage: stepDownOutage, app: consumeApp, seen: stalled(pauseTime), late: 1},
 		{outage: silenceOutage, app: consumeApp, seen: stalled(3 * time.Second)},
 		{outage: silenceOutage, app: consumeApp, seen: stalled(3*time.Second + little), late: 1},
 		{outage: pauseOutage, app: consumeApp, seen: stalled(pauseTime + time.Second + little), late: 1},
 	} {
-		check := func(version rules.Version, survives bool) *Report {
+		check := func(survives bool) *Report {
 			own := columnOf(c.app, survives, c.seen)
-			own.version = version
 			r := &Report{}
 			r.checkApps(c.outage, own, nil)
 			return r
 		}
 
-		if r := check(9, true); len(r.Wrong) != c.wrong || len(r.Late) != c.late {
+		if r := check(true); len(r.Wrong) != c.wrong || len(r.Late) != c.late {
 			t.Errorf("%+v: got\n%v", c, r)
 		}
-		if r := check(9, false); !r.OK() {
+		if r := check(false); !r.OK() {
 			t.Errorf("%+v on the failed server: got\n%v", c, r)
-		}
-		if r := check(8, true); !r.OK() {
-			t.Errorf("%+v at cluster version 8: got\n%v", c, r)
-		}
-	}
-}
-
-func TestPromisesFromVersion10(t *testing.T) {
-	for _, c := range []struct {
-		app  string
-		seen cell
-	}{
-		{app: "busy Fetch", seen: cell{late: 1}},
-		{app: "ordered worker", seen: stalled(workerAckWait)},
-		{app: "busy object get", seen: cell{failed: 1}},
-	} {
-		passes := func(version rules.Version, survives bool) bool {
-			own := columnOf(c.app, survives, c.seen)
-			own.version = version
-			var r Report
-			r.checkApps(killOutage, own, nil)
-			return r.OK()
-		}
-		if now, before, ofFailed := passes(10, true), passes(9, true), passes(10, false); now || !before || !ofFailed {
-			t.Errorf("%+v passes: %v, at version 9: %v, on the failed server: %v", c, now, before, ofFailed)
 		}
 	}
 }
@@ -209,7 +184,6 @@ func TestOnlyTheEndOfAnOldPullIsExcused(t *testing.T) {
 		{oldPulls: true, seen: cell{failed: 1, errors: map[string]int{leadershipChange: 1}, duplicates: 1}, wrong: 1},
 	} {
 		own := columnOf(consumeApp, true, c.seen)
-		own.version = 9
 		own.observations[0].oldPulls = c.oldPulls
 
 		var r Report
@@ -220,7 +194,7 @@ func TestOnlyTheEndOfAnOldPullIsExcused(t *testing.T) {
 }
 
 func TestTableSeparatesTheClientsOfSurvivingServers(t *testing.T) {
-	own := column{name: "weir", apps: []application{{name: "worker"}}, version: 9, rounds: 3}
+	own := column{name: "weir", apps: []application{{name: "worker"}}, rounds: 3}
 	for _, stall := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
 		own.observations = append(own.observations, observation{cell: stalled(stall), app: "worker", survives: true})
 		own.failovers = append(own.failovers, failover{Failover: testbed.Failover{PubAck: stall, Delivery: 2 * stall}})

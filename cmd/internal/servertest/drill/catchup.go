@@ -212,7 +212,7 @@ func (c *catchUp) write(ctx context.Context, messages int) error {
 	return nil
 }
 
-// upgrade replaces the previous release, if there is one. Until the version rises, a server may fetch the whole stream.
+// upgrade replaces the previous release, if there is one.
 func (c *catchUp) upgrade(ctx context.Context) error {
 	if c.Previous == "" {
 		return nil
@@ -224,7 +224,7 @@ func (c *catchUp) upgrade(ctx context.Context) error {
 		}
 	}
 	c.say("all servers are upgraded")
-	return awaitVersion(ctx, c.cluster, release{newest: rules.Latest, reports: true})
+	return awaitVersion(ctx, c.cluster, release{newest: rules.Latest})
 }
 
 // restart has a server miss messages. It returns how long the server then takes to become healthy, and how many MiB it receives meanwhile

@@ -123,7 +123,7 @@ func (r *Report) check(fine ...string) {
 	for _, name := range slices.Sorted(maps.Keys(r.Counts)) {
 		what := fmt.Sprintf("%d times: %s", r.Counts[name], name)
 		switch {
-		case slices.Contains(fine, name), strings.HasSuffix(name, allowed), strings.HasSuffix(name, abandoned):
+		case slices.Contains(fine, name), strings.HasSuffix(name, allowed):
 		case strings.Contains(name, checkedHistories): // The violations of a history are reported by themselves.
 		case strings.HasSuffix(name, moving):
 			r.Late = append(r.Late, what)

@@ -4,7 +4,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -36,8 +35,6 @@ const (
 	moving = ", while the client changed its server"
 	// allowed marks those of interruptible traffic.
 	allowed = ", as the fault allows"
-	// abandoned marks those of clients that were leaving a server of a release which is known to exit before it has answered them.
-	abandoned = ", because a server of a release before 0.5.0 did not wait for the answer"
 )
 
 // traffic describes clients that each publish, and read and write a key, one request after the other.
@@ -47,8 +44,6 @@ type traffic struct {
 	pause time.Duration
 	// interruptible says that the fault may fail requests. What was acknowledged has to be kept all the same.
 	interruptible bool
-	// exitsEarly, unless nil, reports whether the named server runs a release that may exit before it has answered its clients.
-	exitsEarly func(server string) bool
 }
 
 // lightPause leaves most of the machine to a drill that measures something else.
@@ -149,7 +144,6 @@ func (w *worker) request(ctx context.Context, what string, send func(context.Con
 
 	conn := w.JS.Conn()
 	reconnects := conn.Stats().Reconnects
-	mayBeAbandoned := w.exitsEarly != nil && w.exitsEarly(conn.ConnectedServerName())
 	err := send(limit)
 	moved := conn.Stats().Reconnects != reconnects
 	switch {
@@ -158,8 +152,6 @@ func (w *worker) request(ctx context.Context, what string, send func(context.Con
 		return
 	case w.interruptible:
 		err = fmt.Errorf("%w%s", err, allowed)
-	case moved && mayBeAbandoned && errors.Is(err, context.DeadlineExceeded):
-		err = fmt.Errorf("%w%s", err, abandoned)
 	case moved:
 		err = fmt.Errorf("%w%s", err, moving)
 	}

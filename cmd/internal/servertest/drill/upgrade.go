@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -34,29 +33,17 @@ const UpgradeSlack = time.Second
 type release struct {
 	binary   string
 	settings string
-	// newest is the version to which it lets a cluster rise, and reports is set if it shows the active one in /varz.
-	newest  rules.Version
-	reports bool
+	// newest is the version to which it lets a cluster rise.
+	newest rules.Version
 }
 
 // upgrade is the releases of one call of Upgrade.
 type upgrade struct {
 	previous, held, next release
-	// outdated has the names of the cluster's servers that run the previous release. Clients read it while servers are replaced.
-	outdated sync.Map
 }
-
-// waitsForAnswersSince is the cluster version of the first release whose servers wait for all answers to their clients before they exit.
-const waitsForAnswersSince = 9
 
 // raises reports whether the upgrade activates a new cluster version. If it does not, the way back has to stay open without a pin.
 func (u *upgrade) raises() bool { return u.previous.newest < u.next.newest }
-
-// exitsEarly implements traffic.exitsEarly for the cluster.
-func (u *upgrade) exitsEarly(server string) bool {
-	_, runsPrevious := u.outdated.Load(server)
-	return runsPrevious && u.previous.newest < waitsForAnswersSince
-}
 
 // Upgrade does what the manual tells operators, first to a single server and then to three under load: it tries the next release with the
 // version held, goes back to the previous one, and upgrades for good. Nothing that was acknowledged may be lost, servers of both releases
@@ -68,8 +55,8 @@ func Upgrade(ctx context.Context, o UpgradeOptions) (*Report, error) {
 	}
 	u := &upgrade{
 		previous: previous,
-		held:     release{binary: o.Binary, settings: fmt.Sprintf("hold_version: %d", previous.newest), newest: previous.newest, reports: true},
-		next:     release{binary: o.Binary, newest: rules.Latest, reports: true},
+		held:     release{binary: o.Binary, settings: fmt.Sprintf("hold_version: %d", previous.newest), newest: previous.newest},
+		next:     release{binary: o.Binary, newest: rules.Latest},
 	}
 	if !u.raises() {
 		u.held = u.next
@@ -110,16 +97,14 @@ func (o *UpgradeOptions) previousRelease(ctx context.Context) (release, error) {
 		return release{}, fmt.Errorf("ask %s for its version: %w", o.Previous, err)
 	}
 
-	// The release of the base version names none.
-	previous := release{binary: o.Previous, newest: rules.Base}
-	if _, versions, found := strings.Cut(string(line), "cluster versions "); found {
-		previous.reports = true
-		if _, err := fmt.Sscanf(versions, "%d to %d", new(int), &previous.newest); err != nil {
-			return release{}, fmt.Errorf("%s -v prints %q: %w", o.Previous, line, err)
-		}
+	previous := release{binary: o.Previous}
+	_, versions, _ := strings.Cut(string(line), "cluster versions ")
+	if _, err := fmt.Sscanf(versions, "%d to %d", new(int), &previous.newest); err != nil {
+		return release{}, fmt.Errorf("%s -v prints %q, which names no cluster versions: %w", o.Previous, line, err)
 	}
-	if previous.newest > rules.Latest {
-		return release{}, fmt.Errorf("%s knows cluster version %d; --previous needs a release of version %d or earlier", o.Previous, previous.newest, rules.Latest)
+	if previous.newest < rules.Oldest || previous.newest > rules.Latest {
+		return release{}, fmt.Errorf("the newest cluster version of %s is %d; --previous needs a release of version %d or %d",
+			o.Previous, previous.newest, rules.Oldest, rules.Latest)
 	}
 	return previous, nil
 }
@@ -141,7 +126,7 @@ func (u *upgrade) single(ctx context.Context, r *run) error {
 		if err := r.underLoad(ctx, load, func() error { return replace(ctx, s, step.end, step.to) }); err != nil {
 			return err
 		}
-		if err := checkVersion(ctx, s, step.to, u.previous.newest); err != nil {
+		if err := checkVersion(ctx, s, u.previous.newest); err != nil {
 			return err
 		}
 		if err := data.verify(ctx); err != nil {
@@ -175,9 +160,6 @@ func (u *upgrade) single(ctx context.Context, r *run) error {
 
 // cluster replaces the servers of a cluster one at a time.
 func (u *upgrade) cluster(ctx context.Context, r *run) error {
-	for _, s := range r.cluster.Servers {
-		u.outdated.Store(s.Name, true)
-	}
 	data := &samples{run: r}
 	usual, err := u.roll(ctx, r, data, "restart without an upgrade", u.previous)
 	if err != nil {
@@ -210,7 +192,7 @@ func (u *upgrade) cluster(ctx context.Context, r *run) error {
 // roll restarts each server as another release while clients work, and returns the longest time that a publish took.
 func (u *upgrade) roll(ctx context.Context, r *run, data *samples, name string, to release) (slowest time.Duration, err error) {
 	earlier := len(r.log.Ops())
-	err = r.underLoad(ctx, traffic{clients: r.options.Clients, exitsEarly: u.exitsEarly}, func() error {
+	err = r.underLoad(ctx, traffic{clients: r.options.Clients}, func() error {
 		for i := range r.cluster.Servers {
 			if err := u.replaceMember(ctx, r, data, i, to); err != nil {
 				return err
@@ -239,11 +221,6 @@ func (u *upgrade) replaceMember(ctx context.Context, r *run, data *samples, i in
 		if err := s.End(syscall.SIGTERM); err != nil {
 			return err
 		}
-		if to == u.previous {
-			u.outdated.Store(s.Name, true)
-		} else {
-			u.outdated.Delete(s.Name)
-		}
 		return start(ctx, s, to)
 	})
 	if err != nil {
@@ -257,7 +234,7 @@ func (u *upgrade) replaceMember(ctx context.Context, r *run, data *samples, i in
 		if last := i == len(c.Servers)-1; last {
 			return awaitVersion(ctx, c, to)
 		}
-		return checkVersion(ctx, s, to, u.previous.newest)
+		return checkVersion(ctx, s, u.previous.newest)
 	})
 }
 
@@ -333,24 +310,21 @@ func eventually(ctx context.Context, s *testbed.Server, check func(context.Conte
 // awaitVersion waits until all servers, which are of one release, are at its newest version.
 func awaitVersion(ctx context.Context, c *testbed.Cluster, all release) error {
 	for _, s := range c.Servers {
-		if err := eventually(ctx, s, func(ctx context.Context) error { return checkVersion(ctx, s, all, all.newest) }); err != nil {
+		if err := eventually(ctx, s, func(ctx context.Context) error { return checkVersion(ctx, s, all.newest) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// checkVersion checks the format of a server's directory, and the active version if its release reports one.
-func checkVersion(ctx context.Context, s *testbed.Server, is release, want rules.Version) error {
+// checkVersion checks the format of a server's directory, and the active version that it reports.
+func checkVersion(ctx context.Context, s *testbed.Server, want rules.Version) error {
 	format, err := os.ReadFile(filepath.Join(storeOf(s), "format"))
 	if err != nil {
 		return err
 	}
 	if string(format) != fmt.Sprintf("weir data %d\n", want) {
 		return fmt.Errorf("the directory of %s has the format %q, want %d", s.Name, format, want)
-	}
-	if !is.reports {
-		return nil
 	}
 	active, err := activeVersion(ctx, s)
 	if err == nil && active != want {
@@ -359,7 +333,7 @@ func checkVersion(ctx context.Context, s *testbed.Server, is release, want rules
 	return err
 }
 
-// activeVersion returns the cluster version that a server reports, or 0 if it reports none.
+// activeVersion returns the cluster version that a server reports.
 func activeVersion(ctx context.Context, s *testbed.Server) (rules.Version, error) {
 	var varz struct {
 		Weir struct {

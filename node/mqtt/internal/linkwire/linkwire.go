@@ -32,7 +32,7 @@ const (
 	// Detached refuses or ends an attachment.
 	Detached
 
-	// The following go from one gateway to another, under rules.MQTTOrder. They belong to no attachment.
+	// The following go from one gateway to another. They belong to no attachment.
 
 	// Position says that the sender's next messages of core NATS follow the sequence Attempt, as the leader of Group in Term has reported it.
 	Position
@@ -40,12 +40,12 @@ const (
 	Flush
 	Flushed
 
-	// Evict goes from a follower to the leader, under rules.MQTTControls. Its body is the control of an mqtt.Eviction.
+	// Evict goes from a follower to the leader. Its body is the control of an mqtt.Eviction.
 	Evict
 	// DiskFull goes the same way, again and again while the follower's disk is full.
 	DiskFull
 
-	// Ask goes from a gateway to the leader of its attachment, under rules.MQTTKeyedOrder. It has questions as its body.
+	// Ask goes from a gateway to the leader of its attachment. It has questions as its body.
 	Ask
 )
 
@@ -73,7 +73,7 @@ type Message struct {
 	Group   ident.Group
 	// Attempt and Term identify the attachment. Term is 0 in Attach.
 	Attempt, Term uint64
-	// Batch is the encoded mqtt.Batch of a gateway. In Events for another server it is, under rules.MQTTOrder, the index that the
+	// Batch is the encoded mqtt.Batch of a gateway. In Events for another server it is the index that the
 	// sender's catalog has applied, as a uvarint.
 	Batch, Body []byte
 }
@@ -112,8 +112,6 @@ const (
 	// Deliver is a delivery for a connection: Conn, Number, Delivery.
 	Deliver
 
-	// The following need rules.MQTTOrder.
-
 	// DeliverAt is Deliver with Delivery.Seq.
 	DeliverAt
 	// Stored has the last sequence of the stream: Number.
@@ -123,8 +121,6 @@ const (
 	CaughtUp
 	// Settled says that the connections that do not lag have been sent their deliveries up to the last Stored.
 	Settled
-
-	// The following need rules.MQTTKeyedOrder.
 
 	// DeliverAhead is DeliverAt for a delivery at QoS 0 that overtakes others, with the Key of its publisher.
 	DeliverAhead

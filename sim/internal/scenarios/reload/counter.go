@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"weir/model/rules"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
 )
@@ -44,24 +43,10 @@ func (l *ledger) useCounter(r *keyed.Rand) {
 	}
 }
 
-// receipt is what is known of one request of the teller.
-type receipt struct {
-	// duringUpgrade is set if it was sent while a server could be too old to withhold only the right to answer.
-	duringUpgrade bool
-	refused       bool
-}
-
 func (l *ledger) noteTellerError(text string) {
-	_, quoted, ofReply := strings.Cut(text, `with Reply of "`)
-	if !ofReply {
-		return
+	if strings.Contains(text, `with Reply of "`) {
+		l.Wrong("reload-denies", "a request of a user with allow_responses was refused: %s", text)
 	}
-	reply, _, _ := strings.Cut(quoted, `"`)
-	if request := l.asked[reply]; request != nil && request.duringUpgrade {
-		request.refused = true
-		return
-	}
-	l.Wrong("reload-denies", "a request of a user with allow_responses was refused: %s", text)
 }
 
 // flusher returns a function that flushes some of the clients in turn, and reports whether all have kept their present connections.
@@ -101,11 +86,9 @@ func (l *ledger) askForReceipt() {
 		return
 	}
 
-	request := &receipt{duringUpgrade: scenario.MixedVersions(l.Plan) && !l.World.HasFinalized(l.teller.Server(), rules.RequestersMarked)}
-	l.asked[reply] = request
 	l.teller.Publish(scenario.Request{Subject: counter, Reply: reply})
 	// The cashier has the request after its first flush, and the server has the answer after the second.
-	if flush(l.teller, l.cashier, l.cashier, l.keeper) && !answered && !request.refused {
+	if flush(l.teller, l.cashier, l.cashier, l.keeper) && !answered {
 		l.Wrong("reload-denies", "the cashier could not answer the teller on %s", reply)
 	}
 }
