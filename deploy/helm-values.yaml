@@ -6,7 +6,7 @@
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
 # Leave config.gateway disabled. docs/kubernetes.md has the steps, and explains the probes.
 #
-# The chart expands the text under the key $tplYaml as a Helm template.
+# The chart expands the text under the keys $tplYaml and $tplYamlSpread as a Helm template.
 
 container:
   image:
@@ -43,6 +43,12 @@ config:
     merge:
       # Without a password, any pod that reaches the cluster port could join the cluster.
       authorization: { user: route, password: << $ROUTE_PASSWORD >> }
+  patch:
+    # A new server with a cluster block waits for a second server, so a release with one replica runs without that block.
+    - $tplYamlSpread: |
+        {{- if and .Values.config.cluster.enabled (eq (int .Values.config.cluster.replicas) 1) }}
+        - { op: remove, path: /cluster }
+        {{- end }}
   jetstream:
     enabled: true
     fileStore:

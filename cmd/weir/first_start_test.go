@@ -23,12 +23,17 @@ const (
 var activeLine = fmt.Sprintf("Cluster version %d is active", rules.Latest)
 
 func TestFirstStartLogsNoUpgrade(t *testing.T) {
-	for name, config := range map[string]string{
-		"single":    "jetstream {}",
-		"clustered": "server_name: n0, jetstream {}, cluster { name: C, " + anyPort + " }",
+	for name, start := range map[string]func(*testing.T) *leafServer{
+		"single": func(t *testing.T) *leafServer { return startLeafServer(t, true, "jetstream {}") },
+		"clustered": func(t *testing.T) *leafServer {
+			const config = "server_name: %s, jetstream {}, cluster { name: C, " + anyPort + ", routes: [%s] }"
+			seed := startLeafServer(t, true, config, "n0", "")
+			startLeafServer(t, true, config, "n1", fmt.Sprintf(`"nats://127.0.0.1:%d"`, seed.port("cluster")))
+			return seed
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startLeafServer(t, true, "%s", config).weir
+			s := start(t).weir
 			s.await(activeLine)
 			if log := s.log.String(); strings.Contains(log, raisingLine) || strings.Contains(log, formatLine) {
 				t.Error("the log speaks of an upgrade")

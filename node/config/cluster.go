@@ -221,6 +221,10 @@ func (c *Config) checkCluster(add func(string, ...any)) {
 	if k.Port != 0 && k.TLS != nil && k.TLS.VerifyAndMap && !k.TLS.CheckKnownURLs && k.User == "" {
 		add("cluster: verify_and_map needs the user of the cluster's authorization, which certificates have to name")
 	}
+	// Each server would keep streams of its own under the same names, and clients would see those of whichever server they reach.
+	if k.Port == 0 && len(k.Routes) > 0 && c.JetStream.Enabled {
+		add("the cluster block has routes but no port; to join the cluster, set \"listen\" in that block, and to run alone, remove the routes")
+	}
 	if k.Port == 0 || !c.JetStream.Enabled {
 		return
 	}

@@ -26,15 +26,21 @@ func TestWithoutASystemAccountOnlyClientsSubscribe(t *testing.T) {
 	})
 }
 
-func TestRoutesWithoutAPortLeaveTheServerAlone(t *testing.T) {
+func TestRoutesWithoutAPortLeaveAServerWithoutJetStreamAlone(t *testing.T) {
 	besideReference(t, func(t *testing.T, s *testServer) {
-		s.start(`jetstream { store_dir: "@DIR@" }, cluster { name: C, routes: ["nats://127.0.0.1:1"] }`)
-		must(s.jetStream().CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
-		s.shows(map[string]any{"/jsz streams": 1, "/jsz meta_cluster": nil})
+		s.start(`jetstream: false, cluster { name: C, routes: ["nats://127.0.0.1:1"] }`)
+		s.shows(map[string]any{"/varz remotes": 0, "/healthz status": "ok"})
 		if s.weir != nil && !strings.Contains(fmt.Sprint(s.weir.warnings), "routes but no port") {
 			t.Errorf("notices: %v", s.weir.warnings)
 		}
 	})
+}
+
+func TestRoutesWithoutAPortAreRefusedWithJetStream(t *testing.T) {
+	_, err := Start(t.Context(), Options{StoreDir: t.TempDir(), Config: `cluster { name: C, routes: ["nats://127.0.0.1:1"] }`})
+	if !strings.Contains(fmt.Sprint(err), `routes but no port; to join the cluster, set "listen"`) {
+		t.Errorf("the error is %v", err)
+	}
 }
 
 func TestStorageLimitsMayBeTheLargestNumber(t *testing.T) {

@@ -21,10 +21,6 @@ import (
 // unnamedCluster is the default cluster name. Only servers without streams may omit the name.
 const unnamedCluster = "default"
 
-// seedWait covers the longest pause between two attempts of another server to dial this one, jitter included, and a handshake. It is
-// shorter than the time for which a client's request waits for a leader.
-const seedWait = cluster.RedialMax*3/2 + 200*time.Millisecond
-
 // clusterName is the name of the cluster.
 func clusterName(c *config.Config) string {
 	if c.Cluster.Name == "" {
@@ -39,7 +35,7 @@ func clusterConfig(c *config.Config) engine.Cluster {
 	if k.Port == 0 {
 		return engine.Cluster{Tags: c.ServerTags}
 	}
-	made := engine.Cluster{Name: clusterName(c), Expected: 1, SeedWait: seedWait, Tags: c.ServerTags, User: k.User, Password: k.Password}
+	made := engine.Cluster{Name: clusterName(c), Expected: 1, Tags: c.ServerTags, User: k.User, Password: k.Password}
 	made.Expected += routesToOthers(k)
 	urls := configuredURLs(c)
 	made.ClientURLs, made.WebURLs = urls.ClientURLs, urls.WebURLs
@@ -93,7 +89,7 @@ func routesToOthers(k *config.Cluster) int {
 }
 
 // leadsHere reports whether a route leads to this very server and no other: configurations commonly list all servers. In doubt it does
-// not, since dialing the route reveals the truth, while a server that expects too few founds a catalog of its own.
+// not, since dialing the route reveals the truth, while a server that expects too few may found a second catalog.
 func leadsHere(ctx context.Context, address string, k *config.Cluster) bool {
 	name, port, err := net.SplitHostPort(address)
 	if err != nil || port != strconv.Itoa(k.Port) {

@@ -167,6 +167,10 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 		{Config: ports + `jetstream { sync_interval: "1s" }`},
 		{Config: `server_name: a, cluster { name: C, listen: "127.0.0.1:-1" }`},
 	}
+	// A new server would found no cluster alone, so that of the last case begins without one.
+	grown := must(Start(t.Context(), Options{StoreDir: filepath.Join(dir, fmt.Sprint(len(cases)-1))}))
+	publishOne(must(inProcess(grown)), "hello")
+	must(0, grown.Shutdown())
 	for i := range int(soak.Cases(20, 100)) {
 		o := cases[i%len(cases)]
 		o.StoreDir = filepath.Join(dir, fmt.Sprint(i%len(cases)))

@@ -88,8 +88,21 @@ func newClusterOf(t *testing.T, n int, change func(*engine.Config)) *cluster {
 			c.connect(i, j)
 		}
 	}
+	if n == 1 {
+		c.foundAlone()
+	}
 	c.run(40)
 	return c
+}
+
+// foundAlone makes a cluster of the only server, which would not found one. It gets its catalog from a start without a cluster.
+func (c *cluster) foundAlone() {
+	r := c.rigs[0]
+	clustered := r.config.Cluster
+	r.config.Cluster = engine.Cluster{}
+	r.restart()
+	r.config.Cluster = clustered
+	r.restart()
 }
 
 // add starts another server, which has no sessions yet.

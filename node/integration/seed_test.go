@@ -3,23 +3,32 @@ package integration
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"weir/node/engine"
-	"weir/node/event"
 )
 
-// seedWaitTicks is the SeedWait of asSeed in ticks.
-const seedWaitTicks = 30
+// aloneTicks is how long the seeds of these tests are left alone: many election timeouts.
+const aloneTicks = 600
 
 // asSeed configures a server without routes.
-func asSeed(config *engine.Config) {
-	config.Cluster.Expected = 1
-	config.Cluster.SeedWait = seedWaitTicks * time.Duration(engine.TickNanosDefault)
+func asSeed(config *engine.Config) { config.Cluster.Expected = 1 }
+
+// withRoute configures a server with a route to one other.
+func withRoute(config *engine.Config) { config.Cluster.Expected = 2 }
+
+func withoutJetStream(config *engine.Config) { config.JetStream.Enabled = false }
+
+// expectWaitingSeed checks that a server has no catalog, and says what an operator can do about it.
+func expectWaitingSeed(t *testing.T, seed *rig) {
+	t.Helper()
+	e := seed.node.Engine()
+	awaited := e.View().Majority().Awaited
+	if e.Hello().Catalog != 0 || seed.health() == healthy || !strings.Contains(awaited, "without the cluster block") {
+		t.Errorf("the seed has the catalog of %d, waits for %q, and reports %s", e.Hello().Catalog, awaited, seed.health())
+	}
 }
 
-// withWipedSeed returns a cluster with the stream S in which the fourth server, which has no sessions yet, takes the place of the first.
-func withWipedSeed(t *testing.T) *cluster {
+func TestWipedSeedWaitsForItsCluster(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 3)
 	c.kill(0)
@@ -27,16 +36,10 @@ func withWipedSeed(t *testing.T) *cluster {
 		asSeed(config)
 		config.ServerName = "n1"
 	})
-	return c
-}
-
-func TestWipedSeedWaitsForItsCluster(t *testing.T) {
-	c := withWipedSeed(t)
 	seed := c.rigs[3]
-	c.run(seedWaitTicks - 2)
-	if seed.health() == healthy {
-		t.Error("the seed is healthy before it has met its cluster")
-	}
+	c.run(aloneTicks)
+	expectWaitingSeed(t, seed)
+
 	c.connect(3, 1)
 	c.connect(3, 2)
 	c.run(200)
@@ -45,50 +48,55 @@ func TestWipedSeedWaitsForItsCluster(t *testing.T) {
 	}
 }
 
-func TestLoneSeedAnswersRequestsThatCameDuringItsWait(t *testing.T) {
+func TestOnlyAServerWithJetStreamEndsTheWaitOfASeed(t *testing.T) {
 	c := &cluster{t: t, unaware: -1, down: map[int]bool{}}
 	c.add(asSeed)
-	r := c.rigs[0]
-	r.open(1, `"headers":true,"no_responders":true`)
-	r.send(1, "SUB in 1\r\n")
-	r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S"}`)
-	c.run(seedWaitTicks + 5)
-	if got := r.read(1); !strings.Contains(got, `"did_create":true`) || r.health() != healthy {
-		t.Errorf("%s: %s", r.health(), got)
-	}
-}
-
-func TestNewServerEndsTheWaitOfASeed(t *testing.T) {
-	c := &cluster{t: t, unaware: -1, down: map[int]bool{}}
-	c.add(asSeed)
-	c.add(func(config *engine.Config) { config.Cluster.Expected = 2 })
+	c.add(withoutJetStream)
 	c.connect(0, 1)
-	c.run(seedWaitTicks / 2)
-	if first, second := c.rigs[0].node.Engine().Hello(), c.rigs[1].node.Engine().Hello(); first.Catalog == 0 || first.Catalog != second.Catalog {
-		t.Errorf("the servers have the catalogs of %d and %d", first.Catalog, second.Catalog)
-	}
+	c.run(aloneTicks)
+	expectWaitingSeed(t, c.rigs[0])
+
+	c.add(withRoute)
+	c.connect(2, 0)
+	c.connect(2, 1)
+	c.run(40)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":2}`, `"did_create":true`)
 }
 
-// TestSeedThatMetItsClusterTooLateIsUnhealthy also checks that nobody is told to give up the data of the others.
-func TestSeedThatMetItsClusterTooLateIsUnhealthy(t *testing.T) {
-	c := withWipedSeed(t)
-	seed := c.rigs[3]
-	seed.logged = func(line event.LogLine) {
-		if strings.Contains(line.Text, "belongs to another JetStream cluster") {
-			t.Errorf("the seed blames the others: %s", line.Text)
-		}
-	}
-	c.run(seedWaitTicks + 20)
-	c.expect(3, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
-	c.connect(3, 1)
-	c.connect(3, 2)
+func TestOnlyServerWithJetStreamFoundsItsClusterIfItHasARoute(t *testing.T) {
+	c := &cluster{t: t, unaware: -1, down: map[int]bool{}}
+	c.add(withRoute)
+	c.add(withoutJetStream)
+	c.connect(0, 1)
+	c.run(40)
+	c.expect(1, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"did_create":true`)
+}
+
+func TestClusterOfOneRestartsAlone(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create("S", 1)
+	c.expect(0, "S", "x", `"seq":1}`)
+	clear(c.rigs[0].out)
+	c.restart(0)
 	c.run(100)
-	if got := seed.health(); !strings.Contains(got, `"kind":"split"`) || !strings.Contains(got, "n2, n3") {
-		t.Errorf("the seed reports %s", got)
-	}
-	for _, r := range c.rigs[1:3] {
-		if got := r.health(); got != healthy {
-			t.Errorf("a server of the cluster reports %s", got)
+	c.expect(0, "S", "x", `"seq":2}`)
+}
+
+// A package starts a server before its configuration is in place, and so gives a reinstalled seed a catalog of its own.
+func TestSeedGivesUpTheUnusedCatalogOfAStartWithoutACluster(t *testing.T) {
+	for _, hasStream := range []bool{false, true} {
+		c := &cluster{t: t, unaware: -1, down: map[int]bool{}}
+		c.add(func(config *engine.Config) { config.Cluster = engine.Cluster{} })
+		if hasStream {
+			c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
+		}
+
+		seed := c.rigs[0]
+		seed.config.Cluster = engine.Cluster{Name: "C", Expected: 1}
+		clear(seed.out)
+		seed.restart()
+		if unused := seed.node.Engine().Unused(); unused == hasStream {
+			t.Errorf("the seed has a stream: %v; its catalog counts as unused: %v", hasStream, unused)
 		}
 	}
 }

@@ -84,6 +84,6 @@ func (gs *Groups) abandonCatalog() {
 	gs.detach(gs.catalog)
 	gs.volumes.SetForked(true)
 
-	gs.placement.Await(gs.newCatalogGroup(), true)
+	gs.placement.Bootstrap.Await(gs.newCatalogGroup(), true)
 	gs.placement.Introduce()
 }

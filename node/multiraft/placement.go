@@ -13,24 +13,25 @@ import (
 // Bootstrapped reports whether all servers that bootstrap the catalog have joined it; it rejects client commands until then. It is always
 // true for streams.
 func (gs *Groups) Bootstrapped(g *Group) bool {
-	return g != gs.catalogGroup || gs.placement.Bootstrapped()
+	return g != gs.catalogGroup || gs.placement.Bootstrap.Complete()
 }
 
 // Awaited says what a clustered server without a catalog is waiting for, and is "" otherwise.
-func (gs *Groups) Awaited() string { return gs.placement.Awaited() }
+func (gs *Groups) Awaited() string { return gs.placement.Bootstrap.Awaited() }
 
 // CatalogID returns the identity of the cluster, or 0 as long as this server has no replica of the catalog.
-func (gs *Groups) CatalogID() ident.Server { return gs.placement.Founder() }
+func (gs *Groups) CatalogID() ident.Server { return gs.placement.Bootstrap.Founder() }
 
 // Unclaimed returns the number of recovered streams that the catalog has not named yet.
 func (gs *Groups) Unclaimed() int { return len(gs.recovery.unclaimed) }
 
-// Unused reports whether a server that expects others has the catalog of a start without a cluster, and no stream.
+// Unused reports whether a clustered server has the catalog of a start without a cluster, and no stream. Even a server without routes must
+// not serve that catalog, because it may have been installed anew for a cluster that exists.
 func (gs *Groups) Unused() bool { return gs.mayBeUnused() && gs.catalogGroup.Leads() }
 
 // mayBeUnused is Unused by the part of the catalog's log that is applied so far.
 func (gs *Groups) mayBeUnused() bool {
-	return gs.config.Expected > 1 && gs.placement.NeverClustered() && len(gs.catalog.All())+gs.Unclaimed() == 0
+	return gs.config.clustered() && gs.placement.Bootstrap.NeverClustered() && len(gs.catalog.All())+gs.Unclaimed() == 0
 }
 
 // View returns the servers that this one reaches, their room, and its rules of placement.
@@ -51,7 +52,7 @@ func (gs *Groups) Ban(server ident.Server) { gs.proposeToCatalog(new(meta.Ban(se
 
 // FillHello adds the versions and the state of the groups to a handshake.
 func (gs *Groups) FillHello(h *peerwire.Hello) {
-	gs.placement.FillHello(h)
+	gs.placement.Bootstrap.FillHello(h)
 	gs.readiness.fillHello(h)
 	h.Troubles = gs.handovers.announced
 	h.Space = gs.announcedSpace

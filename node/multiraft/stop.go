@@ -105,7 +105,7 @@ func (gs *Groups) dropLog(id ident.Group) {
 
 // submitDrop ends a group in the log, and queues the operation that takes its files away.
 func (gs *Groups) submitDrop(id ident.Group) {
-	assert.True(id != CatalogID || gs.placement.Damaged(), "the catalog never ends, unless others have it")
+	assert.True(id != CatalogID || gs.placement.Bootstrap.Damaged(), "the catalog never ends, unless others have it")
 	if id != CatalogID && gs.hasCatalog() {
 		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
 		// its votes.

@@ -21,6 +21,8 @@ type SiteConfig struct {
 	Servers int
 	// Spares are further machines, which the owner may start.
 	Spares int
+	// Routes, unless nil, are the servers that each server dials; see plan.Cluster.
+	Routes [][]int
 	// SegmentBytes is the size of the segments of the log; 0 is a megabyte.
 	SegmentBytes int
 	// Configure, unless nil, changes the configuration of a server each time it starts.
@@ -46,7 +48,7 @@ func (w *World) NewSites(key keyed.Key) *Sites {
 func (s *Sites) Add(c SiteConfig, clients Clients) *World {
 	p := &plan.Plan{
 		Seed: s.key.Draw("site " + c.Name), Tie: "random", Nodes: c.Servers, Spares: c.Spares,
-		Cluster: plan.Cluster{TickMillis: 100, ElectionTicks: 10, LatencyMinMicros: 100, LatencyMeanMicros: 100, Ordered: true},
+		Cluster: plan.Cluster{TickMillis: 100, ElectionTicks: 10, LatencyMinMicros: 100, LatencyMeanMicros: 100, Ordered: true, Routes: c.Routes},
 		Node:    plan.Node{SegmentBytes: cmp.Or(c.SegmentBytes, 1<<20), BlockBytes: 1 << 20},
 		Net:     plan.Net{LatencyMinMicros: 50, LatencyMeanMicros: 50},
 		Disk:    plan.Disk{SyncMinMicros: 200, SyncMeanMicros: 500, WorkMeanMicros: 200, SectorBytes: 4096},

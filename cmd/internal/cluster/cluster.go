@@ -100,7 +100,7 @@ func configure(o Options, out *log.Logger) (*testbed.Cluster, error) {
 	}
 	cluster, err := testbed.New(testbed.Options{
 		Nodes: o.Nodes, Dir: o.Dir, Persistent: true, Addresses: addresses, Command: o.Command, Flags: o.Args,
-		Name: "local", AlwaysClustered: true,
+		Name: "local",
 		Output: func(s *testbed.Server) io.WriteCloser {
 			p := &prefixer{name: s.Name, out: out}
 			// Whoever passes flags to the servers wants to see their effect.
@@ -208,7 +208,11 @@ func guide(dir string, cluster *testbed.Cluster) string {
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("\n%d servers in %s:", len(cluster.Servers), dir)
 	for _, s := range cluster.Servers {
-		line("  %s  pid %d  clients %s  servers %s  monitoring http://%s", s.Name, s.Pid(), s.URL(), s.Route, s.Monitor)
+		route := ""
+		if len(cluster.Servers) > 1 { // a single server runs without a cluster
+			route = "  servers " + s.Route
+		}
+		line("  %s  pid %d  clients %s%s  monitoring http://%s", s.Name, s.Pid(), s.URL(), route, s.Monitor)
 	}
 	line("\nOpen the console at http://%s/, or try this in another terminal:", cluster.Servers[0].Monitor)
 	line("\n  export NATS_URL=%s", cluster.URLs())

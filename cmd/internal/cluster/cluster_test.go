@@ -51,6 +51,21 @@ func TestConfigurationsAreValid(t *testing.T) {
 	}
 }
 
+// A server with a cluster port would wait for a second server.
+func TestSingleServerHasNoCluster(t *testing.T) {
+	cluster, err := configure(Options{Nodes: 1, Dir: t.TempDir(), Port: 4222, ClusterPort: 6222, HTTPPort: 8222}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tree, err := conf.ParseFileWithChecks(cluster.Servers[0].ConfigFile())
+	if err != nil || tree["cluster"] != nil {
+		t.Errorf("the configuration is %v: %v", tree, err)
+	}
+	if text := guide("", cluster); strings.Contains(text, "6222") {
+		t.Errorf("the guide names a port on which nothing listens:\n%s", text)
+	}
+}
+
 func TestNumberOfServersIsBounded(t *testing.T) {
 	for _, n := range []int{-1, 0, NodesMax + 1} {
 		if err := Run(Options{Nodes: n, Dir: t.TempDir()}); err == nil {

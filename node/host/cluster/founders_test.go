@@ -36,6 +36,14 @@ func TestEveryServerBehindANameIsAwaited(t *testing.T) {
 	}
 }
 
+// A server that counted the route would take any connection, even one without JetStream, for the server that it has waited for.
+func TestRouteToItselfDoesNotCountAsAnotherServer(t *testing.T) {
+	own := free(t)
+	_, port, _ := net.SplitHostPort(own)
+	s := link(t, who{name: "a", id: 1, boot: 1, jetStream: true}, Options{Listen: own, Routes: []Route{{Address: "localhost:" + port}}})
+	s.lines.await(t, "servers expected: 1")
+}
+
 func TestOneAddressOfEachFamilyIsOneServer(t *testing.T) {
 	if got := SharedAddresses([]net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback, net.IPv4(127, 0, 0, 1)}); got != nil {
 		t.Errorf("shared: %v", got)

@@ -93,8 +93,7 @@ func (m *Mesh) noteOwn(r *route) {
 			others++
 		}
 	}
-	// The route may stand for the whole cluster, and then a server must not found a catalog alone.
-	m.server.Expect(1 + max(others, 1))
+	m.server.Expect(1 + others)
 }
 
 // jitter randomizes d, so that two servers do not keep dialing each other simultaneously.

@@ -57,8 +57,6 @@ type Options struct {
 	Command, Flags, Env []string
 	// Name is that of the cluster. Servers are named Prefix and their number from 1; without a Prefix, by ServerName.
 	Name, Prefix string
-	// AlwaysClustered gives a single server a cluster block, too.
-	AlwaysClustered bool
 	// Anonymous leaves out the accounts and users.
 	Anonymous bool
 	// Accounts, Cluster and JetStream are added to these blocks of each configuration file, Settings to its top level.

@@ -30,7 +30,7 @@ func (s *Server) config() string {
 		line("  SYS { users: [ %s ] }\n%s\n}", credentials(SystemUser), o.Accounts)
 		line("system_account: SYS\nno_auth_user: %s", AppUser)
 	}
-	if o.Nodes > 1 || o.AlwaysClustered {
+	if o.Nodes > 1 {
 		at := s.cluster.net.place(s.index)
 		line("cluster {\n  name: %s\n  listen: %q", cmp.Or(o.Name, "testbed"), s.Route)
 		if !at.advertise {

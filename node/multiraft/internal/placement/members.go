@@ -68,7 +68,7 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 		if p == nil || c.returns(p.Hello) {
 			continue
 		}
-		if p.Hello.Catalog == c.founder && p.Hello.Replica == s.Replica && !replica.HasMember(dst, s.Replica) && known.Holds(id) {
+		if p.Hello.Catalog == c.Bootstrap.Founder() && p.Hello.Replica == s.Replica && !replica.HasMember(dst, s.Replica) && known.Holds(id) {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: id, Learner: true})
 		}
 	}
@@ -155,7 +155,7 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 		},
 	}
 	if group == catalog {
-		m.Bootstrap = &Bootstrap{Formed: c.env.Catalog().Formed(), Founders: c.founders()}
+		m.Bootstrap = &Formation{Formed: c.env.Catalog().Formed(), Founders: c.Bootstrap.founders()}
 	} else {
 		m.AllDamaged = c.AllDamaged(c.env.Catalog().ByGroup(group), 0)
 	}

@@ -24,7 +24,7 @@ type Membership struct {
 	// Since is the index of an entry that was appended after Want was decided. A member that has it was alive then.
 	Since uint64
 	// Bootstrap is non-nil only for the catalog's group.
-	Bootstrap *Bootstrap
+	Bootstrap *Formation
 	// Progress returns a member's replication progress.
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
@@ -35,8 +35,8 @@ type Membership struct {
 	MayReturn func(server ident.Server) bool
 }
 
-// Bootstrap is the bootstrap state of the catalog.
-type Bootstrap struct {
+// Formation says how far the bootstrap of the catalog has got.
+type Formation struct {
 	// Formed is set once the bootstrap has completed.
 	Formed bool
 	// Founders is the number of servers that bootstrap the catalog together.

@@ -64,7 +64,7 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		s.away, s.late = nil, nil
 		s.group = Membership{Self: ids[0], Have: members, Want: members, Commit: 100, Progress: s.progress, Online: s.online}
 	case "catalog":
-		s.group.Bootstrap = &Bootstrap{Founders: int(ids[0]), Formed: len(d.CmdArgs) > 1}
+		s.group.Bootstrap = &Formation{Founders: int(ids[0]), Formed: len(d.CmdArgs) > 1}
 	case "want":
 		s.group.Want = members
 	case "away":

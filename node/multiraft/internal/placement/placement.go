@@ -27,7 +27,7 @@ type Env interface {
 	Hello() peerwire.Hello
 	// Unclaimed returns the number of recovered groups that no catalog has claimed yet.
 	Unclaimed() int
-	// Start starts this server's replica of the catalog, which has none, and calls Controller.Begin.
+	// Start starts this server's replica of the catalog, which has none, and calls Bootstrap.Begin.
 	Start(b *InitialState) error
 	// Catalog is the catalog as far as it is applied here, for reading.
 	Catalog() *meta.Machine
@@ -82,8 +82,6 @@ type Config struct {
 	Expected int
 	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment.
 	Unreached func() []string
-	// SeedTicks is for how many ticks a server that expects no other waits to be dialed before it creates the catalog.
-	SeedTicks uint64
 	// JetStream says that this server takes part in the catalog.
 	JetStream bool
 	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ; "": no such rule.
@@ -98,8 +96,11 @@ type Controller struct {
 	peers  *peers.Table
 	ticks  uint64
 
-	bootstrapState
-	agreement
+	// Bootstrap gets this server its replica of the catalog.
+	Bootstrap *Bootstrap
+
+	removed     bool                   // this server has been removed from the catalog
+	released    bool                   // and nothing of it is needed any more
 	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
 
 	reading     map[ident.Group]bool              // groups that wait for the catalog to be current
@@ -117,7 +118,7 @@ type Controller struct {
 // New returns the Controller of a server that has no replica of the catalog yet.
 func New(ctx *step.Context, env Env, config Config, others *peers.Table) *Controller {
 	return &Controller{
-		step: ctx, env: env, config: config, peers: others,
+		step: ctx, env: env, config: config, peers: others, Bootstrap: newBootstrap(ctx, env, config, others),
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, reported: map[ident.Group]convergenceReport{},
 		rolls: map[ident.Group]rollCall{}, givingUp: map[ident.Group]int64{},
 	}
@@ -132,10 +133,7 @@ func (c *Controller) Tick() {
 	c.placeMissing()
 	c.giveUpMisfits()
 	c.redistribute()
-	if c.ticks%announceTicks == 0 {
-		c.announced = nil
-	}
-	c.bootstrapIfAgreed()
+	c.Bootstrap.tick(c.ticks)
 	c.admitServers()
 }
 

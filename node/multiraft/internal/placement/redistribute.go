@@ -59,7 +59,7 @@ const missingTicks = 50
 // placeMissing places the replicas that could not be replaced earlier for lack of servers or space. The catalog leader polls, because no
 // event announces free space.
 func (c *Controller) placeMissing() {
-	if c.ticks%missingTicks != 0 || !c.env.CanChange(catalog) || !c.Bootstrapped() {
+	if c.ticks%missingTicks != 0 || !c.env.CanChange(catalog) || !c.Bootstrap.Complete() {
 		return
 	}
 	known := c.env.Catalog()

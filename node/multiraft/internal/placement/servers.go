@@ -3,7 +3,6 @@ package placement
 import (
 	"fmt"
 
-	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/internal/peers"
@@ -18,7 +17,7 @@ func (c *Controller) admitServers() {
 	}
 	hello := c.env.Hello()
 	c.Register(&hello)
-	if c.NeverClustered() {
+	if c.Bootstrap.NeverClustered() {
 		return // its owner may yet discard the catalog, and would strand those who have joined
 	}
 
@@ -30,7 +29,7 @@ func (c *Controller) admitServers() {
 			c.logForeign(p) // a server is in the catalog before it gets a stream
 		case p.Hello.Catalog == 0:
 			c.invite(p)
-		case p.Hello.Catalog != c.founder:
+		case p.Hello.Catalog != c.Bootstrap.Founder():
 			c.logForeign(p)
 		case known != nil && known.Removed && !c.returns(p.Hello):
 			c.announceRemoval(p, known)
@@ -38,7 +37,7 @@ func (c *Controller) admitServers() {
 			c.Register(p.Hello)
 		}
 	}
-	c.form()
+	c.Bootstrap.form()
 }
 
 // Register proposes to add a server to the catalog or to update its entry.
@@ -84,7 +83,7 @@ func (c *Controller) invite(p *peers.Peer) {
 		hello := c.env.Hello()
 		c.peers.Send(p.ID, &peerwire.Frame{
 			Kind:       peerwire.Join,
-			Invitation: peerwire.Invitation{Offered: true, Members: jsapi.AppendJSON(nil, c.first), Founders: uint64(c.founders())},
+			Invitation: c.Bootstrap.invitation(),
 			Payload:    introduction(&hello),
 		})
 	})
@@ -98,37 +97,6 @@ func (c *Controller) logForeign(p *peers.Peer) {
 	p.Catalog.Foreign = true
 	c.step.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
 		p.Hello.Name))
-}
-
-// Bootstrapped reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
-// one disk only.
-func (c *Controller) Bootstrapped() bool {
-	return c.config.Cluster == "" || c.env.Replica(catalog) != nil && c.env.Catalog().Formed()
-}
-
-// FoundersRegistered reports whether the catalog knows all founding servers.
-func (c *Controller) FoundersRegistered() bool {
-	return c.Bootstrapped() || c.env.Catalog().Registrations() >= uint64(c.founders())
-}
-
-// form proposes FormCatalog once all founding servers have joined. If they allow a newer cluster version, that comes first, so that no
-// request finds a new cluster at the old one.
-func (c *Controller) form() {
-	known := c.env.Catalog()
-	if c.Bootstrapped() || c.formsAt > c.step.Mono || !c.env.CanChange(catalog) || !c.FoundersRegistered() || c.env.RaiseExpected() {
-		return
-	}
-	voters := 0
-	for _, m := range c.env.Replica(catalog).Members() {
-		if !m.Learner {
-			voters++
-		}
-	}
-	if voters >= min(c.founders(), len(known.Servers())) {
-		c.formsAt = c.step.Mono + retryNanos
-		form := meta.Form()
-		c.env.Propose(&form)
-	}
 }
 
 // A removed or replaced server gets no more catalog entries and would keep serving stale state unnoticed. The catalog leader therefore

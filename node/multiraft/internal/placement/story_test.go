@@ -55,19 +55,17 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData, args []string) {
 	}
 	switch d.Cmd {
 	case "expect":
-		s := w.named(args[0])
-		s.expected = int(number(args[1]))
-		s.controller.config.Expected = s.expected
+		w.named(args[0]).expected = int(number(args[1]))
 	case "damaged":
 		s := w.named(args[0])
 		s.joined = false
-		s.controller.Await(uint64(s.id+10), true)
+		s.controller.Bootstrap.Await(uint64(s.id+10), true)
 	case "streams":
 		w.named(args[0]).unclaimed = int(number(args[1]))
 	case "foreign":
 		s := w.named(args[0])
 		s.joined = true
-		s.controller.Begin(&InitialState{Founder: 99, Replica: uint64(s.id)})
+		s.controller.Bootstrap.Begin(&InitialState{Founder: 99, Replica: uint64(s.id)})
 	case "meet":
 		w.meet()
 	case "down", "up":

@@ -56,8 +56,8 @@ type Config struct {
 	// Server and Name identify this server.
 	Server ident.Server
 	Name   string
-	// Enabled says that it has JetStream, Clustered that it is in a cluster, and Seed that it waits to be dialed.
-	Enabled, Clustered, Seed bool
+	// Enabled says that it has JetStream, and Clustered that it is in a cluster.
+	Enabled, Clustered bool
 	// ElectionTicks is the election timeout.
 	ElectionTicks int
 	// Groups bounds the groups whose positions it witnesses.

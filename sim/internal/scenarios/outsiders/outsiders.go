@@ -1,5 +1,5 @@
 // Package outsiders has the scenarios of servers that are connected to a cluster without being its members: foreign and removed ones
-// (foreign.go), and those that a rescue has given up (rescue.go).
+// (foreign.go), those that a rescue has given up (rescue.go), and a seed that has lost its disk (emptyseed.go).
 //
 // Every member takes writes and has all that was acknowledged, and an outsider sends its clients away.
 package outsiders
@@ -40,8 +40,14 @@ type message struct {
 
 // play runs a story on a cluster of its own, whose servers are tagged with their names.
 func play(e *scenario.Env, servers, spares int, story func(*run)) scenario.Running {
-	tag := func(_ int, c *engine.Config) { c.Cluster.Tags = []string{c.ServerName} }
-	pair := sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: servers, Spares: spares, Configure: tag}).For(e)
+	return playOn(e, world.SiteConfig{Servers: servers, Spares: spares}, story)
+}
+
+// playOn is play for a cluster of any shape.
+func playOn(e *scenario.Env, site world.SiteConfig, story func(*run)) scenario.Running {
+	site.Name = "n"
+	site.Configure = func(_ int, c *engine.Config) { c.Cluster.Tags = []string{c.ServerName} }
+	pair := sites.StartLone(e.World, site).For(e)
 	story(&run{Pair: pair, site: pair.Hub, rand: e.World.Key().Rand(e.Name)})
 	return pair.Report()
 }
