@@ -19,7 +19,7 @@ import (
 var (
 	errOtherAccount = errors.New("use a directory or prefix of its own for each account")
 	errOtherOrigin  = errors.New("check --server, or use another directory or prefix; if it replaces the other, run once with --same-origin")
-	// errNothingToSave ends a run without a point, and is no failure.
+	// errNothingToSave fails a run against a server that was wiped, or is the wrong one, so that the alert of its job notices.
 	errNothingToSave = errors.New("this server has no streams")
 )
 

@@ -40,7 +40,7 @@ func (o *Options) repair(ctx context.Context, repository *points.Repository) err
 	again := *o
 	again.Keep, again.Full, again.anew = 0, false, broken
 	_, err = makePoint(ctx, repository, &again)
-	if err = failure(err); err != nil && !errors.Is(err, ErrIncomplete) {
+	if err != nil && !errors.Is(err, ErrIncomplete) {
 		return fmt.Errorf("the damaged index was not replaced: %w", err)
 	}
 	o.suspects = nil

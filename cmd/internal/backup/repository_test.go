@@ -16,6 +16,13 @@ import (
 	"weir/sim/weirtest"
 )
 
+func expectNoPoint(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, errNothingToSave) {
+		t.Errorf("the run ends with %v, want %v", err, errNothingToSave)
+	}
+}
+
 func TestAnotherOriginExpiresNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
 		s.create("S", `"subjects":["s"]`)
@@ -25,7 +32,7 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 		other := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
 		other.PowerCut() // simulated servers have the same id until they restart
 		time.Sleep(time.Minute)
-		check(other.backup(r, time.Second))
+		expectNoPoint(t, other.backup(r, time.Second))
 		other.expect(t, "NO POINT")
 		other.create("S", `"subjects":["s"]`)
 		for range 4 {
@@ -40,7 +47,7 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 
 		options := other.options(time.Second)
 		options.SameOrigin = true
-		check(runOnce(s.ctx, r, options))
+		check(runAndCollect(s.ctx, r, options))
 		if got := must(r.Numbers(s.ctx)); got[0] != 4 {
 			t.Errorf("the points are %v", got)
 		}
@@ -50,20 +57,22 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 func TestRunWithoutAPointIsNoSuccessForTheAlert(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
 		file := filepath.Join(t.TempDir(), "backup.prom")
-		writesMetrics := func(s *site) bool {
+		run := func(s *site) (wroteMetrics bool, _ error) {
 			open := func(context.Context) (*points.Repository, error) { return r, nil }
-			check((&Schedule{Options: *s.options(0), Open: open, MetricsFile: file}).Run(s.ctx))
-			return os.Remove(file) == nil
+			err := (&Schedule{Options: *s.options(0), Open: open, MetricsFile: file}).Run(s.ctx)
+			return os.Remove(file) == nil, err
 		}
 
 		s.create("S", `"subjects":["s"]`)
-		if !writesMetrics(s) {
+		if !must(run(s)) {
 			t.Error("a run that made a point is not reported")
 		}
 
 		wiped := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
 		wiped.PowerCut() // simulated servers have the same id until they restart
-		if writesMetrics(wiped) {
+		wroteMetrics, err := run(wiped)
+		expectNoPoint(t, err)
+		if wroteMetrics {
 			t.Error("a run that made no point is reported as a success")
 		}
 		wiped.expect(t, "NO POINT")
@@ -176,7 +185,7 @@ func TestFullRunBesideTheService(t *testing.T) {
 		}
 		options := s.options(0)
 		options.Full = true
-		check(runOnce(s.ctx, r, options))
+		check(runAndCollect(s.ctx, r, options))
 		check(s.restore(r, 0, "T", "S"))
 	})
 }
@@ -213,7 +222,7 @@ func TestWipedServerMakesNoPointAfterAnUnreadableOne(t *testing.T) {
 
 		wiped := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
 		wiped.PowerCut() // simulated servers have the same id until they restart
-		check(wiped.backup(must(points.Open(s.ctx, store, nil)), time.Second))
+		expectNoPoint(t, wiped.backup(must(points.Open(s.ctx, store, nil)), time.Second))
 		wiped.expect(t, "NO POINT")
 	})
 }

@@ -79,9 +79,9 @@ type run struct {
 	plain atomic.Bool
 }
 
-// runAndCollect makes a point, deletes those that have expired, and reports whether the repository is up to date. A stream that cannot be
-// read stays as the previous point has it, and the error is then ErrIncomplete.
-func runAndCollect(ctx context.Context, repository *points.Repository, o *Options) (current bool, _ error) {
+// runAndCollect makes a point, and deletes those that have expired. A stream that cannot be read stays as the previous point has it, and
+// the error is then ErrIncomplete.
+func runAndCollect(ctx context.Context, repository *points.Repository, o *Options) error {
 	retention, err := makePoint(ctx, repository, o)
 	unread, collectErr := o.collect(ctx, repository, retention)
 	o.suspect(unread)
@@ -90,15 +90,7 @@ func runAndCollect(ctx context.Context, repository *points.Repository, o *Option
 	if madePoint := err == nil || errors.Is(err, ErrIncomplete); madePoint {
 		repairErr = o.repair(ctx, repository)
 	}
-	return err == nil, errors.Join(failure(err), collectErr, repairErr)
-}
-
-// failure returns the error of makePoint, unless that only says that a server without streams got no point.
-func failure(err error) error {
-	if errors.Is(err, errNothingToSave) {
-		return nil
-	}
-	return err
+	return errors.Join(err, collectErr, repairErr)
 }
 
 // collect deletes the expired points. It returns, also with an error, the streams with an index that it could not read.
@@ -144,7 +136,7 @@ func makePoint(ctx context.Context, repository *points.Repository, o *Options) (
 			return r.retention(), err
 		case errors.Is(err, errNothingToSave):
 			o.Out.say("NO POINT: %v, so point %d stays the newest and none expires; --same-origin makes an empty one", errNothingToSave, draft.Number-1)
-			return retention, errNothingToSave
+			return retention, err
 		case isFull && attempt == 1 && o.Keep > 0:
 			o.Out.say("%s is full; the expired points are deleted first", repository)
 			unread, failed := o.collect(ctx, repository, r.retention())

@@ -103,7 +103,7 @@ func (s *Schedule) fail(ctx context.Context, err error) {
 }
 
 // advance is runAndCollect, but with an interval it does not wait for old points to be deleted.
-func (s *Schedule) advance(ctx context.Context, repository *points.Repository) (current bool, _ error) {
+func (s *Schedule) advance(ctx context.Context, repository *points.Repository) error {
 	if s.Every == 0 {
 		return runAndCollect(ctx, repository, &s.Options)
 	}
@@ -120,7 +120,7 @@ func (s *Schedule) advance(ctx context.Context, repository *points.Repository) (
 		}
 		return nil
 	})
-	return err == nil, failure(err)
+	return err
 }
 
 func (s *Schedule) runOnce(ctx context.Context) (err error) {
@@ -131,8 +131,7 @@ func (s *Schedule) runOnce(ctx context.Context) (err error) {
 	}
 
 	began := time.Now()
-	// A job that is aimed at a wiped server makes no points, and its alert must notice.
-	if current, err := s.advance(ctx, s.repository); err != nil || !current {
+	if err := s.advance(ctx, s.repository); err != nil {
 		return err
 	}
 	s.lastSuccess.Set(float64(began.Unix()))

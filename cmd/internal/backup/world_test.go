@@ -162,13 +162,8 @@ func (s *site) publish(subject, payload string) {
 	must(s.nc.Request(subject, []byte(payload), time.Minute))
 }
 
-func runOnce(ctx context.Context, r *points.Repository, o *Options) error {
-	_, err := runAndCollect(ctx, r, o)
-	return err
-}
-
 func (s *site) backup(r *points.Repository, keep time.Duration) error {
-	return runOnce(s.ctx, r, s.options(keep))
+	return runAndCollect(s.ctx, r, s.options(keep))
 }
 
 func (s *site) options(keep time.Duration) *Options {
