@@ -22,6 +22,8 @@ type salvageFlags struct {
 	account string
 	streams []string
 	ranges  int
+	// unencrypted allows a backup without a key of a directory that is encrypted.
+	unencrypted bool
 }
 
 func salvageCommand() *cobra.Command {
@@ -31,8 +33,9 @@ func salvageCommand() *cobra.Command {
 		Short: "Save what is intact in a corrupt data directory as a backup",
 		Long: "Reads the store directory of a stopped server, or data that a server has quarantined, and writes all intact streams, consumers and\n" +
 			"messages as a backup for `weir restore`. It lists the lost sequences, and changes nothing in DIR. If several accounts have streams,\n" +
-			"each account gets a backup in BACKUP/ACCOUNT. The exit code is 0 if the backup was written, even if messages are lost.\n" +
-			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ". See `weir help corruption`.",
+			"each account gets a backup in BACKUP/ACCOUNT. If anything is or may be missing, the backup is written and the exit code is 1.\n" +
+			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ".\n" +
+			"Its backup needs either --key or --unencrypted. See `weir help corruption`.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.to.location == "" {
@@ -50,6 +53,8 @@ func salvageCommand() *cobra.Command {
 	c.Flags().StringVar(&f.account, "account", "", "salvage only the account of this `NAME`")
 	c.Flags().StringArrayVar(&f.streams, "stream", nil, "salvage only the stream of this `NAME`; can be repeated")
 	c.Flags().IntVar(&f.ranges, "ranges", 20, "print at most this many ranges in each list of sequences")
+	c.Flags().BoolVar(&f.unencrypted, "unencrypted", false, "write the backup of an encrypted directory in the clear")
+	c.MarkFlagsMutuallyExclusive("key", "unencrypted")
 	return c
 }
 
@@ -64,13 +69,22 @@ func (f *salvageFlags) run(ctx context.Context, dir *datadir.Dir) error {
 	if err != nil {
 		return err
 	}
+	if d.Encrypted && f.to.keyFile == "" && !f.unencrypted {
+		return fmt.Errorf("%s is encrypted, and anybody could read its backup: pass --key with a file from `weir backup keygen`, "+
+			"or --unencrypted", dir.Path)
+	}
 	for _, note := range d.Notes {
 		fmt.Fprintln(terminal.Stdout, "note:", note)
 	}
-	if keyFromEnvironment() != "" && f.to.keyFile == "" {
-		fmt.Fprintln(terminal.Stdout, "note: the backup is NOT ENCRYPTED; for one that is, pass --key with a file from `weir backup keygen`")
+	if d.Encrypted && f.to.keyFile == "" {
+		fmt.Fprintln(terminal.Stdout, "note: the backup is NOT ENCRYPTED")
 	}
-	byAccount, err := f.choose(d)
+	found, err := d.Streams()
+	if err != nil {
+		return err
+	}
+	incomplete := f.reportAbsent(d, found)
+	byAccount, err := f.choose(found)
 	if err != nil {
 		return err
 	}
@@ -85,26 +99,42 @@ func (f *salvageFlags) run(ctx context.Context, dir *datadir.Dir) error {
 		if err != nil {
 			return err
 		}
-		if err := d.Write(ctx, repository, byAccount[account], salvage.Output{Writer: terminal.Stdout, Ranges: f.ranges}); err != nil {
+		damaged, err := d.Write(ctx, repository, byAccount[account], salvage.Output{Writer: terminal.Stdout, Ranges: f.ranges})
+		if err != nil {
 			return err
 		}
+		incomplete += damaged
 		fmt.Fprintf(terminal.Stdout, "the backup of account %q is in %s; pass that to `weir restore --from`\n", account, repository)
+	}
+
+	const advice = "the backup has everything else, but read the report above before you delete %s"
+	switch {
+	case incomplete > 0:
+		return fmt.Errorf("not every stream was saved completely (%d damaged or lost); "+advice, incomplete, dir.Path)
+	case d.MayHideStreams && len(f.streams) == 0:
+		return fmt.Errorf("whole streams may be missing; "+advice, dir.Path)
 	}
 	return nil
 }
 
-// choose returns the selected streams by account, and names those that the directory does not hold.
-func (f *salvageFlags) choose(d *salvage.Directory) (map[string][]*salvage.Found, error) {
-	found, err := d.Streams()
-	if err != nil {
-		return nil, err
-	}
+// reportAbsent names the selected streams that the directory does not hold, and returns how many of them it should hold.
+func (f *salvageFlags) reportAbsent(d *salvage.Directory, found []*salvage.Found) (lost int) {
 	for _, s := range d.Absent(found) {
-		if f.selects(s.Account, s.Name) {
-			fmt.Fprintf(terminal.Stdout, "stream %q of account %q: NOT SAVED; it was in memory or on other servers, or all its files are lost\n", s.Name, s.Account)
+		if !f.selects(s.Account, s.Name) {
+			continue
 		}
+		why := "it was in memory or on other servers"
+		if d.ShouldHold(s) {
+			why = "the directory has none of its files"
+			lost++
+		}
+		fmt.Fprintf(terminal.Stdout, "stream %q of account %q: NOT SAVED; %s\n", s.Name, s.Account, why)
 	}
+	return lost
+}
 
+// choose returns the selected streams by account.
+func (f *salvageFlags) choose(found []*salvage.Found) (map[string][]*salvage.Found, error) {
 	byAccount := map[string][]*salvage.Found{}
 	unknown := slices.Clone(f.streams)
 	for _, s := range found {

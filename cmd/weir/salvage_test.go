@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/node/embedded"
 	"weir/spec/gate"
 	"weir/spec/soak"
 )
@@ -71,7 +72,7 @@ func TestSalvagedStreamsCanBeRestored(t *testing.T) {
 			damageFiles(t, dir+"/jetstream/wal/*.seg", zeroFrom(payload(1), 1))
 
 			report, code := command(t, "salvage", dir, "--to", backup)
-			if code != 0 {
+			if code != 1 || !strings.Contains(report, "DAMAGED") {
 				t.Fatal(report)
 			}
 			t.Log(report)
@@ -126,7 +127,7 @@ func TestSalvagedStreamDoesNotCopyItsSourceAgain(t *testing.T) {
 	dir, backup := filepath.Join(s.dir, "data"), t.TempDir()
 	damageFiles(t, dir+"/jetstream/groups/11/checkpoint/*", zeroFrom([]byte(`"name":"S"`), 1))
 	damageFiles(t, dir+"/jetstream/wal/*.seg", zeroFrom([]byte("to be damaged"), 1))
-	if report, code := command(t, "salvage", dir, "--to", backup); code != 0 || !strings.Contains(report, "its last state is lost") {
+	if report, code := command(t, "salvage", dir, "--to", backup); code != 1 || !strings.Contains(report, "its last state is lost") {
 		t.Fatal(report)
 	}
 
@@ -138,5 +139,69 @@ func TestSalvagedStreamDoesNotCopyItsSourceAgain(t *testing.T) {
 	}
 	if got := nextCopy(connect(target), "new"); got != "new" {
 		t.Errorf("the message %q was copied again", got)
+	}
+}
+
+// stoppedWithStreams returns the store directory of a server that had the streams A and B, and a memory stream.
+func stoppedWithStreams(t *testing.T, config string) (dir string) {
+	dir = t.TempDir()
+	s := must(embedded.Start(t.Context(), embedded.Options{StoreDir: dir, Config: config}))(t)
+	nc := must(dial(s.ClientURL()))(t)
+	defer nc.Close()
+	js := must(jetstream.New(nc, jetstream.WithDefaultTimeout(patience)))(t)
+	for _, stream := range []jetstream.StreamConfig{{Name: "A"}, {Name: "B"}, {Name: "MEMORY", Storage: jetstream.MemoryStorage}} {
+		must(js.CreateStream(t.Context(), stream))(t)
+		must(js.Publish(t.Context(), stream.Name, []byte("the message of "+stream.Name)))(t)
+	}
+	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EMPTY"}))(t)
+	noError(t, s.Shutdown())
+	return dir
+}
+
+func TestSalvageFailsOnlyIfSomethingIsMissing(t *testing.T) {
+	gate.Only(t, "starts several processes")
+	dir := stoppedWithStreams(t, "")
+	expect := func(wantCode int, want string, flags ...string) {
+		t.Helper()
+		backup := t.TempDir()
+		if out, code := command(t, append([]string{"salvage", dir, "--to", backup}, flags...)...); code != wantCode || !strings.Contains(out, want) {
+			t.Errorf("%v: exit code %d, want %d and %q:\n%s", flags, code, wantCode, want, out)
+		}
+		if out, code := command(t, "backup", "verify", "--from", backup); !strings.Contains(out, "B: 1 messages and 0 consumers are intact") {
+			t.Errorf("%v: verifying the backup exits with %d:\n%s", flags, code, out)
+		}
+	}
+	expect(0, "complete")
+
+	for _, files := range []string{"groups/*/msgs/*", "wal/*.seg"} {
+		damageFiles(t, dir+"/jetstream/"+files, zeroFrom([]byte("the message of A"), 1))
+	}
+	expect(1, "not every stream was saved completely (1 damaged or lost)")
+	expect(0, "complete", "--stream", "B")
+}
+
+func TestSalvageDecryptsOnlyIfItIsTold(t *testing.T) {
+	gate.Only(t, "starts several processes")
+	plain, encrypted := stoppedWithStreams(t, ""), stoppedWithStreams(t, `jetstream { key: "a key for this test" }`)
+	t.Setenv("JS_KEY", "a key for this test")
+	key := filepath.Join(t.TempDir(), "backup.key")
+	command(t, "backup", "keygen", key)
+
+	for _, c := range []struct {
+		args []string
+		code int
+		want string
+	}{
+		{args: []string{encrypted}, code: 1, want: "pass --key"},
+		{args: []string{encrypted, "--key", key}, want: "complete"},
+		{args: []string{encrypted, "--unencrypted"}, want: "NOT ENCRYPTED"},
+		{args: []string{plain}, want: "complete"},
+	} {
+		backup := t.TempDir()
+		out, code := command(t, append([]string{"salvage", "--to", backup}, c.args...)...)
+		written := len(must(os.ReadDir(backup))(t)) > 0
+		if code != c.code || !strings.Contains(out, c.want) || written != (c.code == 0) {
+			t.Errorf("%v: exit code %d, want %d and %q; something is written: %t\n%s", c.args, code, c.code, c.want, written, out)
+		}
 	}
 }

@@ -33,7 +33,13 @@ const unknownAccount = "$G"
 type Directory struct {
 	// Notes describe damage that concerns all streams.
 	Notes []string
+	// Encrypted says that the directory needed its key.
+	Encrypted bool
+	// MayHideStreams says that both the log and the catalog are damaged, so that a stream may be lost without a trace.
+	MayHideStreams bool
 
+	// server is the owner of the directory, or nil if its identity is lost.
+	server  *ident.Server
 	fs      vfs.FS
 	old     *storage.OldEntries
 	catalog *meta.Machine
@@ -51,6 +57,11 @@ func Open(dir datadir.Dir, key string) (*Directory, error) {
 		return nil, err
 	}
 	d := &Directory{fs: view, catalog: meta.New(), ends: map[ident.Group]uint64{}}
+	d.Encrypted = view != dir.Files
+	identity, _ := vfs.ReadFile(dir.Files, storage.IdentityFile) // what cannot be read does not parse
+	if server, err := storage.ParseIdentity(identity); err == nil {
+		d.server = &server
+	}
 
 	if d.old, err = storage.ReadOldEntries(dir.Files, "."); err != nil {
 		d.old = new(storage.OldEntries)
@@ -81,6 +92,7 @@ func (d *Directory) readLog(files *tolerant) error {
 		return err
 	}
 	if found.Incomplete {
+		d.MayHideStreams = true // unless the catalog lists them all
 		d.Notes = append(d.Notes, "the damage in the log may hide streams that had no files yet")
 	}
 
@@ -100,7 +112,9 @@ func (d *Directory) readCatalog() error {
 	if datadir.Replay(d.catalog, &r.whole, r.consecutive(r.whole.Index), nil) != nil {
 		d.catalog = meta.New()
 	}
-	if !r.endAt(d.catalog.Applied()) {
+	if r.endAt(d.catalog.Applied()) {
+		d.MayHideStreams = false
+	} else {
 		d.Notes = append(d.Notes, "the catalog is damaged, so streams have the configuration in their own files")
 	}
 	return nil
@@ -155,6 +169,19 @@ func (d *Directory) Absent(found []*Found) []*meta.Stream {
 		here[f.Group] = true
 	}
 	return slices.DeleteFunc(slices.Clone(d.catalog.All()), func(s *meta.Stream) bool { return here[s.Group] })
+}
+
+// ShouldHold reports whether a stream of the catalog belongs in this directory, as far as that is known.
+func (d *Directory) ShouldHold(s *meta.Stream) bool {
+	// Only a cluster keeps its memory streams on disk.
+	if standalone := len(s.Replicas) == 0 && len(s.Former) == 0; standalone {
+		return s.Config.Storage != jsapi.MemoryStorage
+	}
+	if d.server == nil {
+		return true
+	}
+	_, placedHere := s.On(*d.server)
+	return placedHere
 }
 
 // groups returns the groups of streams with a log or with files, in ascending order.

@@ -22,7 +22,10 @@ import (
 	"weir/disk/wal"
 	"weir/model/archive"
 	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/spec/gate"
+	"weir/spec/ident"
 	_ "weir/spec/testseed"
 )
 
@@ -296,5 +299,28 @@ func TestOnlyExceededLimitsAreLifted(t *testing.T) {
 	check(s.liftLimits())
 	if c := s.Config; c.MaxMsgs != -1 || c.MaxBytes != 1<<30 || c.MaxMsgsPerSubject != 1 {
 		t.Errorf("20 messages have the limits %d, %d and %d", c.MaxMsgs, c.MaxBytes, c.MaxMsgsPerSubject)
+	}
+}
+
+func TestOnlyAStreamThatBelongsHereCountsAsLost(t *testing.T) {
+	here, elsewhere := ident.Server(1), ident.Server(2)
+	file, memory := &jsapi.StreamConfig{Storage: jsapi.FileStorage}, &jsapi.StreamConfig{Storage: jsapi.MemoryStorage}
+	on := func(server ident.Server) []meta.Replica { return []meta.Replica{{Server: server}} }
+	for _, c := range []struct {
+		name   string
+		owner  *ident.Server
+		stream meta.Stream
+		want   bool
+	}{
+		{name: "single server", owner: &here, stream: meta.Stream{Config: file}, want: true},
+		{name: "memory of a single server", owner: &here, stream: meta.Stream{Config: memory}},
+		{name: "memory in a cluster", owner: &here, stream: meta.Stream{Config: memory, Replicas: on(here)}, want: true},
+		{name: "on another server", owner: &here, stream: meta.Stream{Config: file, Replicas: on(elsewhere)}},
+		{name: "moving away", owner: &here, stream: meta.Stream{Config: file, Replicas: on(elsewhere), Former: on(here)}, want: true},
+		{name: "identity lost", stream: meta.Stream{Config: file, Replicas: on(elsewhere)}, want: true},
+	} {
+		if got := (&Directory{server: c.owner}).ShouldHold(&c.stream); got != c.want {
+			t.Errorf("%s: got %t", c.name, got)
+		}
 	}
 }

@@ -21,15 +21,15 @@ type Output struct {
 	Ranges int
 }
 
-// Write salvages streams of one account as the first point of a backup, and reports on each.
-func (d *Directory) Write(ctx context.Context, to *points.Repository, streams []*Found, out Output) error {
+// Write salvages streams of one account as the first point of a backup, and reports on each. It returns how many are not Complete.
+func (d *Directory) Write(ctx context.Context, to *points.Repository, streams []*Found, out Output) (damaged int, _ error) {
 	draft, err := to.Begin(ctx, time.Now())
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer draft.Discard(ctx)
 	if draft.Number > 1 {
-		return fmt.Errorf("%s holds a backup already, whose newest point this would hide; name an empty directory or prefix", to)
+		return 0, fmt.Errorf("%s holds a backup already, whose newest point this would hide; name an empty directory or prefix", to)
 	}
 
 	for _, f := range streams {
@@ -38,16 +38,17 @@ func (d *Directory) Write(ctx context.Context, to *points.Repository, streams []
 			err = s.write(ctx, draft, out)
 		}
 		if err != nil {
-			return fmt.Errorf("stream %q (group %x): %w; --stream salvages others alone", f.Config.Name, f.Group, err)
+			return 0, fmt.Errorf("stream %q (group %x): %w; --stream salvages others alone", f.Config.Name, f.Group, err)
 		}
 
 		s.Report(out, out.Ranges)
 		draft.Account = f.Account
 		if !s.Complete() {
+			damaged++
 			draft.Problems = append(draft.Problems, s.Config.Name+": salvaged from damaged files")
 		}
 	}
-	return draft.Commit(ctx, time.Now())
+	return damaged, draft.Commit(ctx, time.Now())
 }
 
 func (s *Stream) write(ctx context.Context, draft *points.Draft, out io.Writer) error {
