@@ -56,7 +56,7 @@ func (k *Keeper) movedAway(entry *meta.Stream) bool {
 func (k *Keeper) SetAside(entry *meta.Stream, alone []replica.Member, metadata []byte) event.Aside {
 	dir := event.AsideDir(fmt.Sprintf("%s-%x", time.Unix(0, k.step.Wall).UTC().Format("20060102-150405.000"), uint64(entry.Group)))
 	k.step.Log(event.Error, fmt.Sprintf("This server's copy of stream '%s > %s' may have messages that the cluster lacks, and is kept in %s "+
-		"in the data directory; to read it, start a server without a cluster with that as its store_dir", entry.Account, entry.Name, path.Dir(dir)))
+		"in the data directory; to read it, turn it into a backup with `weir salvage DIR --to BACKUP`", entry.Account, entry.Name, path.Dir(dir)))
 
 	catalog := k.env.Catalog().Excerpt(entry)
 	aside := event.Aside{
