@@ -39,7 +39,7 @@ func TestTrialCutsNoticeEachKindOfMissingSync(t *testing.T) {
 		lazyMillis int64
 	}{
 		{name: "the log", calls: memfs.OpSync, under: "/wal"},
-		{name: "the log, with sync_interval", calls: memfs.OpSync, under: "/wal", lazyMillis: 100},
+		{name: "the log, with unsafe_ack_before_sync", calls: memfs.OpSync, under: "/wal", lazyMillis: 100},
 		{name: "the log's directory", calls: memfs.OpSyncDir, under: "/wal"},
 		{name: "blocks and checkpoints", calls: memfs.OpSync, under: "/groups"},
 		{name: "their directories", calls: memfs.OpSyncDir, under: "/groups"},
@@ -61,7 +61,7 @@ func TestTrialCutsDemandOnlyWhatWasPromised(t *testing.T) {
 	lazy := busyPlan(3)
 	lazy.Cluster.LazyMillis = 1_000
 	if r := Run(lazy, Options{}); r.Class() != "" || r.Trace.Tally.TrialCuts == 0 {
-		t.Errorf("with sync_interval, %d trials have found %+v", r.Trace.Tally.TrialCuts, r.Findings)
+		t.Errorf("with unsafe_ack_before_sync, %d trials have found %+v", r.Trace.Tally.TrialCuts, r.Findings)
 	}
 
 	lying := busyPlan(3)

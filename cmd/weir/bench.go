@@ -49,8 +49,8 @@ is the ratio of the two medians. The columns for syncs and for the lock include 
 In a measurement of one second, a server that does not sync may never write to the disk. The
 workloads sustained-4k and sustained-64k therefore run longer, but do not wait for unsynced data.
 
-The column "always" is the reference server with sync_interval: always, and "lazy" is Weir with the
-sync_interval that the reference server has by default: both pairs give equal guarantees.
+The column "always" is the reference server with sync_interval: always, and "lazy" is Weir with
+unsafe_ack_before_sync: "2m", which is how the reference server syncs by default: both pairs give equal guarantees.
 The workloads are listed below the flags.`
 
 // printBenchHelp puts the flags before the long list of workloads.

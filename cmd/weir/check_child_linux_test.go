@@ -11,20 +11,20 @@ import (
 	"weir/spec/soak"
 )
 
-// TestCheckFailsOnlyAServerThatDoesNotSync runs the two rows of `make power-cut` that are about Weir.
+// TestCheckFailsOnlyAServerThatDoesNotSync runs two rows of `make power-cut` that are about Weir.
 func TestCheckFailsOnlyAServerThatDoesNotSync(t *testing.T) {
 	soak.Only(t, soak.Ports)
 	for _, c := range []struct {
-		syncInterval string
-		wantCode     int
-		want         string
+		option   string
+		wantCode int
+		want     string
 	}{
-		{syncInterval: "2m", wantCode: 1, want: "lost message ("},
-		{syncInterval: "always", wantCode: 0, want: "cut the power"},
+		{option: "unsafe_ack_before_sync", wantCode: 1, want: "lost message ("},
+		{option: "sync_interval", wantCode: 0, want: "cut the power"},
 	} {
 		dir := t.TempDir()
 		address := fmt.Sprint("127.0.0.1:", must(testbed.FreePorts())(t))
-		config := fmt.Appendf(nil, "listen: %q\njetstream { store_dir: %q, sync_interval: %q }\n", address, dir+"/data", c.syncInterval)
+		config := fmt.Appendf(nil, "listen: %q\njetstream { store_dir: %q, %s: 2m }\n", address, dir+"/data", c.option)
 		if err := os.WriteFile(dir+"/server.conf", config, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestCheckFailsOnlyAServerThatDoesNotSync(t *testing.T) {
 		out, code := command(t, "check", "--server", address, "--start", os.Args[0], "--start-dir", dir,
 			"--power-cut", "--duration", "6s", "--every", "3s", "--hold", "100ms", "--html", dir+"/report.html")
 		if code != c.wantCode || !strings.Contains(out, c.want) {
-			t.Errorf("with sync_interval %s: exit code %d, want %d and %q:\n%s", c.syncInterval, code, c.wantCode, c.want, out)
+			t.Errorf("with %s: exit code %d, want %d and %q:\n%s", c.option, code, c.wantCode, c.want, out)
 		}
 	}
 }

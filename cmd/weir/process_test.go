@@ -33,7 +33,15 @@ func TestMain(m *testing.M) {
 
 	// The servers collect garbage as those of users do.
 	os.Unsetenv("GOGC")
-	os.Exit(m.Run())
+
+	// A server that a test starts without a store_dir must not write into the home directory.
+	store, err := os.MkdirTemp("", "weir-default-store-")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(store)
+	os.Setenv("WEIR_DEFAULT_STORE_DIR", store)
+	m.Run()
 }
 
 // server is a weir process of a test.

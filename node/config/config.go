@@ -174,15 +174,13 @@ type Log struct {
 type JetStream struct {
 	// Enabled turns JetStream on.
 	Enabled bool
-	// StoreDir is the parent of the data directory; "" selects a temporary directory.
+	// StoreDir is the parent of the data directory; "" selects the default.
 	StoreDir string
 	// MaxMemoryBytes and MaxFileBytes limit the total size of streams. They may be Dynamic; 0 forbids the storage type.
 	MaxMemoryBytes int64
 	MaxFileBytes   int64
-	// SyncIntervalNanos is how long acknowledged messages may stay without a sync; 0 acknowledges after the sync.
+	// SyncIntervalNanos is unsafe_ack_before_sync: how long acknowledged messages may stay without a sync. 0 acknowledges after the sync.
 	SyncIntervalNanos int64
-	// SyncAlways explicitly selects the default of syncing before each acknowledgement. It overrides SyncIntervalNanos.
-	SyncAlways bool
 	// RequestQueueLimit and InfoQueueLimit are the sizes of the two request queues of nats-server; see RequestQueue.
 	RequestQueueLimit, InfoQueueLimit int `json:",omitempty"`
 	// Strict refuses unknown fields in API requests.

@@ -27,11 +27,27 @@ func applied(t *testing.T, text string) (config.Config, config.Problems) {
 	return c, warnings
 }
 
-func TestOnlyTheSyncIntervalReadsMillionsAsMinutes(t *testing.T) {
+func TestNoOptionOfTheReferenceTurnsDurabilityOff(t *testing.T) {
+	for line, isNoticed := range map[string]bool{
+		"sync_interval: 2m": true, `sync_interval: "2m"`: true, "sync_interval: 30": true, `sync: "10ms"`: true,
+		"sync_always: false": true, "sync_interval: always": false, "sync_always: true": true,
+	} {
+		c, warnings := applied(t, "jetstream { "+line+" }")
+		if c.JetStream.SyncIntervalNanos != 0 {
+			t.Errorf("%s: acknowledgements precede the sync by %v", line, time.Duration(c.JetStream.SyncIntervalNanos))
+		}
+		namesNewOption := len(warnings) == 1 && warnings[0].Advice && strings.Contains(warnings[0].Text, "unsafe_ack_before_sync")
+		if isNoticed && !namesNewOption || !isNoticed && len(warnings) > 0 {
+			t.Errorf("%s: the warnings are %v", line, warnings)
+		}
+	}
+}
+
+func TestOnlyAckBeforeSyncReadsMillionsAsMinutes(t *testing.T) {
 	for written, want := range map[string]time.Duration{"2m": 2 * time.Minute, `"2m"`: 2 * time.Minute, "30": 30 * time.Second, "0": 0} {
-		c, _ := applied(t, "jetstream { sync_interval: "+written+" }")
+		c, _ := applied(t, "jetstream { unsafe_ack_before_sync: "+written+" }")
 		if got := time.Duration(c.JetStream.SyncIntervalNanos); got != want {
-			t.Errorf("sync_interval: %s is %v, want %v", written, got, want)
+			t.Errorf("unsafe_ack_before_sync: %s is %v, want %v", written, got, want)
 		}
 	}
 

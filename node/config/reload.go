@@ -210,8 +210,7 @@ func (t *Trust) resolverType() [3]bool { return [...]bool{t.Dir != "", t.URL != 
 func fixedOfJetStream(was, next *Config) []option {
 	a, b := &was.JetStream, &next.JetStream
 	return []option{
-		{name: "JetStream sync_always", was: a.SyncAlways, next: b.SyncAlways},
-		{name: "JetStream sync_interval", was: time.Duration(a.SyncIntervalNanos), next: time.Duration(b.SyncIntervalNanos)},
+		{name: "JetStream unsafe_ack_before_sync", was: time.Duration(a.SyncIntervalNanos), next: time.Duration(b.SyncIntervalNanos)},
 		{name: "JetStream strict", was: a.Strict, next: b.Strict},
 		{name: "JetStream domain", was: a.Domain, next: b.Domain},
 		{name: "JetStream default_js_domain", was: a.DefaultDomains, next: b.DefaultDomains},

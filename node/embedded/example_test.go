@@ -12,10 +12,10 @@ import (
 	"weir/node/embedded"
 )
 
-// This server opens no port. With Options.StoreDir its streams would outlast it.
+// This server opens no port. With StoreDir in place of Temporary, its streams would outlast it.
 func Example() {
 	ctx := context.Background()
-	server, err := embedded.Start(ctx, embedded.Options{DontListen: true})
+	server, err := embedded.Start(ctx, embedded.Options{Temporary: true, DontListen: true})
 	if err != nil {
 		log.Fatal(err)
 	}

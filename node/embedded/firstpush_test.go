@@ -38,7 +38,7 @@ func TestEmptyResolverTakesTheFirstPush(t *testing.T) {
 	theirs := orPanic(server.NewServer(options))
 	theirs.Start()
 	defer theirs.Shutdown()
-	ours := orPanic(embedded.Start(t.Context(), embedded.Options{DontListen: true, Config: config()}))
+	ours := orPanic(embedded.Start(t.Context(), embedded.Options{Temporary: true, DontListen: true, Config: config()}))
 	defer ours.Shutdown()
 
 	for _, s := range []nats.InProcessConnProvider{theirs, ours} {

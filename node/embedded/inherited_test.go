@@ -32,9 +32,9 @@ func dial(s *Server, options ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(s.ClientURL(), append(options, nats.Timeout(patience), nats.NoReconnect())...)
 }
 
-func TestSyncIntervalIsWarnedAbout(t *testing.T) {
+func TestAckBeforeSyncIsWarnedAbout(t *testing.T) {
 	for option, warns := range map[string]bool{
-		`sync_interval: "500ms"`: true, `sync_interval: always`: false, `sync_interval: "500ms", sync_always: true`: false,
+		`unsafe_ack_before_sync: "500ms"`: true, `sync_interval: always`: false, `sync_interval: "500ms"`: false,
 	} {
 		_, notices, err := Check(Options{Config: "jetstream { " + option + " }"})
 		if err != nil || strings.Contains(fmt.Sprint(notices), "last 500ms") != warns {
@@ -42,9 +42,11 @@ func TestSyncIntervalIsWarnedAbout(t *testing.T) {
 		}
 	}
 
-	s := newTestServer(t, true).start(`jetstream { store_dir: "@DIR@", sync_interval: "500ms" }`)
+	s := newTestServer(t, true).start(`jetstream { store_dir: "@DIR@", unsafe_ack_before_sync: "500ms" }`)
 	s.await("turns durability off", 1)
 	s.await("synced every 500ms", 1)
+
+	newTestServer(t, true).start(`jetstream { store_dir: "@DIR@", sync_interval: 2m }`).await("acknowledged after sync", 1)
 }
 
 func TestOnlyClassicalAlgorithmsAreAccepted(t *testing.T) {
@@ -70,7 +72,7 @@ func TestConnectHasALimitOfItsOwn(t *testing.T) {
 }
 
 func TestCheckReloadTellsRestartsFromMistakes(t *testing.T) {
-	const running = "port: 4000\njetstream { sync_interval: 1s, sync_always: true }\n"
+	const running = "port: 4000\njetstream { unsafe_ack_before_sync: 1s }\n"
 	was, next := filepath.Join(t.TempDir(), "was.conf"), filepath.Join(t.TempDir(), "next.conf")
 	writeFile(t, was, running)
 	for change, want := range map[string][2]bool{"max_payload: 100": {false, false}, "server_name: b": {true, true}, "what: 1": {true, false}} {

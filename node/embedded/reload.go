@@ -128,9 +128,6 @@ func keepResolved(next, started *settings) {
 	if next.JetStream.MaxFileBytes == config.Dynamic {
 		next.JetStream.MaxFileBytes = started.JetStream.MaxFileBytes
 	}
-	if next.JetStream.SyncAlways {
-		next.JetStream.SyncIntervalNanos = started.JetStream.SyncIntervalNanos
-	}
 }
 
 // change returns the reloaded settings for the host, except those of routes.

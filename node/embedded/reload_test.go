@@ -46,6 +46,9 @@ func startProcess(t *testing.T, o *Options) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if s.JetStream.Enabled && s.JetStream.StoreDir == "" {
+		s.useStoreDir(t.TempDir())
+	}
 	o.Logger = slog.New(newLogLines())
 	p := newProcess(s, o)
 	if err := p.start(t.Context()); err != nil {

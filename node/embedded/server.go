@@ -32,14 +32,17 @@ import (
 	"weir/node/host/logqueue"
 )
 
-// Options configures a server. The zero value is a server with JetStream on a free port of the loopback interface, whose streams are
-// deleted when it shuts down.
+// Options configures a server. By default it has JetStream, and listens on a free port of the loopback interface. JetStream needs
+// StoreDir, Temporary, or a store_dir in the configuration. Only a server with Flags has the default store directory of `weir serve`.
 //
 // With ConfigFile or Flags the defaults are those of `weir serve` instead: port 4222 on all interfaces, and no JetStream. Flags override the
 // configuration, and the other fields override both unless they are zero.
 type Options struct {
 	// StoreDir enables JetStream and keeps its data in the subdirectory "jetstream", from one start to the next.
 	StoreDir string
+	// Temporary keeps the data of JetStream in a new directory, which is deleted when the server shuts down. That suits tests. It excludes
+	// StoreDir and store_dir.
+	Temporary bool
 	// ServerName names the server to clients and in its cluster.
 	ServerName string
 	// Host is the address to listen on for clients.

@@ -24,8 +24,12 @@ import (
 	"weir/spec/soak"
 )
 
+// start starts a server, which is temporary unless it is given a directory or a command line.
 func start(t *testing.T, o Options) *Server {
 	t.Helper()
+	if o.StoreDir == "" && o.ConfigFile == "" && len(o.Flags) == 0 && !strings.Contains(o.Config, "store_dir") {
+		o.Temporary = true
+	}
 	s, err := Start(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -75,9 +79,9 @@ func useTempDir(t *testing.T) string {
 
 const onWindows = runtime.GOOS == "windows"
 
-func TestZeroOptionsGiveSeparateServersThatLeaveNoFiles(t *testing.T) {
+func TestTemporaryServersAreSeparateAndLeaveNoFiles(t *testing.T) {
 	temporary := useTempDir(t)
-	servers := []*Server{start(t, Options{}), start(t, Options{})}
+	servers := []*Server{start(t, Options{Temporary: true}), start(t, Options{Temporary: true})}
 	for _, s := range servers {
 		if !strings.HasPrefix(s.ClientURL(), "nats://127.0.0.1:") || s.MonitorURL() != "" {
 			t.Errorf("the server is at %q and %q", s.ClientURL(), s.MonitorURL())
@@ -164,7 +168,7 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 	cases := []Options{
 		{DontListen: true},
 		{},
-		{Config: ports + `jetstream { sync_interval: "1s" }`},
+		{Config: ports + `jetstream { unsafe_ack_before_sync: "1s" }`},
 		{Config: `server_name: a, cluster { name: C, listen: "127.0.0.1:-1" }`},
 	}
 	// A new server would found no cluster alone, so that of the last case begins without one.
@@ -181,7 +185,7 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 			if _, err := Start(t.Context(), Options{StoreDir: o.StoreDir, Config: ports}); err == nil {
 				t.Fatal("a second server starts on the same directory")
 			}
-			if _, err := Start(t.Context(), Options{Config: ports + `pid_file: "/nonexistent/pid"`}); err == nil {
+			if _, err := Start(t.Context(), Options{Temporary: true, Config: ports + `pid_file: "/nonexistent/pid"`}); err == nil {
 				t.Fatal("a server starts without its pid file")
 			}
 			s.LameDuck()

@@ -117,9 +117,6 @@ func jetStream(j *config.JetStream, dir string) engine.JetStream {
 	if j.MaxFileBytes == config.Dynamic {
 		j.MaxFileBytes = sysinfo.DiskLimit(dir)
 	}
-	if j.SyncAlways {
-		j.SyncIntervalNanos = 0
-	}
 	return engine.JetStream{
 		Enabled:  true,
 		StoreDir: dir,

@@ -9,9 +9,9 @@ import (
 
 // Logs diverge if a majority of a group loses committed entries.
 //
-// With sync_interval, a power loss on all servers can destroy the latest entries. A server that kept more then has committed entries that
-// the new leader lacks. Raft assumes that this is impossible and would count that server's acknowledgements for different entries. These
-// checks keep both sides from confusing the two.
+// With unsafe_ack_before_sync, a power loss on all servers can destroy the latest entries. A server that kept more then has committed
+// entries that the new leader lacks. Raft assumes that this is impossible and would count that server's acknowledgements for different
+// entries. These checks keep both sides from confusing the two.
 
 // ErrLogDiverged says that a leader has replaced what a replica knows to be committed.
 var ErrLogDiverged = errors.New("most of the replicas have forgotten entries that were committed")

@@ -13,7 +13,7 @@ import (
 const full = `servers: 5
 duration: 1m30s
 sync_time: 500us
-sync_interval: 2m
+unsafe_ack_before_sync: 2m
 read_lease: true
 streams:
   - {name: A, replicas: 3, max_bytes: 2MB, retention: workqueue, max_age: 36h}
@@ -118,7 +118,7 @@ func TestMistakesGetTheirLineAndARemedy(t *testing.T) {
 		{text: "servers: 1\nfaults:\n- {kill: follower}", want: "no follower"},
 		{text: "servers: 1\nfaults:\n- {partition: 1}", want: "a single server has none"},
 		{text: "streams:\n- name: A\n  mirror: {name: B}", want: `line 3: the simulator cannot apply "mirror"`},
-		{text: "streams:\n- name: A\n  sync_interval: 1s", want: "line 3: sync_interval applies to the whole plan"},
+		{text: "streams:\n- name: A\n  unsafe_ack_before_sync: 1s", want: "line 3: unsafe_ack_before_sync applies to the whole plan"},
 		{text: "streams:\n- {replicas: 5}", want: "5 replicas need as many servers"},
 		{text: "streams:\n- {max_age: 1s, duplicate_window: 2s}", want: "line 2: a server would refuse ORDERS"},
 		{text: "streams: [{name: ORDERS}]\nclients: [{publish: orders}]", want: `did you mean "ORDERS"?`},

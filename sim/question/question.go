@@ -18,7 +18,7 @@ type Question struct {
 	Duration time.Duration
 	// SyncTime is the mean time of an fsync. Latency and ClientLatency are the mean one-way delays between servers, and to clients.
 	SyncTime, Latency, ClientLatency time.Duration
-	// SyncInterval is 0 if servers sync before each acknowledgement.
+	// SyncInterval is unsafe_ack_before_sync, or 0 if servers sync before each acknowledgement.
 	SyncInterval time.Duration
 	ReadLease    bool
 	// RandomFaults is how many faults each seed adds to Faults.

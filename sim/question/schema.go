@@ -48,7 +48,9 @@ func (q *Question) settings() []setting {
 		{"sync_time", "1ms", duration(&q.SyncTime, 10*time.Microsecond, 200*ms, nil)},
 		{"latency", "250us", duration(&q.Latency, 10*time.Microsecond, 150*ms, nil)},
 		{"client_latency", "250us", duration(&q.ClientLatency, 10*time.Microsecond, 150*ms, nil)},
-		{"sync_interval", "always", duration(&q.SyncInterval, 10*ms, time.Hour, words[time.Duration]{{"always", 0}})},
+		{"unsafe_ack_before_sync", "off", duration(&q.SyncInterval, 10*ms, time.Hour, words[time.Duration]{{"off", 0}})},
+		// A plan may copy this line from a configuration, where it has no effect either.
+		{"sync_interval", "always", duration(new(time.Duration), 10*ms, time.Hour, words[time.Duration]{{"always", 0}})},
 		{"read_lease", "false", boolean(&q.ReadLease)},
 		{"random_faults", "0", number(&q.RandomFaults, 0, FaultsMax, nil)},
 	}

@@ -41,7 +41,7 @@ func (m *machine) aftermath(f *plan.Fault) memfs.Aftermath {
 
 	a &^= memfs.Pinned // the log relies on eviction for the space behind its end
 	if m.w.plan.Cluster.LazyMillis > 0 {
-		a &^= memfs.Evicted | memfs.EvictedAtKill // that would be a power loss, which sync_interval tolerates only at some times
+		a &^= memfs.Evicted | memfs.EvictedAtKill // that would be a power loss, which unsafe_ack_before_sync tolerates only at some times
 	}
 	return a
 }

@@ -13,8 +13,8 @@ import (
 	"weir/spec/ident"
 )
 
-// Ordinary seeds exaggerate in order to find bugs: a closed connection may go unnoticed, a restart may drop sync_interval, and a fault is
-// held back if the cluster cannot bear it. A run whose figures must hold for a real cluster does none of that.
+// Ordinary seeds exaggerate in order to find bugs: a closed connection may go unnoticed, a restart may drop unsafe_ack_before_sync, and a
+// fault is held back if the cluster cannot bear it. A run whose figures must hold for a real cluster does none of that.
 
 // AsInProduction gives the servers the sizes and timers of real ones. It must be called before Start.
 func (w *World) AsInProduction() {
@@ -36,7 +36,7 @@ func (w *World) Runs(server int) bool { return w.machines[server].Node != nil }
 // Expendable reports whether the other servers could make up for the loss of a server's disk now.
 func (w *World) Expendable(server int) bool { return w.machines[server].monitor.Expendable() }
 
-// SyncLogs makes durable what the running servers have written under sync_interval.
+// SyncLogs makes durable what the running servers have written under unsafe_ack_before_sync.
 func (w *World) SyncLogs() {
 	for _, m := range w.machines {
 		if m.Node != nil && m.lazy() {
@@ -120,7 +120,7 @@ func (w *World) idleDelay(continues bool) int64 {
 	}
 }
 
-// lazyLog follows when a log with sync_interval waits for its disk.
+// lazyLog follows when a log with unsafe_ack_before_sync waits for its disk.
 type lazyLog struct {
 	// syncingUntil is when the last periodic sync ends. Appends wait for it.
 	syncingUntil int64
@@ -133,7 +133,7 @@ type lazyLog struct {
 // cachedWrite is how long an append takes that is not synced, in nanoseconds.
 const cachedWrite = 20_000
 
-// syncs reports whether a batch is synced in spite of sync_interval, because it changes a term, a vote, the members or the catalog.
+// syncs reports whether a batch is synced in spite of unsafe_ack_before_sync, because it changes a term, a vote, the members or the catalog.
 func (l *lazyLog) syncs(batch []event.Op) (syncs bool) {
 	if l.votes == nil {
 		l.votes = map[ident.Group][2]uint64{}
@@ -151,7 +151,7 @@ func (l *lazyLog) syncs(batch []event.Op) (syncs bool) {
 	return syncs
 }
 
-// lazyAppendTime returns how long the current batch of a log with sync_interval takes, given the time of a sync.
+// lazyAppendTime returns how long the current batch of a log with unsafe_ack_before_sync takes, given the time of a sync.
 func (m *machine) lazyAppendTime(sync int64) int64 {
 	l, k := &m.lazyLog, &m.workers[logWorker]
 	wait := max(l.syncingUntil-m.w.now, 0)
@@ -162,8 +162,8 @@ func (m *machine) lazyAppendTime(sync int64) int64 {
 	return wait + cachedWrite
 }
 
-// firstSyncAfter returns when a server with sync_interval first syncs after its start. Servers that have run for a while are anywhere in
-// their intervals.
+// firstSyncAfter returns when a server with unsafe_ack_before_sync first syncs after its start. Servers that have run for a while are
+// anywhere in their intervals.
 func (m *machine) firstSyncAfter() int64 {
 	interval := m.w.plan.Cluster.LazyMillis * 1_000_000
 	if m.w.production && m.boots == 1 && interval > 0 {

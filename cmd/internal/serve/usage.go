@@ -40,7 +40,7 @@ Logging options:
 
 JetStream options:
     -js, --jetstream                 Enable JetStream
-    -sd, --store_dir <dir>           Set the storage directory; data is kept in <dir>/jetstream
+    -sd, --store_dir <dir>           Set the storage directory (default: ~/.weir); data is kept in <dir>/jetstream
         --adopt                      Convert the streams of a stopped nats-server in that directory; its files are kept
         --adopt_damaged              Like --adopt, but leave out the parts of those streams that cannot be read
 

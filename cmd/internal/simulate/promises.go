@@ -68,7 +68,7 @@ func durabilityException(p *plan.Plan) string {
 	}
 
 	if q.SyncInterval > 0 && hasFault(question.PowerCut) {
-		return "sync_interval"
+		return "unsafe_ack_before_sync"
 	}
 	for _, s := range q.Streams {
 		switch {

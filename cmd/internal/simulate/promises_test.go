@@ -29,8 +29,8 @@ func TestALossBreaksNoPromiseThatThePlanGivesUp(t *testing.T) {
 	const powerCut, kill = "faults: [{power_cut: all}]\n", "faults: [{kill: all}]\n"
 	for _, c := range []struct{ plan, want string }{
 		{powerCut, "breaks promise 1"},
-		{powerCut + "sync_interval: 1h", "allow a loss with sync_interval"},
-		{kill + "sync_interval: 1h", "breaks promise 1"},
+		{powerCut + "unsafe_ack_before_sync: 1h", "allow a loss with unsafe_ack_before_sync"},
+		{kill + "unsafe_ack_before_sync: 1h", "breaks promise 1"},
 		{powerCut + "servers: 1\nstreams: [{persist_mode: async}]", "allow a loss with persist_mode"},
 		{kill + "servers: 1\nstreams: [{storage: memory}]", "allow a loss with memory storage"},
 		{kill + "servers: 3\nstreams: [{storage: memory}]", "breaks promise 1"},

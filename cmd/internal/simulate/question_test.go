@@ -64,7 +64,7 @@ func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 	retries.Twice = true
 	expectOutput(t, retries, 0, `\(a\).*duplicates +[1-9].*\(b\).*duplicates +0 +0\n`)
 
-	expectOutput(t, example("sync-interval"), 1, "Counterexample.*messages: 1}.*will be lost.*power_cut", `lost +[1-9]`, "0 passed, 2 failed\n$")
+	expectOutput(t, example("ack-before-sync"), 1, "Counterexample.*messages: 1}.*will be lost.*power_cut", `lost +[1-9]`, "0 passed, 2 failed\n$")
 	expectOutput(t, Options{Plan: filepath.Join(dir, "acknowledged-lost-0.yaml"), Replay: "0"}, 1, `lost +1\n`)
 	expectOutput(t, Options{Replay: filepath.Join(dir, "acknowledged-lost-0.json")}, 1, `lost +1\n`)
 }
@@ -79,7 +79,7 @@ func TestAimedSeedsCountOnlyForTheWorstValue(t *testing.T) {
 	}
 }
 
-const losingPlan = "servers: 1\nduration: 2s\nsync_interval: 1h\nfaults: [{power_cut: 1, for: 100ms}]\n"
+const losingPlan = "servers: 1\nduration: 2s\nunsafe_ack_before_sync: 1h\nfaults: [{power_cut: 1, for: 100ms}]\n"
 
 func TestSaveSaysWhatItLeavesOut(t *testing.T) {
 	expectOutput(t, Options{Plan: planFile(t, losingPlan), Replay: "0", Save: planFile(t, "")}, 1, "is empty", `leaves out \d+ requests to ORDERS`)
@@ -152,21 +152,22 @@ func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
 		{name: "a role is not struck twice", plan: "faults: [{pause: leader}, {kill: leader}]", want: "the kill of leader at 1s found no target"},
 		{name: "a stall outlasts the run", plan: "faults: [{kill: [follower, follower]}]", want: "still stalled at the end"},
 		{name: "sync_time", plan: "sync_time: 15ms", want: `latency +1\d(\.\d)?ms`},
-		{name: "sync_interval does not wait", plan: "sync_time: 50ms\nsync_interval: 1s", want: `latency +(\d{3}µs|1(\.\d+)?ms)`},
+		{name: "unsafe_ack_before_sync does not wait", plan: "sync_time: 50ms\nunsafe_ack_before_sync: 1s", want: `latency +(\d{3}µs|1(\.\d+)?ms)`},
 		{name: "latency", plan: onFollower + "latency: 20ms", want: `latency +[78]\d(\.\d)?ms`},
 		{name: "slow_network", plan: onFollower + "faults: [{slow_network: all, by: 50ms}]", want: `latency +20\dms`},
 		{name: "slow_disk", plan: "servers: 1\nfaults: [{slow_disk: 1, by: 20ms}]", want: `latency +2\d(\.\d)?ms`},
 		{name: "full_disk", plan: "servers: 1\nclients: [{publish: A, size: 100KB}]\nfaults: [{full_disk: 1}]", want: `errors +[1-9]`},
 		{name: "wipe", plan: "faults: [{wipe: leader, for: 1s}]", want: `lost +0\n.*wiped disk 1`},
 		{name: "a limit is no loss", plan: "streams: [{max_msgs: 10}]", want: `lost +0\n +removed by a limit +90\n`},
-		{name: "a limit hides no loss", plan: blackout + "sync_interval: 1h\nstreams: [{max_msgs: 10}]", want: `lost +20\n`, code: 1},
-		{name: "a kill loses nothing unsynced", plan: "sync_interval: 1h\nfaults: [{kill: all, for: 1s}]", want: `lost +0\n`},
+		{name: "a limit hides no loss", plan: blackout + "unsafe_ack_before_sync: 1h\nstreams: [{max_msgs: 10}]", want: `lost +20\n`, code: 1},
+		{name: "sync_interval loses nothing", plan: blackout + "sync_interval: 1h", want: `lost +0\n`},
+		{name: "a kill loses nothing unsynced", plan: "unsafe_ack_before_sync: 1h\nfaults: [{kill: all, for: 1s}]", want: `lost +0\n`},
 		{name: "a blackout loses nothing", plan: blackout, want: `lost +0\n`},
 		{name: "a missing fsync is noticed", plan: blackout + "servers: 1", plant: "skips-fsync", want: "VIOLATION", code: 1},
 		{name: "trial power cuts follow the set-up", plan: "servers: 1", plant: "skips-fsync", want: "not-durable", code: 1},
 		{
 			name: "a lost value is a stale read", code: 1, want: `stale reads +[1-9]`,
-			plan: blackout + "sync_interval: 1h\nclients: [{put: B, messages: 1}, {get: B}]",
+			plan: blackout + "unsafe_ack_before_sync: 1h\nclients: [{put: B, messages: 1}, {get: B}]",
 		},
 		{name: "of", plan: twoLeaders + "faults: [{pause: leader, of: B, for: 3s}]", want: `pause of server.*leads B.*"of: A"`},
 		{name: "a fault after the last request", plan: "servers: 1\nclients: [{put: B, every: 1m}]\nfaults: [{kill: 1}]", want: "met a request: 1 of 1"},

@@ -63,7 +63,7 @@ func TestRecordingIsWhole(t *testing.T) {
 }
 
 func TestTheLossOfAUsersPlanIsShownAtTheRestart(t *testing.T) {
-	q, err := question.Parse([]byte("servers: 1\nduration: 2s\nsync_interval: 1h\nfaults: [{at: 1s, power_cut: 1, for: 100ms}]\n"))
+	q, err := question.Parse([]byte("servers: 1\nduration: 2s\nunsafe_ack_before_sync: 1h\nfaults: [{at: 1s, power_cut: 1, for: 100ms}]\n"))
 	if err != nil {
 		t.Fatal(err)
 	}

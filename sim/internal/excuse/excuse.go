@@ -135,7 +135,7 @@ const (
 // A check is switched off for a stream, a server or the rest of a run.
 const (
 	// InvariantsAfterBlackout ends the invariants once a fault has destroyed what the settings do not protect, such as the power failure of
-	// a majority under sync_interval. The invariants of Raft assume disks that remember. (sim/world/faults.go)
+	// a majority under unsafe_ack_before_sync. The invariants of Raft assume disks that remember. (sim/world/faults.go)
 	InvariantsAfterBlackout Name = "invariants-after-blackout"
 	// InvariantsAfterOldVolume ends the invariants once a volume has been exchanged, because they assume disks that remember. The clients
 	// still require that each acknowledged message is served or quarantined. (sim/world/volumes.go)

@@ -12,7 +12,7 @@ import (
 
 // Promises is what one server process has reported as durable, or has found at its start and relies on.
 type Promises struct {
-	// Lazy says that the server runs with sync_interval. It then promises appended entries only at the next LogSynced.
+	// Lazy says that the server runs with unsafe_ack_before_sync. It then promises appended entries only at the next LogSynced.
 	Lazy bool
 
 	groups map[ident.Group]*group
@@ -132,7 +132,7 @@ func (g *group) cover(index uint64) {
 	g.entries = slices.DeleteFunc(g.entries, func(e entry) bool { return e.index <= index })
 }
 
-// LogSynced records the periodic sync of a server with sync_interval.
+// LogSynced records the periodic sync of a server with unsafe_ack_before_sync.
 func (p *Promises) LogSynced() {
 	for _, g := range p.groups { // order-free: each group on its own
 		for i := len(g.entries) - 1; i >= 0 && g.entries[i].awaitsSync; i-- {

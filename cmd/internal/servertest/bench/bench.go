@@ -48,7 +48,7 @@ type Options struct {
 	Rounds int
 	// RepeatLong gives the long works as many rounds as the others, instead of one.
 	RepeatLong bool
-	// DefaultsOnly leaves out the servers with another sync_interval than their default.
+	// DefaultsOnly leaves out the servers that sync otherwise than by default.
 	DefaultsOnly bool
 	// Span is how long one measurement of an open-ended work lasts.
 	Span time.Duration
@@ -76,7 +76,7 @@ type Row struct {
 	RatioAlways  *float64 `json:"ratio_always"`
 	// RatioBare is Weir's figure divided by that of the bare loop of write and fdatasync; only on the row it is for.
 	RatioBare *float64 `json:"ratio_bare,omitempty"`
-	// WeirLazy is Weir with the sync_interval that the reference server has by default, and RatioLazy compares it with that default.
+	// WeirLazy is Weir when it syncs as late as the reference server does by default, and RatioLazy compares it with that default.
 	WeirLazy  *float64 `json:"weir_lazy,omitempty"`
 	RatioLazy *float64 `json:"ratio_lazy,omitempty"`
 	// Mosquitto is the figure of that broker in a row about MQTT, if it is installed. It keeps nothing on disk.

@@ -36,7 +36,7 @@ type contender struct {
 
 func contenders(ctx context.Context, o Options) (servers [columnCount]*contender, err error) {
 	servers[weirColumn] = &contender{name: "weir", binary: o.Binary, profile: o.Profile}
-	servers[lazyColumn] = &contender{name: "weir, sync every 2m", binary: o.Binary, extra: "sync_interval: 2m"}
+	servers[lazyColumn] = &contender{name: "weir, sync every 2m", binary: o.Binary, extra: `unsafe_ack_before_sync: "2m"`}
 	if !o.Peer {
 		return servers, nil
 	}

@@ -41,7 +41,7 @@ var legend = []struct{ term, meaning string }{
 	{"ratio", "above 1, Weir is better, also for times and sizes; a range gives the lowest and the highest round"},
 	{"reference", "the other server with its defaults; nats-server then acknowledges without waiting for a sync, unlike Weir"},
 	{"always", "the reference server with sync_interval: always, so that both servers sync before they acknowledge"},
-	{"lazy", "Weir with the reference server's default sync_interval, so that neither server waits for a sync"},
+	{"lazy", "Weir with unsafe_ack_before_sync, so that neither server waits for a sync"},
 	{"B/B", "bytes that a server writes per byte of payload; for memory, its peak per byte in flight"},
 	{"CPU us", "microseconds of processor time per operation, summed over the servers"},
 	{"syncs", "fsyncs of the write-ahead log per operation, summed over the servers"},

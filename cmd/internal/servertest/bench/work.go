@@ -87,7 +87,7 @@ type work struct {
 	about      string
 	drive      func(*trial) (sample, error)
 	always     bool     // also on the reference with sync always
-	unsynced   bool     // syncs play no part in it, so it is not measured on Weir with sync_interval
+	unsynced   bool     // syncs play no part in it, so it is not measured on Weir with unsafe_ack_before_sync
 	once       bool     // a round is long, so there is only one unless Options.RepeatLong is set
 	slowPeer   bool     // the reference takes many times as long as Weir, so its rounds are not limited by Weir's
 	payloadMax int      // max_payload that it needs, if that is above the default

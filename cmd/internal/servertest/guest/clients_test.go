@@ -23,7 +23,7 @@ func noError(t *testing.T, err error) {
 
 // loadedServer stands in for a guest. What is done through js stays out of the record.
 func loadedServer(t *testing.T) (c *clients, js jetstream.JetStream) {
-	server, err := embedded.Start(t.Context(), embedded.Options{})
+	server, err := embedded.Start(t.Context(), embedded.Options{Temporary: true})
 	noError(t, err)
 	t.Cleanup(func() { noError(t, server.Shutdown()) })
 

@@ -15,9 +15,10 @@ func TestExitCodesOfTheScript(t *testing.T) {
 		name, check string
 		runs, code  int
 	}{
-		{"only others lose", `case "$*" in */weir/report.html*) echo No violation ;; *) echo Violations:; exit 1 ;; esac`, 4, 0},
-		{"Weir loses", `echo Violations:; exit 1`, 4, 1},
-		{"wrong flag", `exit 1`, 4, 2},
+		{"only others lose", `case "$*" in */weir/report.html* | */weir-2m/*) echo No violation ;; *) echo Violations:; exit 1 ;; esac`, 5, 0},
+		{"Weir loses with sync_interval", `case "$*" in */weir-2m/*) echo Violations:; exit 1 ;; *) echo No violation ;; esac`, 5, 1},
+		{"Weir loses", `echo Violations:; exit 1`, 5, 1},
+		{"wrong flag", `exit 1`, 5, 2},
 		{"interrupted", `kill -INT $PPID; echo No violation`, 1, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {

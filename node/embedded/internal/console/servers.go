@@ -100,9 +100,8 @@ func serverDetail(server *monitor.Server, snapshot *monitor.Snapshot) *Detail {
 	limits := []Limit{{"Clients", "max_connections", uint64(max(serverCounters(snapshot).Clients, 0)), positive(server.MaxConnections), ""}}
 	if j := snapshot.JetStream; j != nil {
 		config["jetstream.store_dir"], config["jetstream.domain"] = j.StoreDir, j.Domain
-		config["jetstream.sync_interval"] = "always"
 		if j.SyncIntervalNanos != 0 {
-			config["jetstream.sync_interval"] = time.Duration(j.SyncIntervalNanos).String()
+			config["jetstream.unsafe_ack_before_sync"] = time.Duration(j.SyncIntervalNanos).String()
 		}
 		limits = append(limits,
 			Limit{"File storage", "max_file_store", j.Storage, j.MaxStorage, inBytes},

@@ -46,7 +46,7 @@ func (w *fakeWorld) save(f *fakeStream) (cutPower func()) {
 	}
 }
 
-// With sync_interval, a power cut takes back messages that were copied, and the origin uses their sequences again.
+// With unsafe_ack_before_sync, a power cut takes back messages that were copied, and the origin uses their sequences again.
 func TestSourceMissesNothingWhenItsOriginLosesItsLastMessages(t *testing.T) {
 	for _, retention := range []jsapi.RetentionPolicy{jsapi.LimitsRetention, jsapi.WorkQueueRetention, jsapi.InterestRetention} {
 		for early := range 4 { // so many are published before the copy is back

@@ -111,7 +111,7 @@ func (r *run) awaitService() {
 
 	r.answer.Began = (time.Duration(r.World.Now()) + timeToConnect).Truncate(question.Setup) + question.Setup
 	r.at(-timeToConnect, func() {
-		// The streams and consumers of a real application are older than any sync_interval.
+		// The streams and consumers of a real application are older than any unsafe_ack_before_sync.
 		r.World.SyncLogs()
 		r.World.SkipTrialCuts(false)
 		for _, g := range r.groups {

@@ -36,7 +36,7 @@ func drawLastByte(d *scenario.Draw) {
 		p.LastByte.CrashMicros = int64(r.LogBetween(1, 100_000))
 	}
 
-	// With sync_interval, a sole replica may forget what it has acknowledged before a power cut.
+	// With unsafe_ack_before_sync, a sole replica may forget what it has acknowledged before a power cut.
 	if p.LastByte.CrashMicros > 0 && p.Cluster.LazyMillis > 0 {
 		p.LastByte.Replicas = p.SafeReplicas()
 	}
