@@ -31,7 +31,7 @@ func (d *Due) Message(content []byte) (target, hdr []byte, ok bool) {
 	if !scheduled || err != nil || !subject.ValidLiteral(target) || len(source) > 0 && !subject.ValidLiteral(source) {
 		return nil, nil, false
 	}
-	next, ok := timing.Next(d.At, d.Now)
+	next, ok := timing.following(d.At, d.Now)
 	if !ok {
 		return nil, nil, false
 	}

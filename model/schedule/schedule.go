@@ -77,6 +77,19 @@ func (t *Timing) Next(from, now int64) (next time.Time, ok bool) {
 	return next, ok
 }
 
+// following is Next for a schedule that fires because it was due at a time. An interval counts from exactly that time, since rounding it
+// at each firing would make the interval a whole number of seconds.
+func (t *Timing) following(due, now int64) (next time.Time, ok bool) {
+	if t.every == 0 {
+		return t.Next(due, now)
+	}
+	next = time.Unix(0, due).UTC().Add(t.every)
+	if next.Before(time.Unix(0, now)) {
+		return t.Next(now, now)
+	}
+	return next, true
+}
+
 func nearestSecond(nanos int64) time.Time { return time.Unix(0, nanos).UTC().Round(time.Second) }
 
 // Nanos returns t in Unix nanoseconds, clamped to the range of int64.

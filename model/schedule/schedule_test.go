@@ -112,6 +112,33 @@ func TestMissedTimesAreSkipped(t *testing.T) {
 	}
 }
 
+func TestIntervalsAreKeptExactly(t *testing.T) {
+	start := time.Date(2026, 3, 28, 12, 0, 0, 0, time.UTC)
+	for _, every := range []time.Duration{time.Second, 1400 * time.Millisecond, 1500 * time.Millisecond, time.Minute + time.Nanosecond} {
+		d := Due{Subject: "at", Header: header.Append(header.Append(nil, header.Schedule, "@every "+every.String()), header.ScheduleTarget, "to")}
+		fire := func(due time.Time, late time.Duration) time.Time {
+			d.At, d.Now = due.UnixNano(), due.Add(late).UnixNano()
+			_, hdr, _ := d.Message(nil)
+			next, err := time.Parse(time.RFC3339Nano, string(header.Get(hdr, header.ScheduleNext)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return next
+		}
+
+		due := start
+		for range 15 {
+			due = fire(due, 700*time.Millisecond)
+		}
+		if got := due.Sub(start); got != 15*every {
+			t.Errorf("15 intervals of %v take %v", every, got)
+		}
+		if got := fire(start, time.Hour).Sub(start); got != time.Hour+every {
+			t.Errorf("an interval of %v that fires an hour late is next due after %v", every, got)
+		}
+	}
+}
+
 func TestNanosOfFarTimesAreTheNearest(t *testing.T) {
 	for text, want := range map[string]int64{"0001-01-01T00:00:00Z": math.MinInt64, "9999-01-01T00:00:00Z": math.MaxInt64, "1970-01-01T00:00:01Z": 1e9} { // order-free: cases
 		at, err := time.Parse(time.RFC3339, text)

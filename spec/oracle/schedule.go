@@ -224,6 +224,15 @@ func (s *Stream) Firing(now int64, of Message) Draft {
 	if at, _ := nextTime(fields["Nats-Schedule"], fields["Nats-Schedule-Time-Zone"], of.Due, now); !strings.HasPrefix(fields["Nats-Schedule"], "@at") {
 		next = at.Format(time.RFC3339Nano)
 	}
+	// An interval begins at a whole second only the first time, and after a time that was missed.
+	if text, repeats := strings.CutPrefix(fields["Nats-Schedule"], "@every "); repeats {
+		every, _ := time.ParseDuration(text) // it was checked when the schedule was stored
+		at := time.Unix(0, of.Due).UTC().Add(every)
+		if at.Before(time.Unix(0, now)) {
+			at = time.Unix(0, now).UTC().Round(time.Second).Add(every)
+		}
+		next = at.Format(time.RFC3339Nano)
+	}
 	header += fmt.Sprintf("Nats-Scheduler: %s\r\nNats-Schedule-Next: %s\r\n", of.Subject, next)
 	if ttl := fields["Nats-Schedule-TTL"]; ttl != "" {
 		header += "Nats-TTL: " + ttl + "\r\n"
