@@ -26,9 +26,10 @@ const (
 	CreateOnly Action = 1 // reject an existing consumer with another configuration
 	UpdateOnly Action = 2 // reject a missing consumer
 	Pause      Action = 3 // change only pause_until of an existing consumer
+	Refilter   Action = 4 // like Upsert, but a sourcing consumer with other filters is replaced by a new one
 )
 
-var actionNames = [...]string{Upsert: "upsert", CreateOnly: "create", UpdateOnly: "update", Pause: "pause"}
+var actionNames = [...]string{Upsert: "upsert", CreateOnly: "create", UpdateOnly: "update", Pause: "pause", Refilter: "refilter"}
 
 // String implements fmt.Stringer.
 func (a Action) String() string {

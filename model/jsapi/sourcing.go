@@ -3,6 +3,7 @@ package jsapi
 import (
 	"cmp"
 	"crypto/sha256"
+	"slices"
 	"strings"
 	"time"
 
@@ -122,6 +123,12 @@ func SourcingSubject(consumer, origin string) string {
 func (c *ConsumerConfig) MakeDurableForSourcing() {
 	c.Direct, c.Durable, c.AckPolicy = false, c.Name, AckFlowControl
 	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
+}
+
+// Refilters reports whether c gives the consumer of a mirror or source other filters than old. That consumer has passed messages which
+// only the new filters select, so a new one has to take its place.
+func (c *ConsumerConfig) Refilters(old *ConsumerConfig) bool {
+	return c.Sourcing && old.Sourcing && !slices.Equal(c.Filters(), old.Filters())
 }
 
 // ConsumerConfig returns the configuration of the consumer to create on an origin. The caller must normalize it.

@@ -33,10 +33,8 @@ func (m *Machine) SourceTime(name string) int64 {
 // Taken recognizes messages that a stream has copied before.
 type Taken = source.Taken
 
-// SourceTaken returns what a source is to pass over. With inherit, that includes what the sources that it replaces have copied.
-func (m *Machine) SourceTaken(name string, inherit bool) *Taken {
-	return m.sources.Taken([]byte(name), inherit)
-}
+// SourceTaken returns what a source is to pass over: what it has copied itself, and what the sources that it replaces have copied.
+func (m *Machine) SourceTaken(name string) *Taken { return m.sources.Taken([]byte(name)) }
 
 // SourceRun returns the part of its origin of which a source has lately taken all that it selects.
 func (m *Machine) SourceRun(name string) source.Run { return m.sources.Run([]byte(name)) }

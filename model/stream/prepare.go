@@ -151,6 +151,10 @@ func (p *Preparer) prepareConsumer(args command.PutConsumerArgs) {
 		return
 	}
 
+	if p.consumers.Replaces(args, config) {
+		args.Name = "" // no consumer has that name, so the work is that for a new one
+	}
+
 	view, fill := p.consumers.PrepareView(args.Name, config)
 	p.next.view = view
 	p.next.add(fill)

@@ -145,8 +145,8 @@ func TestWorkQueueKeepsWhatAnUpdatedSourceDoesNotCopy(t *testing.T) {
 			r.update("T", `"sources":[{"name":"O",`+to+via+`}]`)
 			r.publish("a2 a3 b1")
 			r.wait()
-			r.holds("T", "a1 b1")
-			r.holds("O", "b0 a2 a3") // the consumer had passed b0
+			r.holds("T", "a1 b0 b1")
+			r.holds("O", "a2 a3")
 			r.hasConsumers("O", 1)
 		})
 	}

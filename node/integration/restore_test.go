@@ -450,10 +450,11 @@ func TestRestoredStreamNoticesANewOriginWithOlderMessages(t *testing.T) {
 func TestRestoredStreamLeavesTheJobsThatItHadPassedOver(t *testing.T) {
 	r := newRestoreRig(t)
 	r.stream("CREATE", "O", `"subjects":["o.*"],"retention":"workqueue"`)
-	r.stream("CREATE", "S", `"sources":[{"name":"O","filter_subject":"o.a"}]`)
+	r.stream("CREATE", "S", `"sources":[{"name":"O","opt_start_seq":2}]`)
 	r.publish("o.b", "b1")
 	r.publish("o.a", "a1")
-	r.stream("UPDATE", "S", `"sources":[{"name":"O","filter_subject":"o.b"}]`)
+	r.idle()
+	r.stream("UPDATE", "S", `"sources":[{"name":"O"}]`)
 	r.publish("o.b", "b2")
 	r.idle()
 	restore := r.takeOut("S")

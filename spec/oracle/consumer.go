@@ -111,6 +111,14 @@ func (s *Stream) DeleteConsumer(name string) bool {
 	return len(s.Consumers) < before
 }
 
+// ReplaceConsumer puts a new consumer in the place of another one. The messages that the new one wants stay.
+func (s *Stream) ReplaceConsumer(old *Consumer, config *jsapi.ConsumerConfig) *Consumer {
+	s.Consumers = slices.DeleteFunc(s.Consumers, func(c *Consumer) bool { return c == old })
+	successor := s.AddConsumer(old.Name, config)
+	s.removeUnwanted()
+	return successor
+}
+
 // startSeq is where the deliver policy points; it may lie before the first message.
 func (c *Consumer) startSeq() uint64 {
 	s := c.stream

@@ -37,10 +37,6 @@ type Commits struct {
 	copied   map[string]map[copyName]uint64
 	// sources has the sources that each stream had when its positions were last recorded.
 	sources map[string][]*jsapi.StreamSource
-	// passedBelow has, for deleted feeds, the sequence below which they owed nothing.
-	passedBelow map[feedName]uint64
-	// formerFilters has the filters that feeds had before an update or a deletion, by origin and consumer.
-	formerFilters map[[2]string][][]string
 
 	violation *Violation
 }
@@ -62,7 +58,7 @@ const unlogged command.Kind = 0
 func NewCommits(now func() int64) *Commits {
 	return &Commits{
 		now: now, latest: map[change]uint64{}, lastSeqs: map[string]uint64{}, copied: map[string]map[copyName]uint64{},
-		sources: map[string][]*jsapi.StreamSource{}, passedBelow: map[feedName]uint64{}, formerFilters: map[[2]string][][]string{},
+		sources: map[string][]*jsapi.StreamSource{},
 	}
 }
 

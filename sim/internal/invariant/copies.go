@@ -3,7 +3,6 @@ package invariant
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"weir/disk/wal"
 	"weir/model/command"
@@ -31,38 +30,6 @@ func (c *Commits) noteCopied(name string, origin *jsapi.StreamSource, through ui
 	c.copied[origin.Name][key] = max(c.copied[origin.Name][key], through)
 }
 
-// feedName identifies a feed together with its successors that select the same messages.
-type feedName struct{ origin, consumer, filters string }
-
-func feedNameOf(origin *stream.Machine, feed *consumer.State) feedName {
-	return feedName{origin.Name(), feed.Name(), strings.Join(feed.Filters(), " ")}
-}
-
-// noteDeletedFeed records how far a feed has come. That can be beyond its copy, if it has skipped messages with an earlier filter. Its
-// successor starts at the beginning of an interest stream, and may acknowledge those messages. feed may be nil.
-func (c *Commits) noteDeletedFeed(origin *stream.Machine, feed *consumer.State) {
-	if feed != nil && feed.Config().Sourcing {
-		name := feedNameOf(origin, feed)
-		c.passedBelow[name] = max(c.passedBelow[name], feed.LowestOwed())
-	}
-}
-
-// noteFilters records the filters of a feed that is about to be updated or deleted. feed may be nil.
-func (c *Commits) noteFilters(origin *stream.Machine, feed *consumer.State) {
-	if feed != nil && feed.Config().Sourcing {
-		name := [2]string{origin.Name(), feed.Name()}
-		c.formerFilters[name] = append(c.formerFilters[name], slices.Clone(feed.Filters()))
-	}
-}
-
-// wasFilteredOut reports whether a predecessor of a feed has passed a message that an earlier filter did not select. That is no reason to
-// remove a job from a work queue.
-func (c *Commits) wasFilteredOut(origin *stream.Machine, feed *consumer.State, seq uint64, on string) bool {
-	passed := origin.Config().Retention != jsapi.WorkQueueRetention && seq < c.passedBelow[feedNameOf(origin, feed)]
-	leavesOut := func(filters []string) bool { return !selects(filters, on) }
-	return passed && slices.ContainsFunc(c.formerFilters[[2]string{origin.Name(), feed.Name()}], leavesOut)
-}
-
 func selects(filters []string, on string) bool {
 	return len(filters) == 0 || slices.ContainsFunc(filters, func(filter string) bool { return subject.Matches(on, filter) })
 }
@@ -84,13 +51,6 @@ func (m *Monitor) checkCopyAcks(group ident.Group, e *wal.Entry) {
 
 	batch, err := command.Read(e.Data)
 	for cmd := new(command.Command); err == nil && batch.Next(cmd); {
-		switch args := cmd.Args.(type) {
-		case command.PutConsumerArgs:
-			c.noteFilters(origin, origin.ConsumerByName(args.Name))
-		case command.DeleteConsumerArgs:
-			c.noteFilters(origin, origin.ConsumerByName(args.Name))
-			c.noteDeletedFeed(origin, origin.ConsumerByName(args.Name))
-		}
 		// A copy in another account or domain acknowledges as a client does.
 		if cmd.Kind != command.AckCopied && cmd.Kind != command.Ack {
 			continue
@@ -118,7 +78,7 @@ func (m *Monitor) checkCopyAck(origin *stream.Machine, feed *consumer.State, ack
 	const searchedMax = 1024
 	for seq := acked; seq > through && acked-seq < searchedMax; seq-- {
 		stored, held := origin.Get(seq)
-		if !held || !feed.Owes(seq) || m.checker.Commits.wasFilteredOut(origin, feed, seq, stored.Subject) {
+		if !held || !feed.Owes(seq) {
 			continue
 		}
 		if selects(feed.Filters(), stored.Subject) {

@@ -33,6 +33,7 @@ const (
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
+	previousLastAction    = 3
 	previousLastFrame     = 28
 	previousLastMQTTOp    = 15
 	previousLastMQTTLink  = 11
@@ -68,6 +69,9 @@ func tooNewCommand(c *command.Command) string {
 	}
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
+	}
+	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
+		return fmt.Sprintf("the action %v for a consumer", args.Action)
 	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)

@@ -50,6 +50,14 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 		}
 		s.lastID++
 		s.names[s.lastID] = name
+	case c.Action == command.Refilter && config.Refilters(existing.Config):
+		successor := s.stream.ReplaceConsumer(existing, config.WithPause(nil))
+		if until := existing.Config.PauseUntil; until != nil {
+			successor.Pause(s.clock, int64(*until))
+		}
+		s.forget(name)
+		s.lastID++
+		s.names[s.lastID] = name
 	default:
 		config = config.WithPause(existing.Config.PauseUntil)
 		if c.Action != command.CreateOnly && !existing.Config.Equal(config) && s.stream.CheckConsumer(name, config) == nil &&

@@ -112,10 +112,30 @@ func (s *Set) put(c command.PutConsumerArgs) {
 		s.entry.Result().Consumer = existing.id
 	case c.Action == command.CreateOnly:
 		s.entry.Reject(jsapi.CodeConsumerAlreadyExists.Err())
+	case s.Replaces(c, config):
+		s.replace(existing, config)
 	default:
 		s.entry.Gradual = c.Gradual
 		s.update(existing, config)
 	}
+}
+
+// Replaces reports whether a command with a configuration would put a new consumer in the place of an existing one.
+func (s *Set) Replaces(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
+	existing := s.findName(c.Name)
+	return c.Action == command.Refilter && existing != nil && config.Refilters(existing.state.Config())
+}
+
+// replace deletes a sourcing consumer and creates another one under its name, so that the messages which both select are never without
+// a consumer. No limit refuses the new one, because the number of consumers stays the same.
+func (s *Set) replace(old *member, config *jsapi.ConsumerConfig) {
+	old.view.leave(old)
+	s.remove(old)
+	s.noteDeleted(old)
+	s.create(old.name, config, 0, 0)
+	assert.True(s.findName(old.name) != nil, "a replaced consumer has a successor", s.entry.Index, old.id)
+	s.retention.Abandoned(old.view, old.state.LowestOwed())
+	s.Views.Release(old.view)
 }
 
 func (s *Set) options() consumer.Options {
@@ -250,10 +270,15 @@ func (s *Set) delete(c command.DeleteConsumerArgs) {
 	s.remove(m)
 	s.retention.Abandoned(m.view, m.state.LowestOwed())
 	s.Views.Release(m.view)
+	s.noteDeleted(m)
+	s.entry.Result().Consumer = m.id
+}
+
+// noteDeleted tells the next checkpoint and the server that a consumer is gone.
+func (s *Set) noteDeleted(m *member) {
 	s.dirty.Add(section.Consumer | m.id)
 	deleted := s.entry.Emit(effect.ConsumerDeleted)
 	deleted.Consumer, deleted.Name = m.id, m.name
-	s.entry.Result().Consumer = m.id
 }
 
 // restore adds a consumer from an archive, with the progress that it had there.

@@ -48,12 +48,38 @@ func TestASourceInheritsOnlyFromThoseThatItReplaces(t *testing.T) {
 		{point{1, 10}, "a", false}, {point{2, 20}, "a", true}, {point{3, 30}, "b", false}, {point{4, 40}, "a", true},
 		{point{4, 51}, "a", false}, {point{6, 60}, "a", false}, {point{8, 80}, "a", true}, {point{9, 80}, "a", false},
 	} {
-		if got := sources.Taken(name, true).Has(m.seq, m.time, []byte(m.subject)); got != m.want {
+		if got := sources.Taken(name).Has(m.seq, m.time, []byte(m.subject)); got != m.want {
 			t.Errorf("%+v: taken is %t", m, got)
 		}
 	}
-	if sources.Taken([]byte(beside.IndexName()), true).Has(2, 20, []byte("a")) {
+	if sources.Taken([]byte(beside.IndexName())).Has(2, 20, []byte("a")) {
 		t.Error("a source passes over what another one has copied beside it")
+	}
+}
+
+func TestASourceThatIsAddedBesideAnHeirCopiesForItself(t *testing.T) {
+	to := func(filter, dest string) *jsapi.StreamSource {
+		return &jsapi.StreamSource{Name: "O", SubjectTransforms: []jsapi.SubjectTransform{{Source: filter, Destination: dest}}}
+	}
+	first, heir, other, last := to("a", "first"), to("a", "heir"), to("b", "other"), to("a", "last")
+	type sources = []*jsapi.StreamSource
+	for _, c := range []struct {
+		name                  string
+		before, during, after sources
+		want                  bool
+	}{
+		{name: "it replaces the heir", before: sources{first}, during: sources{heir}, after: sources{last}, want: true},
+		{name: "it joins the heir", before: sources{first}, during: sources{heir}, after: sources{heir, last}, want: false},
+		{name: "it joins a source of other subjects", before: sources{first}, during: sources{other}, after: sources{other, last}, want: true},
+		{name: "it replaces one of two", before: sources{heir, first}, during: sources{heir}, after: sources{heir, last}, want: true},
+	} {
+		all := new(NewSources(section.NewDirty()))
+		all.Advance(configured(all, c.before...), 1, 10, rules.Latest)
+		all.Configure(c.during)
+		name := configured(all, c.after...)
+		if got := reloaded(all).Taken(name).Has(1, 10, []byte("a")); got != c.want {
+			t.Errorf("%s: taken is %t", c.name, got)
+		}
 	}
 }
 
@@ -69,10 +95,10 @@ func TestAnotherIncarnationIsTrustedAsFarAsItAgrees(t *testing.T) {
 		sources.Advance(name, 9, 90, rules.Latest)
 		sources.Switch(name, Position{Incarnation: 8}, c.shared)
 
-		running := sources.Taken(name, false)
+		running := sources.Taken(name)
 		running.Has(1, c.firstTime, nil)
 		sources.Advance(name, 1, c.firstTime, rules.Latest)
-		if a, b := running.Has(2, 20, nil), reloaded(sources).Taken(name, false).Has(2, 20, nil); a != c.want || b != c.want {
+		if a, b := running.Has(2, 20, nil), reloaded(sources).Taken(name).Has(2, 20, nil); a != c.want || b != c.want {
 			t.Errorf("%+v: taken is %t, and %t after a restart", c, a, b)
 		}
 	}
@@ -88,10 +114,10 @@ func TestALaterSpanDoesNotKeepAContradictedOneInForce(t *testing.T) {
 	sources.Advance(name, 9, 90, rules.Latest)
 	sources.Switch(name, Position{Incarnation: 9}, 9)
 
-	running := sources.Taken(name, false)
+	running := sources.Taken(name)
 	running.Has(1, 15, nil)
 	sources.Advance(name, 1, 15, rules.Latest)
-	if a, b := running.Has(2, 25, nil), reloaded(sources).Taken(name, false).Has(2, 25, nil); a || b {
+	if a, b := running.Has(2, 25, nil), reloaded(sources).Taken(name).Has(2, 25, nil); a || b {
 		t.Errorf("taken is %t, and %t after a restart", a, b)
 	}
 }
@@ -110,13 +136,13 @@ func TestAnUnrelatedHistoryDoesNotHideARestore(t *testing.T) {
 
 		name = configured(sources, returning)
 		sources.Switch(name, Position{Incarnation: 9}, 2)
-		if !sources.Taken(name, true).Has(1, 110, []byte("a")) {
+		if !sources.Taken(name).Has(1, 110, []byte("a")) {
 			t.Errorf("version %d: the first message is copied again", version)
 		}
 
 		sources.Advance(name, 1, 110, version)
 		want := version == 8
-		if got := reloaded(sources).Taken(name, true).Has(2, 120, []byte("a")); got != want {
+		if got := reloaded(sources).Taken(name).Has(2, 120, []byte("a")); got != want {
 			t.Errorf("version %d: after a restart, taken is %t for the second message", version, got)
 		}
 	}
@@ -132,7 +158,7 @@ func TestAnotherSourceDoesNotOutweighAContradiction(t *testing.T) {
 
 	sources.Switch(name, Position{Incarnation: 8}, 10)
 	sources.Advance(name, 1, 15, rules.Latest)
-	if reloaded(sources).Taken(name, true).Has(2, 25, []byte("a")) {
+	if reloaded(sources).Taken(name).Has(2, 25, []byte("a")) {
 		t.Error("the source passes over a message from the backup of another stream")
 	}
 }

@@ -24,11 +24,19 @@ type predecessor struct {
 	// patterns is nil if the spans have no gaps.
 	patterns *subject.Patterns
 	spans    []span
+	// heirs are the filters of the sources that had replaced it before this one was added beside them. Its copies count as theirs.
+	heirs []*subject.Patterns
 }
 
-// Taken returns what a source is to pass over. With inherit, that includes what was copied by sources of the same origin that had been
-// removed when it was added. Sources that are configured side by side each copy for themselves.
-func (t *Sources) Taken(name []byte, inherit bool) *Taken {
+// copied reports whether a message within the spans was copied, and no other source has inherited that copy.
+func (p *predecessor) copied(on []byte) bool {
+	selects := func(filters *subject.Patterns) bool { return filters.Matches(on) }
+	return (p.patterns == nil || selects(p.patterns)) && !slices.ContainsFunc(p.heirs, selects)
+}
+
+// Taken returns what a source is to pass over. That includes what was copied by sources of the same origin that had been removed when it
+// was added. Sources that are configured side by side each copy for themselves.
+func (t *Sources) Taken(name []byte) *Taken {
 	s := t.find(name)
 	if s == nil {
 		return &Taken{}
@@ -50,9 +58,6 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 		taken.ruleOut(s.spans[n-1].first)
 		taken.ruleOut(s.spans[n-1].last)
 	}
-	if !inherit {
-		return taken
-	}
 
 	origin := s.origin()
 	for i := range t.list {
@@ -65,12 +70,40 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 			continue
 		}
 		if !other.namesConsumer {
-			_, filters := jsapi.SplitIndexName(other.name)
-			p.patterns = subject.NewPatterns(filters)
+			p.patterns = other.patterns()
 		}
 		taken.predecessors = append(taken.predecessors, p)
 	}
+	t.findHeirs(s, taken.predecessors)
 	return taken
+}
+
+// findHeirs sets the heirs of a source's predecessors.
+func (t *Sources) findHeirs(s *source, predecessors []predecessor) {
+	if len(predecessors) == 0 {
+		return
+	}
+
+	for i := range t.list {
+		other := &t.list[i]
+		wasThere := other.added < s.added && (other.retired == 0 || other.retired > s.added)
+		if !wasThere || other.origin() != s.origin() {
+			continue
+		}
+
+		patterns := other.patterns()
+		for j := range predecessors {
+			if p := &predecessors[j]; other.inherits(p.spans[len(p.spans)-1]) {
+				p.heirs = append(p.heirs, patterns)
+			}
+		}
+	}
+}
+
+// patterns returns the filters of the source.
+func (s *source) patterns() *subject.Patterns {
+	_, filters := jsapi.SplitIndexName(s.name)
+	return subject.NewPatterns(filters)
 }
 
 // inherits reports whether a span of another source is exact, and had been retired when this source was added.
@@ -94,7 +127,7 @@ func (t *Taken) Has(seq uint64, time int64, subject []byte) bool {
 
 	covers := func(s span) bool { return (s.incarnation == t.incarnation || seq <= t.shared) && s.covers(m) }
 	return slices.ContainsFunc(t.trusted, covers) || slices.ContainsFunc(t.predecessors, func(p predecessor) bool {
-		return slices.ContainsFunc(p.spans, covers) && (p.patterns == nil || p.patterns.Matches(subject))
+		return slices.ContainsFunc(p.spans, covers) && p.copied(subject)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream"
 	"weir/node/jetstream/internal/api/msgget"
@@ -17,6 +18,8 @@ type Stream interface {
 	Config() *jsapi.StreamConfig
 	// ConfigVersion is the catalog's version number of Config.
 	ConfigVersion() uint64
+	// Version is that of the rules which the stream applies.
+	Version() rules.Version
 	// Applied is the index of the last applied entry of the stream's group.
 	Applied() uint64
 	// Deleted returns, ascending, up to limit sequences between the first and the last that have no message.

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/meta"
+	"weir/model/rules"
 )
 
 // A copy in another account or domain reads an origin with limits retention through an ephemeral consumer without acks. With interest
@@ -54,12 +56,17 @@ func (c *Copier) putExternalFeed(entry *meta.Stream, name string, ephemeral *con
 		if subscribed {
 			life = 0
 		}
-		c.putConsumer(entry, config, life, nil)
+		c.putConsumer(entry, command.Upsert, config, life, nil)
 	case subscribed && existing.Config().Sourcing:
 		// It is left from an earlier time with interest retention, and the copy may have changed since.
 		config := existing.Config().Clone()
 		config.FilterSubject = wanted.FilterSubject
 		config.FilterSubjects = wanted.FilterSubjects
-		c.putConsumer(entry, config, 0, nil)
+		action := command.Upsert
+		if config.Refilters(existing.Config()) && c.env.Stream(entry.Group).Version().Has(rules.RefilteredFeedsBeginAnew) {
+			action = command.Refilter
+			config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = wanted.DeliverPolicy, wanted.OptStartSeq, wanted.OptStartTime
+		}
+		c.putConsumer(entry, action, config, 0, nil)
 	}
 }

@@ -124,7 +124,9 @@ func (c *Copier) feedStart(q *request) uint64 {
 	case q.incarnation == c.env.Incarnation(q.group):
 		return cmp.Or(q.runFirst, q.after+1) // its former feed may not have acknowledged all that it has
 	case q.resumes() || c.continues(q):
-		return c.startOf(q, nil) + 1 // earlier jobs may be ones that it has passed over, and must not be acknowledged
+		// Jobs before its run may be ones that it has passed over, and must not be acknowledged.
+		next := c.startOf(q, nil) + 1
+		return min(cmp.Or(q.runFirst, next), next)
 	}
 	return q.start
 }

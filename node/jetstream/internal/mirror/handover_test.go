@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"weir/model/command"
@@ -163,13 +164,43 @@ func TestQueueKeepsJobsForASourceThatTwoUpdatesHaveLeftAlone(t *testing.T) {
 	}
 }
 
+// The stand-in of the feed is all that the queue has for a copy without a leader.
+func TestStandInFollowsAFurtherChangeOfTheSource(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+	copied := w.byName("M")
+	w.lead("M", 0)
+	for _, filter := range []string{"b", "c"} {
+		next := *copied.entry
+		next.Config = copying(filter)
+		next.Version++
+		copied.entry = &next
+		w.reconcile()
+		w.tick(1e9)
+		if feeds := origin.machine.Consumers(); len(feeds) != 1 || !slices.Equal(feeds[0].Filters(), []string{filter}) {
+			t.Fatalf("no feed keeps the jobs on %s\n%s", filter, w.show())
+		}
+	}
+}
+
 // A queue without a feed drops the jobs that a worker acknowledges, so a source that no update touches must have a feed at all times.
 func TestSourceKeepsAFeedWhileOthersAreToggled(t *testing.T) {
-	selections := [][]string{{"a"}, {"a"}, {"a", "b"}, {"a", "b", "c"}}
-	keepsJobs := func(feed *consumer.State) bool { return slices.Contains(feed.Filters(), "a") }
+	keepAFeed(t, jsapi.WorkQueueRetention, [][]string{{"a"}, {"a"}, {"a", "b"}, {"a", "b", "c"}})
+}
+
+func TestSourceKeepsAFeedWhileItIsWidenedAndNarrowed(t *testing.T) {
+	for _, retention := range []jsapi.RetentionPolicy{jsapi.WorkQueueRetention, jsapi.InterestRetention} {
+		keepAFeed(t, retention, [][]string{{"a"}, {"*"}, {""}, {"a", "b"}})
+	}
+}
+
+// keepAFeed changes among selections that all include the subject a, and checks after each step that a feed selects that subject.
+func keepAFeed(t *testing.T, retention jsapi.RetentionPolicy, selections [][]string) {
+	keepsJobs := func(feed *consumer.State) bool {
+		return len(feed.Filters()) == 0 || feed.Filters()[0] == "a" || feed.Filters()[0] == "*"
+	}
 	for seed := range gate.Sample(t, 200) {
 		r := rand.New(rand.NewPCG(seed, testseed.Get()))
-		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+		w, origin := fedWorld(retention, "a")
 		copied := w.byName("M")
 		origin.raise()
 		copied.raise()
@@ -228,6 +259,14 @@ func copyJobsDuringChanges(t *testing.T, series uint64) {
 		}
 		w.settle()
 		w.tick(4 * retryMaxNanos)
+
+		for _, source := range copied.machine.Config().Sources {
+			for left := range strings.FieldsSeq(origin.subjects()) {
+				if filter := source.FilterSubject; filter == left || filter == "*" || filter == "" {
+					t.Fatalf("seed %d: a job on %s stays in the queue, although a source selects it\n%s", seed, left, w.show())
+				}
+			}
+		}
 
 		places := map[string]string{}
 		for _, s := range w.streams {

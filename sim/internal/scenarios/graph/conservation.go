@@ -144,7 +144,7 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 	}
 	filters := l.config.filters()
 	for _, m := range origin.messages {
-		// A new source takes over an existing consumer, which goes on after the messages that it has acknowledged.
+		// A copy that was created again or restored takes over a consumer, which goes on after the messages that it has acknowledged.
 		passed := origin.removesAcked() && m.sentAt <= l.inheritedAt
 		if m.selectedBy(filters) && m.seq >= l.startSeq && !passed && !l.mayMistake(origin, m.message) {
 			add(m.message, "its origin %s has it")

@@ -57,22 +57,25 @@ func (s *system) limit(age time.Duration, bytes int64, firstSeq uint64) {
 	s.origin.reading = reading{at: 200, firstSeq: firstSeq, lastSeq: 2}
 }
 
-func TestOnlyLimitsRetentionLetsAnUpdatedSourceCopyAgain(t *testing.T) {
-	for retention, allowed := range map[string]bool{limits: true, interest: false, workQueue: false} {
-		s := newSystem(retention, "")
-		s.copy.adopt(&streamVersion{period: made(200), Retention: limits, Sources: []*sourceConfig{{Name: "G0", Filter: "*.a.>"}}})
-		s.store(s.copy)
-		s.store(s.copy)
-		s.copy.messages[1].source.selection = s.links[1].config.selection()
-		if v := s.copy.checkCopiedOnce(); (v == nil) != allowed {
-			t.Errorf("%s: the verdict is %v", retention, v)
-		}
-
-		s.origin.config().Retention = workQueue
-		recreated := &stream{period: requested(50), owner: s.origin.owner, unanswered: &streamVersion{Retention: retention}}
-		s.origin.owner.incarnations = append(s.origin.owner.incarnations, recreated)
-		if v := s.copy.checkCopiedOnce(); (v == nil) != allowed {
-			t.Errorf("%s, before the creation is answered: the verdict is %v", retention, v)
+func TestOnlySourcesSideBySideMayCopyAgain(t *testing.T) {
+	changed := &sourceConfig{Name: "G0", Filter: "*.a.>"}
+	for _, retention := range []string{limits, interest, workQueue} {
+		for _, c := range []struct {
+			sources []*sourceConfig
+			allowed bool
+		}{
+			{sources: []*sourceConfig{changed}},
+			{sources: []*sourceConfig{changed, {Name: "G0", Filter: "*.b.>"}}},
+			{sources: []*sourceConfig{changed, {Name: "G0"}}, allowed: true},
+		} {
+			s := newSystem(retention, "")
+			s.copy.adopt(&streamVersion{period: made(200), Retention: limits, Sources: c.sources})
+			s.store(s.copy)
+			s.store(s.copy)
+			s.copy.messages[1].source.selection = changed.selection()
+			if v := s.copy.checkCopiedOnce(); (v == nil) != c.allowed {
+				t.Errorf("%s, with %d sources: the verdict is %v", retention, len(c.sources), v)
+			}
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (s *stream) checkCopiedOnce() *violation {
 			if a.selection == b.selection && a.identity == b.identity && b.seq <= a.seq && !mayGoBack {
 				return violated("copied-twice", "%s has sequence %d of %s after %d", s.owner.name, b.seq, b.origin, a.seq)
 			}
-			if earlier.message == m.message && a.origin == b.origin && !s.mayCopyAgain(a, b) {
+			if earlier.message == m.message && a.origin == b.origin && !s.mayCopyAgain(m.message, a, b) {
 				return violated("copied-twice", "%s has copied message %d of %s twice: as %+v and as %+v", s.owner.name, m.id, b.origin, a, b)
 			}
 		}
@@ -43,8 +43,9 @@ func (s *stream) linksOf(field sourceField) []*link {
 }
 
 // mayCopyAgain reports whether the stream may have two copies of a message from one origin, with the given fields. As in nats-server, each
-// source is a separate order to copy, so two sources that select a message both store it.
-func (s *stream) mayCopyAgain(first, second sourceField) bool {
+// source is a separate order to copy, so two sources that select a message at the same time both store it. One of the two may have
+// inherited its copy from a source that it has replaced.
+func (s *stream) mayCopyAgain(m *message, first, second sourceField) bool {
 	later := s.linksOf(second)
 	origin := later[0].origin
 	switch {
@@ -57,12 +58,10 @@ func (s *stream) mayCopyAgain(first, second sourceField) bool {
 	}
 
 	return slices.ContainsFunc(later, func(l *link) bool {
-		sideBySide := func(o *link) bool { return o.mayBegin < l.mayEnd && l.mayBegin < o.mayEnd }
-		// A new source of such a stream begins at its start, as in nats-server.
-		keepsAll := func(o *stream) bool {
-			return o.ever(l.mayBegin, func(v *streamVersion) bool { return v.Retention == limits })
-		}
-		return slices.ContainsFunc(s.linksOf(first), sideBySide) || slices.ContainsFunc(origin.incarnations, keepsAll)
+		return slices.ContainsFunc(s.links, func(o *link) bool {
+			sideBySide := o.origin == origin && o.config.selection() != second.selection && o.mayBegin < l.mayEnd && l.mayBegin < o.mayEnd
+			return sideBySide && m.selectedBy(o.config.filters())
+		})
 	})
 }
 
