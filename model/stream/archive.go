@@ -6,7 +6,6 @@ import (
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
-	"weir/model/stream/internal/dedup"
 )
 
 // A stream that is restored from an archive receives its messages as Copy commands, and then its consumers as RestoreConsumer
@@ -50,10 +49,23 @@ func (m *Machine) storeArchived(c *command.Command) {
 	// An archive holds neither the duplicate window nor, necessarily, the positions in sources. Both are derived from the headers.
 	stored := min(m.index.EffectiveLastTime(), m.clock)
 	if len(p.Fields.MsgID) > 0 && m.clock-stored < int64(m.config.DuplicateWindow) && !m.window.Full(m.clock, 0) {
-		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.Origin.Seq, stored)
+		m.rememberArchived(&p, c.Origin.Seq, stored)
 	}
 	if name, seq, ok := header.ParseSource(p.Fields.StreamSource); ok && seq <= SeqMax {
 		m.resumeSource(name, seq, 0, nil)
+	}
+}
+
+// rememberArchived puts a restored message that has an ID into the duplicate window. stored is when it was first stored.
+func (m *Machine) rememberArchived(p *admit.Message, seq uint64, stored int64) {
+	// A client can send the fields of a republished message too. Its retry has the same payload, so that is still a duplicate.
+	cameFromStream := len(p.Fields.StreamSource) > 0 || header.Has(p.Header, header.LastSequence)
+	p.Rules = m.entry.Rules
+	p.Copied = cameFromStream && p.Rules.Has(rules.CopiesComparePayloads)
+
+	identity := p.Identify()
+	if _, repeats := m.window.Find(identity, m.clock); !p.Copied || !repeats {
+		m.window.Insert(identity, seq, stored)
 	}
 }
 

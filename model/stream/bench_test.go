@@ -4,10 +4,13 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 const benchBatch = 100
@@ -43,6 +46,33 @@ func benchPublish(b *testing.B, subjects int, config jsapi.StreamConfig) {
 		out.Reset()
 		b.StartTimer()
 		m.Apply(m.Applied()+1, entry, &out)
+	}
+}
+
+// BenchmarkPublishWithID shows what the duplicate window costs, which has a checksum of each payload from version 16 on.
+func BenchmarkPublishWithID(b *testing.B) {
+	for _, size := range []int{128, 16 << 10} {
+		for _, version := range []rules.Version{rules.V15, rules.V16} {
+			b.Run(fmt.Sprintf("%d bytes/version %d", size, version), func(b *testing.B) {
+				config := plainConfig()
+				config.DuplicateWindow = 100 * time.Millisecond
+				m := New(Options{Account: "A", Name: "S", Config: config, Incarnation: 1, Version: version})
+				var entry []byte
+				var out effect.List
+				payload := make([]byte, size)
+				b.ReportAllocs()
+				for i := 0; i < b.N; i += benchBatch {
+					b.StopTimer()
+					entry = command.AppendHeader(entry[:0], int64(i)*1000, 0)
+					for n := range benchBatch {
+						entry = command.AppendPublish(entry, []byte("S.a"), header.Append(nil, header.MsgID, fmt.Sprint(i+n)), payload)
+					}
+					out.Reset()
+					b.StartTimer()
+					m.Apply(m.Applied()+1, entry, &out)
+				}
+			})
+		}
 	}
 }
 

@@ -20,6 +20,10 @@ func (m *Machine) deleteMsg(c command.DeleteMsgArgs) {
 		m.markResults()
 	}
 
+	if erased && m.version.Has(rules.CopiesComparePayloads) {
+		m.window.ErasePayload(c.Seq)
+	}
+
 	erasedLast := erased && c.Seq == m.index.Last()
 	if erasedLast && m.version.Has(rules.ErasureHidesLastID) {
 		m.window.HideLastID()

@@ -39,6 +39,9 @@ func (e *Estimator) Growth(to, hdr, payload []byte, ahead Unapplied) Growth {
 
 	p := admit.Message{Subject: e.storedSubject(to), Payload: payload, Rules: e.head.version}
 	p.SetHeader(hdr)
+	if isCaptured(hdr, p.Rules) {
+		e.head.captured.unmark(&p, e.checker, config, e.index)
+	}
 	growth := e.checker.Growth(&p, size, ahead.Messages)
 	if growth.RollsUp && ahead.Messages == 0 {
 		e.rollupSeq = e.index.Last() + 1

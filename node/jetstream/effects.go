@@ -159,14 +159,20 @@ func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 		if batch.IsFast(reply) {
 			continue // the publisher of a fast batch detects the gap itself
 		}
+		tag := publishTag(dropped.Origin(i).Tag)
 		if diskNearlyFull != nil {
-			part := uploadPart(dropped.Origin(i).Tag)
-			o.ingest.sendPubAckError(g, reply, o.ingest.uploadError(g, part, jsapi.CodeInsufficientResources.Err()))
+			if tag.captured() {
+				o.ingest.reportUncaptured(g, jsapi.CodeInsufficientResources.Err())
+			}
+			o.ingest.sendPubAckError(g, reply, o.ingest.uploadError(g, tag.uploadPart(), jsapi.CodeInsufficientResources.Err()))
 			continue
 		}
 
 		returned := publish != nil && o.forwarder.ReturnDropped(g, dropped.Origin(i).Publisher, publish, reply)
 		if !returned {
+			if tag.captured() {
+				o.ingest.reportUncaptured(g, jsapi.NotStored())
+			}
 			// If the client's server has kept a copy of the message, that server intercepts this error and repeats the message.
 			o.ingest.sendPubAckError(g, reply, jsapi.NotStored())
 		}

@@ -36,6 +36,11 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 		return
 	}
 
+	tag := publishTag(origin.Tag)
+	if result.Err != nil && tag.captured() {
+		in.reportUncaptured(g, result.Err)
+	}
+
 	reply := batch.Reply(result.Cmd)
 	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
 		return
@@ -43,7 +48,7 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 	if result.Err != nil {
 		// If the leader has refused an atomic batch before proposing its entry, the publisher gets the leader's reason.
 		refused := cmp.Or(batch.Refused(), result.Err)
-		in.sendPubAckError(g, reply, in.uploadError(g, uploadPart(origin.Tag), refused))
+		in.sendPubAckError(g, reply, in.uploadError(g, tag.uploadPart(), refused))
 		return
 	}
 
@@ -77,6 +82,9 @@ func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsa
 
 // refuse answers a message that does not enter the log.
 func (in *ingest) refuse(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
+	if header.IsCaptured(m.Header) {
+		in.reportUncaptured(g, refused)
+	}
 	in.sendPubAckError(g, m.Reply, in.uploadError(g, uploadPartOf(m), refused))
 }
 
@@ -84,7 +92,7 @@ func (in *ingest) refuse(g *multiraft.Group, m *bridge.Message, refused *jsapi.E
 // wrong, so it is acknowledged as a duplicate. The applied state shows only committed messages, so that answer is safe without an entry.
 // Proposing the retry instead would store it beyond the limit if its ID had left the duplicate window by then.
 func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
-	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.groups.Time(g))
+	original := g.Stream.Original(m.Header, m.Payload, in.groups.Time(g))
 	// A message of a fast or an atomic batch has no PubAck of its own.
 	singleRetry := original != 0 && !batch.IsFast(batch.OriginalReply(m.Reply, m.Header)) && !header.Has(m.Header, header.BatchID)
 	if !singleRetry {

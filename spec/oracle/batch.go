@@ -36,28 +36,17 @@ func (s *Stream) PublishBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) 
 		}
 		before = append(before, m)
 	}
-	for _, m := range before {
-		s.keepMember(now, m)
+	for i, m := range before {
+		s.keepMember(now, m, drafts[i].Payload)
 	}
 	return s.Last, nil
 }
 
-func (s *Stream) keepMember(now int64, m Message) {
+// keepMember stores a message of a batch. sent is the payload with which it has arrived.
+func (s *Stream) keepMember(now int64, m Message, sent string) {
 	fields := parseFields(m.Header)
-	if id := fields["Nats-Msg-Id"]; id != "" && s.Config.DuplicateWindow > 0 {
-		s.seen = append(s.seen, seenID{id, m.Seq, now})
-	}
+	s.remember(now, Identity{ID: fields["Nats-Msg-Id"], Payload: sent}, m.Seq)
 	s.keep(m, fields)
-}
-
-// stored returns the sequence of a message id within the duplicate window, 0 when there is none.
-func (s *Stream) stored(now int64, id string) uint64 {
-	for _, seen := range s.seen {
-		if id != "" && seen.id == id && now-seen.time < int64(s.Config.DuplicateWindow) {
-			return seen.seq
-		}
-	}
-	return 0
 }
 
 // checkMemberForm makes the checks that do not depend on what the stream or the batch holds.
@@ -92,7 +81,7 @@ func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, be
 			written++
 		}
 	}
-	if s.stored(now, fields["Nats-Msg-Id"]) != 0 {
+	if s.original(now, Identity{ID: fields["Nats-Msg-Id"], Payload: m.Payload}) != 0 {
 		return jsapi.CodeAtomicPublishContainsDuplicateMessage.Err()
 	}
 	if fields["Nats-Stream-Source"] != "" {

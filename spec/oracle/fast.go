@@ -135,7 +135,7 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s.inherit(&m, fields)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)
-	if seq := s.stored(now, fields["Nats-Msg-Id"]); seq != 0 && err == nil {
+	if seq := s.original(now, Identity{ID: fields["Nats-Msg-Id"], Payload: d.Payload}); seq != 0 && err == nil {
 		t.check()
 		switch {
 		case !commits:
@@ -166,7 +166,7 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 		b.Last--
 		return t.end()
 	}
-	s.keepMember(now, m)
+	s.keepMember(now, m, d.Payload)
 	b.Seq = s.Last
 	if commits {
 		return t.end()

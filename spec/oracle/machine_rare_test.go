@@ -25,7 +25,7 @@ func (r *machineRun) sameID() {
 			text(err, "seq %d duplicate %v", ack.Seq, ack.Duplicate))
 		r.flush()
 		if err == nil {
-			r.compare("the id is known", fmt.Sprint(r.machine.Original([]byte("again"), 0) != 0), fmt.Sprint(r.config.DuplicateWindow > 0))
+			r.compare("the id is known", fmt.Sprint(r.machine.Original([]byte("NATS/1.0\r\nNats-Msg-Id: again\r\n\r\n"), nil, 0) != 0), fmt.Sprint(r.config.DuplicateWindow > 0))
 		}
 		r.advance(oneOf(r.t, "later", time.Second, 3*time.Second, 6*time.Second))
 	}

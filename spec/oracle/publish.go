@@ -20,6 +20,8 @@ type PubAck struct {
 
 // Publish stores a message or refuses it. A refusal changes nothing.
 func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
+	sent := payload
+	header, payload, from := s.capture(header, payload)
 	header, subject = asStored(header), s.rename(subject)
 	fields := parseFields(header)
 	if fields["Weir-Chunks-Sent"] != "" && s.Version.Has(rules.MetadataNeedsChunks) {
@@ -30,8 +32,9 @@ func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *j
 	if err := s.checkForm(m, fields); err != nil {
 		return PubAck{}, err
 	}
-	id := fields["Nats-Msg-Id"]
-	first, isDuplicate := s.duplicateOf(id, now)
+	identity := Identity{ID: fields["Nats-Msg-Id"], Payload: sent, Copied: from.copied}
+	first := PubAck{Seq: s.original(now, identity), Duplicate: true}
+	isDuplicate := first.Seq != 0
 	if isDuplicate && s.Config.Replicas > 1 { // expectations are compared last
 		return first, nil
 	}
@@ -56,9 +59,8 @@ func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *j
 	if err := s.count(&m, fields, s.Messages); err != nil {
 		return PubAck{}, err
 	}
-	if id != "" && s.Config.DuplicateWindow > 0 {
-		s.seen = append(s.seen, seenID{id, m.Seq, now})
-	}
+	s.remember(now, identity, m.Seq)
+	s.noteOrigin(m.Seq, from.origin)
 	s.keep(m, fields)
 	ack := PubAck{Seq: m.Seq}
 	if s.Config.AllowMsgCounter {
@@ -66,16 +68,6 @@ func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *j
 		ack.Total = sum.String()
 	}
 	return ack, nil
-}
-
-// duplicateOf finds the message that was stored with an id in the window.
-func (s *Stream) duplicateOf(id string, now int64) (PubAck, bool) {
-	for _, seen := range s.seen {
-		if id != "" && seen.id == id && now-seen.time < int64(s.Config.DuplicateWindow) {
-			return PubAck{Seq: seen.seq, Duplicate: true}, true
-		}
-	}
-	return PubAck{}, false
 }
 
 // keep stores a message that passed every check.

@@ -76,6 +76,9 @@ func (s *Stream) Delete(seq uint64) *jsapi.Error {
 // Erase is Delete, after which no error tells the id of the message.
 func (s *Stream) Erase(seq uint64) *jsapi.Error {
 	err := s.Delete(seq)
+	if err == nil {
+		s.erasePayload(seq)
+	}
 	if err == nil && seq == s.Last && s.Version.Has(rules.ErasureHidesLastID) {
 		s.shownID = ""
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // FollowSource switches the source with the given index name from the incarnation before (0: none) to a new one, starting after the given
@@ -56,8 +57,15 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	if incarnation != has.Incarnation || from != has.Through || seq <= from || !s.hasSource(source) {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
 	}
+	onlyInput := len(s.Config.Subjects) == 0 && len(s.Config.Sources) == 1 && s.Config.Sources[0].IndexName() == source
+	if !onlyInput && s.Version.Has(rules.SourcedRollupSparesOthers) {
+		d.Header = rollingUpSubject(d.Header)
+	}
 	fields := parseFields(d.Header)
-	if id := fields["Nats-Msg-Id"]; d.Subject != "" && s.stored(now, id) == 0 {
+	// A total that has sources of its own changes at each stream, so it is compared by its ID alone.
+	_, hasSources := fields["Nats-Counter-Sources"]
+	identity := Identity{ID: fields["Nats-Msg-Id"], Payload: d.Payload, Copied: !s.Config.AllowMsgCounter || !hasSources}
+	if d.Subject != "" && s.original(now, identity) == 0 {
 		m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 		if err := s.checkCopy(m, fields); err != nil {
 			return err
@@ -65,9 +73,7 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 		if err := s.count(&m, fields, s.Messages); err != nil {
 			return err
 		}
-		if id != "" && s.Config.DuplicateWindow > 0 {
-			s.seen = append(s.seen, seenID{id, m.Seq, now})
-		}
+		s.remember(now, identity, m.Seq)
 		s.keep(m, fields)
 	}
 	if s.Sourced == nil {

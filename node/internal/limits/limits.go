@@ -47,6 +47,7 @@ const (
 	DeletedDetails
 	FollowerBacklog
 	OriginRetention
+	CaptureRefused
 
 	MQTTQueue
 	MQTTState
@@ -98,6 +99,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},
 	FollowerBacklog:      {"follower_backlog", "replicas on this server fall behind their leaders because its disk does not keep up"},
 	OriginRetention:      {"origin_retention", "messages were removed from an origin before a mirror or source had copied them; raise the origin's limits"},
+	CaptureRefused:       {"capture_refused", "a stream has not stored a message that another stream republished or delivered to it, for the reason after its name"},
 
 	MQTTQueue:         {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
 	MQTTState:         {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because the sessions are too large, or storage is full"},

@@ -33,6 +33,8 @@ type message struct {
 	counter              *history.Counter
 	// marker says that a server has written it when the last message of its subject expired.
 	marker bool
+	// republished says that another stream has sent it.
+	republished bool
 
 	rollup, rollupAll, inBatch, commit, aboutSchedule, copied, deletesKey bool
 }
@@ -54,6 +56,7 @@ func (s *Site) noteStored(group ident.Group, stored *effect.Effect) {
 		rollup: rollsUp(stored.Header, "sub"), rollupAll: rollsUp(stored.Header, "all"), commit: field(headerCommit) != "",
 		marker: field("Nats-Marker-Reason") == "MaxAge", aboutSchedule: aboutSchedule(stored.Header), copied: field(headerSource) != "",
 		inBatch: field(headerBatchID) != "", deletesKey: deletesKey(stored.Header, stored.Payload),
+		republished: field("Nats-Last-Sequence") != "",
 	}
 	if m.incr != "" {
 		m.counter = counterOf(m.incr, totalIn(stored.Payload))
@@ -188,6 +191,8 @@ func (x *resolver) findWriter(seq uint64, m *message) bool {
 		x.assign(seq, candidates[0])
 	case x.refused[m.fingerprint] != 0:
 		x.StoredAt[x.refused[m.fingerprint]] = seq
+	case (m.copied || m.republished) && x.duplicated[seq] != "":
+		return false // The model does not compare the payloads of a publish and a copy.
 	case x.published[m.fingerprint] || m.aboutSchedule || m.inBatch && len(x.members) > 0:
 		return false
 	default:
@@ -203,6 +208,10 @@ func (x *resolver) assign(seq uint64, position int) {
 // addUnseen makes up the publish of a writer that is not recorded, such as an MQTT client, a source or the server itself.
 func (x *resolver) addUnseen(seq uint64, m *message) {
 	r := history.Record{Kind: history.Publish, Call: m.storedAt, Return: history.Never, Subject: m.subject, MsgID: m.msgID}
+	if (m.copied || m.republished) && m.msgID != "" {
+		// A message from another stream is a duplicate only if its payload agrees too.
+		r.MsgID += " " + strconv.FormatUint(uint64(m.payload), 16)
+	}
 	if !m.copied || !x.Limits.ignoresCopiedRollups {
 		r.Rollup, r.RollupAll = m.rollup, m.rollupAll
 	}

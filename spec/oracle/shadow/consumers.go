@@ -6,6 +6,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream"
@@ -213,10 +214,11 @@ const earlierIDs = 12
 // compareWindow says how the duplicate window differs. An ID that is forgotten too early would otherwise show only if a client happened to
 // repeat it in time.
 func (s *Shadow) compareWindow(m *stream.Machine) string {
-	ids, seqs := s.stream.NewestIDs(int(s.expected.ordinal) + earlierIDs)
-	for i, id := range ids {
-		if seq := m.Original([]byte(id), s.stream.Clock); seq != seqs[i] {
-			return differ(fmt.Sprintf("the message ID %q belongs to sequence", id), seq, seqs[i])
+	messages, seqs := s.stream.NewestIDs(int(s.expected.ordinal) + earlierIDs)
+	for i, repeated := range messages {
+		hdr := header.Append(nil, header.MsgID, repeated.ID)
+		if seq := m.Original(hdr, []byte(repeated.Payload), s.stream.Clock); seq != seqs[i] {
+			return differ(fmt.Sprintf("the message ID %q belongs to sequence", repeated.ID), seq, seqs[i])
 		}
 	}
 	return ""

@@ -23,7 +23,7 @@ func newChecker(t *testing.T, options string) *Checker {
 	x, window := index.New(config, section.NewDirty()), dedup.New(section.NewDirty())
 	x.Add(1, []byte("a"), index.Attrs{})
 	window.SetDuration(time.Minute, 0)
-	window.Insert(dedup.KeyOf([]byte("old")), 1, 0)
+	window.Insert(dedup.ByID([]byte("old")), 1, 0)
 	c := NewChecker("S", x, window)
 	c.Configure(config)
 	return c

@@ -155,13 +155,13 @@ func (c *Checker) checkMemberForm(p *Message) *jsapi.Error {
 // checkMemberID rejects an ID that is in the duplicate window or earlier in the batch. An atomic batch cannot skip a duplicate.
 func (c *Checker) checkMemberID(p *Message, before *Batch) *jsapi.Error {
 	if original := c.Original(p); p.Keyed {
-		if _, staged := before.ids[p.Key]; staged || original != 0 {
+		if _, staged := before.ids[p.Identity.Key]; staged || original != 0 {
 			return jsapi.CodeAtomicPublishContainsDuplicateMessage.Err()
 		}
 		if c.window.Full(p.Now, len(before.ids)) {
 			return jsapi.CodeInsufficientResources.Err()
 		}
-		before.remember(p.Key)
+		before.remember(p.Identity.Key)
 	}
 	if len(p.Fields.StreamSource) > 0 {
 		return jsapi.CodeMessageSourceHdrNotAllowed.Err()

@@ -3,6 +3,7 @@ package admit
 import (
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/internal/index"
 )
 
 // Storable rejects a message that a message block cannot hold. It is the only check for messages restored from an archive.
@@ -25,14 +26,43 @@ func (c *Checker) Copy(p *Message) *jsapi.Error {
 	if p.Keyed && c.window.Full(p.Now, 0) {
 		return jsapi.CodeInsufficientResources.Err()
 	}
-	if !c.config.AllowRollup || c.config.DenyPurge ||
-		!header.EqualFold(p.Fields.Rollup, header.RollupSubject) && !header.EqualFold(p.Fields.Rollup, header.RollupAll) {
+	if !c.allowsRollup(p.Fields.Rollup) {
 		p.Fields.Rollup = nil
 	}
 	if reason := c.discardsNew(p); reason != "" && !p.Unwanted {
 		return jsapi.CodeStreamStoreFailed.With(reason)
 	}
 	return nil
+}
+
+// allowsRollup reports whether the stream carries out a Nats-Rollup with this value.
+func (c *Checker) allowsRollup(value []byte) bool {
+	valid := header.EqualFold(value, header.RollupSubject) || header.EqualFold(value, header.RollupAll)
+	return valid && c.config.AllowRollup && !c.config.DenyPurge
+}
+
+// AdaptCaptured gives the output of another stream the header hdr, without the TTL, rollup or increment for which this stream would refuse
+// a client's publish. The message is then checked like any publish.
+func (c *Checker) AdaptCaptured(p *Message, hdr []byte) {
+	if _, valid := index.ParseTTL(p.Fields.ttl); !valid || !c.config.AllowMsgTTL {
+		hdr = header.Delete(hdr, header.TTL)
+	}
+	if !c.allowsRollup(p.Fields.Rollup) {
+		hdr = header.Delete(hdr, header.Rollup)
+	}
+	if !c.config.AllowMsgCounter {
+		hdr = header.Delete(hdr, header.Incr)
+	}
+	p.Fields = Fields{}
+	p.SetHeader(hdr)
+	p.Copied = true
+
+	// The payload of an increment is the other stream's total, and this stream computes its own. But the payload still tells different
+	// increments with the same ID apart.
+	if len(p.Fields.incr) > 0 {
+		c.identify(p)
+		p.Payload = nil
+	}
 }
 
 // Sourced checks a message from one of the stream's sources.

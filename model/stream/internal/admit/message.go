@@ -1,6 +1,8 @@
 package admit
 
 import (
+	"bytes"
+
 	"weir/model/header"
 	"weir/model/rules"
 	"weir/model/stream/internal/dedup"
@@ -16,10 +18,12 @@ type Message struct {
 	Now int64
 	// Rules is the version by which the message is checked. It must be set before the header.
 	Rules rules.Version
-	// Key is the message's key in the duplicate window. The checks set it, and Keyed, if the message has an ID and the stream
+	// Identity is what the duplicate window keeps of the message. The checks set it, and Keyed, if the message has an ID and the stream
 	// deduplicates.
-	Key   dedup.Key
-	Keyed bool
+	Identity dedup.Identity
+	Keyed    bool
+	// Copied is set if a source has fetched the message, or if it is the output of another stream.
+	Copied bool
 	// Unwanted is set if the stream has interest retention and no consumer selects the message. It then uses up a sequence without
 	// being stored, so it needs no room.
 	Unwanted bool
@@ -34,6 +38,25 @@ func (p *Message) SetHeader(hdr []byte) {
 	if p.Header = hdr; len(hdr) > 0 {
 		p.Fields = parseFields(hdr, p.Rules)
 	}
+}
+
+// Identify returns what the duplicate window compares of a message that has an ID.
+func (p *Message) Identify() dedup.Identity {
+	if !p.Rules.Has(rules.CopiesComparePayloads) {
+		return dedup.ByID(p.Fields.MsgID)
+	}
+	return dedup.Identify(p.Fields.MsgID, p.Payload, p.Copied)
+}
+
+// RollsUpAll reports whether the message asks to replace all earlier messages of the stream.
+func (p *Message) RollsUpAll() bool { return header.EqualFold(p.Fields.Rollup, header.RollupAll) }
+
+// NarrowRollup makes a message that RollsUpAll replace only the messages of its subject. The header changes too, or a mirror of this stream
+// would remove what this stream has spared.
+func (p *Message) NarrowRollup() {
+	p.Header = bytes.Clone(p.Header)
+	p.Fields.Rollup = header.Get(p.Header, header.Rollup)
+	copy(p.Fields.Rollup, header.RollupSubject) // both words have three letters
 }
 
 // Size returns the size of the message as the index records it.

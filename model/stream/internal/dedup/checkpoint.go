@@ -22,8 +22,8 @@ func (w *Window) AppendHead(dst []byte) []byte {
 }
 
 // AppendSection appends a chunk and reports whether it exists. The layout is the first ordinal, the count, and for each entry its
-// key, sequence and time delta.
-func (w *Window) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
+// key, sequence and time delta. From section.VersionChecksums on, each entry ends with the checksum of its payload.
+func (w *Window) AppendSection(dst []byte, chunk uint64, layout byte) ([]byte, bool) {
 	lo, hi := max(w.first, chunk*chunkLen), min(w.next, (chunk+1)*chunkLen)
 	if lo >= hi {
 		return dst, false
@@ -33,10 +33,13 @@ func (w *Window) AppendSection(dst []byte, chunk uint64) ([]byte, bool) {
 	before := int64(0)
 	for ordinal := lo; ordinal < hi; ordinal++ {
 		entry := w.at(ordinal)
-		dst = append(dst, entry.key[:]...)
+		dst = append(dst, entry.Key[:]...)
 		dst = binary.AppendUvarint(dst, entry.seq)
 		dst = binary.AppendVarint(dst, entry.time-before)
 		before = entry.time
+		if layout >= section.VersionChecksums {
+			dst = binary.LittleEndian.AppendUint64(dst, entry.content)
+		}
 	}
 	return dst, true
 }
@@ -57,7 +60,7 @@ type loadedChunk struct {
 func (l *Loader) ReadHead(r *fields.Reader) { l.first, l.next = r.Uvarint(), r.Uvarint() }
 
 // ReadSection decodes the output of AppendSection. Malformed input fails r.
-func (l *Loader) ReadSection(r *fields.Reader, chunk uint64) {
+func (l *Loader) ReadSection(r *fields.Reader, chunk uint64, layout byte) {
 	first, count := r.Uvarint(), r.Uvarint()
 	if r.Failed() || first/chunkLen != chunk || count == 0 || count > chunkLen-first%chunkLen {
 		r.Fail()
@@ -67,9 +70,12 @@ func (l *Loader) ReadSection(r *fields.Reader, chunk uint64) {
 	before := int64(0)
 	for i := range entries {
 		e := &entries[i]
-		copy(e.key[:], r.Take(uint64(len(e.key))))
+		copy(e.Key[:], r.Take(uint64(len(e.Key))))
 		e.seq, e.time = r.Uvarint(), before+r.Varint()
 		before = e.time
+		if layout >= section.VersionChecksums {
+			e.content = r.Fixed64()
+		}
 	}
 	if l.chunks == nil {
 		l.chunks = make(map[uint64]loadedChunk)

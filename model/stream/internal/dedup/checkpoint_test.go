@@ -10,7 +10,7 @@ import (
 )
 
 func TestLongerDurationDoesNotReviveIDs(t *testing.T) {
-	w, key := New(section.NewDirty()), KeyOf([]byte("x"))
+	w, key := New(section.NewDirty()), ByID([]byte("x"))
 	w.SetDuration(10, 0)
 	w.Insert(key, 1, 0)
 	w.SetDuration(100, 10)
@@ -24,12 +24,12 @@ func TestLoaderIgnoresEvictedEntries(t *testing.T) {
 	w := New(section.NewDirty())
 	w.SetDuration(5000, 0)
 	for i := range 2*chunkLen + 1 {
-		w.Insert(KeyOf(fmt.Append(nil, i)), uint64(i+1), int64(i))
+		w.Insert(Identify(fmt.Append(nil, i/2), fmt.Append(nil, i), i%2 == 0), uint64(i+1), int64(i))
 	}
 	var l Loader
 	for _, id := range w.Sections(nil) {
-		data, _ := w.AppendSection(nil, section.Chunk(id))
-		l.ReadSection(new(fields.NewReader(data)), section.Chunk(id))
+		data, _ := w.AppendSection(nil, section.Chunk(id), section.VersionChecksums)
+		l.ReadSection(new(fields.NewReader(data)), section.Chunk(id), section.VersionChecksums)
 	}
 	if evicted := w.Evict(5009, EntriesMax); evicted != 10 {
 		t.Fatalf("%d entries were evicted", evicted)

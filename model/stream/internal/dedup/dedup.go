@@ -1,4 +1,5 @@
-// Package dedup implements the duplicate window of a stream: the IDs (Nats-Msg-Id) of recently stored messages.
+// Package dedup implements the duplicate window of a stream: the IDs (Nats-Msg-Id) of recently stored messages, with checksums
+// of their payloads.
 //
 // Times are Unix nanoseconds from the replicated log and decrease only by StepClock.
 package dedup
@@ -6,6 +7,7 @@ package dedup
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"sort"
 	"time"
 
 	"weir/model/deadline"
@@ -37,16 +39,16 @@ func KeyOf(id []byte) Key {
 	return Key(sum[:16])
 }
 
-// record is one remembered message ID.
+// record is one remembered message.
 type record struct {
-	key  Key
+	Identity
 	seq  uint64
 	time int64
 }
 
 func (e *record) hash(ordinal uint64) uint64 {
-	lo, hi := binary.LittleEndian.Uint64(e.key[:8]), binary.LittleEndian.Uint64(e.key[8:])
-	return digest.Mix(digest.Mix(lo, hi), digest.Mix(ordinal, digest.Mix(e.seq, uint64(e.time))))
+	lo, hi := binary.LittleEndian.Uint64(e.Key[:8]), binary.LittleEndian.Uint64(e.Key[8:])
+	return digest.Mix(digest.Mix(lo, hi^e.content), digest.Mix(ordinal, digest.Mix(e.seq, uint64(e.time))))
 }
 
 // Window remembers message IDs for a configured duration.
@@ -65,8 +67,10 @@ type Window struct {
 	firstChunk uint64
 	// The queue holds the ordinals [first, next).
 	first, next uint64
-	// index maps a key to its newest ordinal.
+	// index maps a slot to its newest ordinal.
 	index map[Key]uint64
+	// copies is the number of entries that are copies.
+	copies int
 	// indexMax is the peak size of index since it was built. Go maps never shrink.
 	indexMax int
 	// sum is the digest of the entries.
@@ -87,7 +91,7 @@ func (w *Window) SetDuration(duration time.Duration, now int64) {
 	if duration == 0 {
 		w.dirty.AddAll(w.Sections(nil))
 		w.first = w.next
-		w.chunks, w.index, w.indexMax, w.sum = nil, make(map[Key]uint64), 0, 0
+		w.chunks, w.index, w.indexMax, w.copies, w.sum = nil, make(map[Key]uint64), 0, 0, 0
 	}
 }
 
@@ -101,17 +105,56 @@ func (w *Window) at(ordinal uint64) *record {
 	return &w.chunks[ordinal/chunkLen-w.firstChunk][ordinal%chunkLen]
 }
 
-// Find returns the sequence of the message that was stored with the key, if it is still within the window.
-func (w *Window) Find(key Key, now int64) (seq uint64, ok bool) {
-	ordinal, ok := w.index[key]
-	if !ok {
+// Find returns the sequence of the message within the window that m repeats.
+func (w *Window) Find(m Identity, now int64) (seq uint64, ok bool) {
+	if direct := w.unexpired(m.Key, now); direct != nil && (!m.isCopy() || direct.asCopy() == m) {
+		return direct.seq, true
+	}
+	if w.copies == 0 { // most streams have none, and save the second lookup
 		return 0, false
+	}
+	if copied := w.unexpired(m.asCopy().slot(), now); copied != nil {
+		return copied.seq, true
+	}
+	return 0, false
+}
+
+// unexpired returns the newest entry in a slot of the index, or nil if there is none within the window.
+func (w *Window) unexpired(slot Key, now int64) *record {
+	ordinal, ok := w.index[slot]
+	if !ok || now-w.at(ordinal).time >= w.duration {
+		return nil
+	}
+	return w.at(ordinal)
+}
+
+// isIndexed reports whether a slot of the index leads to the entry with an ordinal.
+func (w *Window) isIndexed(slot Key, ordinal uint64) bool {
+	indexed, ok := w.index[slot]
+	return ok && indexed == ordinal
+}
+
+// ErasePayload forgets the checksum of the message at seq, from which a short payload could be recovered. The ID of a direct publish still
+// stops its retries, but no copy is taken for a duplicate of the message any more.
+func (w *Window) ErasePayload(seq uint64) {
+	if w.Len() == 0 {
+		return
+	}
+	// The checkpoint of the first chunk may still have the checksum, even if its entry has been evicted.
+	w.dirty.Add(section.Dedup | w.firstChunk)
+
+	ordinal := w.first + uint64(sort.Search(int(w.Len()), func(i int) bool { return w.at(w.first+uint64(i)).seq >= seq }))
+	if ordinal == w.next || w.at(ordinal).seq != seq {
+		return
 	}
 	entry := w.at(ordinal)
-	if now-entry.time >= w.duration {
-		return 0, false
+	if entry.isCopy() && w.isIndexed(entry.slot(), ordinal) {
+		delete(w.index, entry.slot())
 	}
-	return entry.seq, true
+	w.sum -= entry.hash(ordinal)
+	entry.content &= copyFlag
+	w.sum += entry.hash(ordinal)
+	w.dirty.Add(section.Dedup | ordinal/chunkLen)
 }
 
 // Full reports whether there is no room for one more entry after the reserved ones.
@@ -124,10 +167,10 @@ func (w *Window) Full(now int64, reserved int) bool {
 	return w.Len()+uint64(reserved) >= w.Capacity
 }
 
-// Insert records that the message with the key was stored at seq, and evicts a few expired entries.
-func (w *Window) Insert(key Key, seq uint64, now int64) {
+// Insert records that a message was stored at seq, and evicts a few expired entries. A copy must not repeat a message in the window.
+func (w *Window) Insert(m Identity, seq uint64, now int64) {
 	w.Evict(now, evictMax)
-	w.put(record{key: key, seq: seq, time: now})
+	w.put(record{Identity: m, seq: seq, time: now})
 }
 
 func (w *Window) put(entry record) {
@@ -142,7 +185,12 @@ func (w *Window) put(entry record) {
 	w.next++
 	last := &w.chunks[len(w.chunks)-1]
 	*last = append(*last, entry)
-	w.index[entry.key] = ordinal
+	if entry.isFindable() {
+		w.index[entry.slot()] = ordinal
+	}
+	if entry.isCopy() {
+		w.copies++
+	}
 	w.indexMax = max(w.indexMax, len(w.index))
 	w.sum += entry.hash(ordinal)
 	w.dirty.Add(section.Dedup | ordinal/chunkLen)
@@ -158,8 +206,11 @@ func (w *Window) Evict(now int64, limit int) int {
 		}
 		w.sum -= entry.hash(w.first)
 		// A later publish may have stored the id again: then the index points to the newer entry.
-		if w.index[entry.key] == w.first {
-			delete(w.index, entry.key)
+		if w.index[entry.slot()] == w.first {
+			delete(w.index, entry.slot())
+		}
+		if entry.isCopy() {
+			w.copies--
 		}
 		w.first++
 		if w.first%chunkLen == 0 {
@@ -195,7 +246,9 @@ func (w *Window) shrinkIndex() {
 	}
 	rebuilt := make(map[Key]uint64, len(w.index))
 	for ordinal := w.first; ordinal < w.next; ordinal++ {
-		rebuilt[w.at(ordinal).key] = ordinal
+		if slot := w.at(ordinal).slot(); w.isIndexed(slot, ordinal) {
+			rebuilt[slot] = ordinal
+		}
 	}
 	assert.True(len(rebuilt) == len(w.index), "rebuilt index holds the same keys", uint64(len(rebuilt)))
 	w.index, w.indexMax = rebuilt, len(rebuilt)

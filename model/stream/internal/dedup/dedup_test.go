@@ -21,15 +21,15 @@ func TestWindowAgreesWithMap(t *testing.T) {
 			now += rapid.SampledFrom([]int64{0, 1, 5, 5, 700}).Draw(t, "time")
 			for range rapid.SampledFrom([]int{1, 1, 1, 300}).Draw(t, "burst") {
 				id := fmt.Sprintf("id%d", (now*7+int64(seq))%997)
-				entry := record{key: KeyOf([]byte(id)), seq: seq, time: now}
+				entry := record{Identity: ByID([]byte(id)), seq: seq, time: now}
 				old, known := naive[id]
 				known = known && now-old.time < window
-				got, found := table.Find(entry.key, now)
+				got, found := table.Find(entry.Identity, now)
 				if found != known || found && got != old.seq {
 					t.Fatalf("id %s at %d: found %v at %d, the map says %v at %d", id, now, found, got, known, old.seq)
 				}
 				if !known {
-					table.Insert(entry.key, seq, now)
+					table.Insert(entry.Identity, seq, now)
 					naive[id] = entry
 				}
 				seq++

@@ -1,0 +1,32 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestACapturedScheduleIsNotCarriedOutAgain also checks that only the capturing stream loses the fields, and that it does not store the mark.
+func TestACapturedScheduleIsNotCarriedOutAgain(t *testing.T) {
+	r, ask := newMirrored(t)
+	ask("$JS.API.STREAM.CREATE.SECOND", `{"name":"SECOND","subjects":["again.*"],"allow_direct":true,"allow_msg_schedules":true}`)
+	ask("$JS.API.STREAM.CREATE.FIRST", `{"name":"FIRST","subjects":["s.*"],"allow_msg_schedules":true,"republish":{"src":"s.*","dest":"again.$1"}}`)
+	r.send(1, "SUB again.* 2\r\n")
+
+	const fields = "Nats-Expected-Stream: FIRST\r\nNats-Schedule: @every 1h\r\nNats-Schedule-Target: s.target\r\n"
+	const hdr = "NATS/1.0\r\n" + fields + "\r\n"
+	r.send(1, fmt.Sprintf("HPUB s.timer in.x %d %d\r\n%s\r\n", len(hdr), len(hdr), hdr))
+	if got := r.read(1); !strings.Contains(got, "NATS/1.0\r\n"+fields) || strings.Contains(got, "Weir-") {
+		t.Errorf("a subscriber gets %q", got)
+	}
+
+	got := ask("$JS.API.DIRECT.GET.SECOND", `{"seq":1}`)
+	if !strings.Contains(got, "Nats-Subject: again.timer") {
+		t.Fatalf("the second stream answers %q", got)
+	}
+	for _, spent := range []string{"Nats-Expected", "Nats-Schedule", "Weir-"} {
+		if strings.Contains(got, spent) {
+			t.Errorf("the second stream has stored %s in %q", spent, got)
+		}
+	}
+}

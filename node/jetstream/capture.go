@@ -1,0 +1,84 @@
+package jetstream
+
+import (
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/node/broker/bridge"
+	"weir/node/internal/limits"
+	"weir/node/multiraft"
+)
+
+// A stream can capture the output of another: the messages that the other stream republishes, or that its consumers deliver. Such a message
+// still has the header fields that its publisher meant for the first stream. If the second stream obeyed them too, it would refuse the
+// message, and there is no publisher to tell. So those fields are removed here, from the stream's own copy of the message. What depends on
+// the second stream's configuration or contents is left to its state machine, which recognizes the message by a mark in the header.
+
+// isStreamOutput reports whether a stream has sent a message, and not a client.
+func isStreamOutput(m *bridge.Message) bool {
+	if m.Stream != 0 {
+		return true
+	}
+
+	// A leaf connection does not say who has sent a message, and an import can hide that the message has crossed one. So the form has to
+	// tell. A client that waits for a PubAck has a reply subject of its own, whichever fields it has copied from another message.
+	fromElsewhere := len(m.Origin) > 0 || m.Imported || m.Exported
+	if !fromElsewhere {
+		return false
+	}
+	republished := len(m.Reply) == 0 && header.Has(m.Header, header.Stream) && header.Has(m.Header, header.LastSequence)
+	return republished || jsapi.IsAck(m.Reply)
+}
+
+// withoutSpentFields removes the fields that only the first stream of a message may carry out, and those that this stream has added.
+func withoutSpentFields(hdr []byte) []byte {
+	hdr = header.DeletePrefix(hdr, header.ExpectedPrefix)
+	hdr = header.DeletePrefix(hdr, header.BatchPrefix)
+	hdr = header.DeletePrefix(hdr, header.Schedule) // this is a prefix of Nats-Scheduler too
+	return header.Delete(hdr, header.StreamSource)
+}
+
+// markIfOutput returns the message to store. Its header is marked if, and only if, it is the output of a stream.
+func (in *ingest) markIfOutput(m *bridge.Message) *bridge.Message {
+	var hdr []byte
+	switch {
+	case m.Rerouted:
+		return m // it has been here before
+	case isStreamOutput(m):
+		hdr = withoutSpentFields(m.Header)
+		if in.groups.Version().Has(rules.CapturesMarked) {
+			hdr = header.MarkCaptured(hdr, uint64(m.Stream))
+		}
+	case header.IsCaptured(m.Header):
+		hdr = header.Delete(m.Header, header.Captured)
+	default:
+		return m
+	}
+
+	own := *m
+	own.Header = hdr
+	return &own
+}
+
+// reportUncaptured tells the operator that a stream has not stored the output of another, and why.
+func (in *ingest) reportUncaptured(g *multiraft.Group, refused *jsapi.Error) {
+	in.step.Reached(limits.CaptureRefused, g.Entry.Account, g.Entry.Name, refused.Description)
+}
+
+// publishTag is what the leader remembers of a publish until its entry is applied: its uploadPart, and in the highest bit whether it is the
+// output of a stream.
+type publishTag uint64
+
+const capturedTag publishTag = 1 << 63
+
+func tagOf(m *bridge.Message) publishTag {
+	tag := publishTag(uploadPartOf(m))
+	if header.IsCaptured(m.Header) {
+		tag |= capturedTag
+	}
+	return tag
+}
+
+func (t publishTag) captured() bool { return t&capturedTag != 0 }
+
+func (t publishTag) uploadPart() uploadPart { return uploadPart(t &^ capturedTag) }
