@@ -5,16 +5,10 @@ import (
 	"time"
 
 	"weir/sim/internal/scenario"
-	"weir/sim/internal/sites"
 	"weir/sim/world"
 )
 
-// EmptySeedRow is the scenario in which the server that all routes name returns first from an outage, on an empty disk.
-var EmptySeedRow = scenario.Row{
-	Name: "empty-seed", PerMille: 10, Nodes: 3, Alone: true, Start: startEmptySeed,
-	UnderFaults: scenario.UnderFaults{Span: 8 * time.Second, Progress: []string{sites.NoProgress}},
-}
-
+// startEmptySeed plays the story in which the server that all routes name returns first from an outage, on an empty disk.
 func startEmptySeed(e *scenario.Env) scenario.Running {
 	const servers = 3
 

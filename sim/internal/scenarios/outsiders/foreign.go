@@ -7,11 +7,18 @@ import (
 	"weir/sim/internal/sites"
 )
 
-// ForeignRow is the scenario in which a server that has run alone meets a cluster, joins it, and is removed.
+// ForeignRow is the scenario in which a server that has run alone meets a cluster, joins it, and is removed. In a third of its runs, a
+// server has lost its disk instead, and must not found a cluster while it is alone.
 var ForeignRow = scenario.Row{
-	Name: "foreign", PerMille: 15, Nodes: 3, Alone: true,
+	Name: "foreign", PerMille: 15, Nodes: 3, Alone: true, Start: startForeign,
 	UnderFaults: scenario.UnderFaults{Span: 10 * time.Second, Progress: []string{sites.NoProgress}},
-	Start:       func(e *scenario.Env) scenario.Running { return play(e, 3, 1, (*run).meetForeignServer) },
+}
+
+func startForeign(e *scenario.Env) scenario.Running {
+	if e.World.Key().Chance(333, "empty seed") {
+		return startEmptySeed(e)
+	}
+	return play(e, 3, 1, (*run).meetForeignServer)
 }
 
 func (r *run) meetForeignServer() {
