@@ -27,9 +27,6 @@ type Snapshot struct {
 	Verify bool
 	// Outdated tells a Stage that the snapshot will not be installed. Its blocks are fetched for a later one, and stay as they have come.
 	Outdated bool
-	// BySequence makes a Stage keep the messages that the replica has, in whichever blocks (rules.CatchUpBySequence). Otherwise it keeps only
-	// the files that equal the sender's.
-	BySequence bool
 	// Question, if not nil, makes a ReadPart answer a Staged.Question instead of reading a range.
 	Question []byte
 	// Discard makes an Unstage remove the staged data instead of keeping it for a later attempt.

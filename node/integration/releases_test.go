@@ -19,6 +19,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/replica"
@@ -43,6 +44,9 @@ type release struct {
 	}
 	Seen []struct{ Subject, Request, Response string }
 	MQTT *releaseMQTT // nil before format 6
+
+	// configure, if not nil, changes the configuration of today's servers.
+	configure func(*engine.Config)
 }
 
 func readRelease(t *testing.T, name string) (r *release) {
@@ -78,37 +82,78 @@ func (r *release) disk(t *testing.T, server int) *memfs.FS {
 	return disk
 }
 
+// disks returns the disks of all servers.
+func (r *release) disks(t *testing.T) (disks []*memfs.FS) {
+	t.Helper()
+	for i := range r.Disks {
+		disks = append(disks, r.disk(t, i))
+	}
+	return disks
+}
+
 // start starts today's servers on the disks.
 func (r *release) start(t *testing.T, disks ...*memfs.FS) *cluster {
 	t.Helper()
+	return r.startWatched(t, disks, nil)
+}
+
+// startWatched is start with a function that sees each server after each of its steps, unless it is nil.
+func (r *release) startWatched(t *testing.T, disks []*memfs.FS, watch func(*rig)) *cluster {
+	t.Helper()
 	c := &cluster{t: t, unaware: -1, down: map[int]bool{}, cut: map[[2]int]bool{}}
-	for i, disk := range disks {
-		c.add(func(config *engine.Config) {
-			config.Cluster.Expected = len(disks)
-			if len(disks) == 1 {
-				config.Cluster = engine.Cluster{}
-			}
-		})
-		c.queue = nil
-		server := c.rigs[i]
-		server.disk = disk
-		server.storage.Encryption = storage.Encryption{Key: r.Key, Iterations: 1}
-		server.storage.Log.SegmentBytes = releaseSegmentBytes
-		server.now.Wall = r.Wall
-		server.logged = func(line event.LogLine) {
-			if line.Level == event.Error {
-				t.Errorf("server %d logs: %s", i, line.Text)
-			}
-		}
-		server.restart()
-	}
-	for i := range c.rigs {
-		for j := range i {
-			c.connect(i, j)
-		}
+	for _, disk := range disks {
+		r.join(t, c, disk, watch)
 	}
 	c.run(60)
 	return c
+}
+
+// join starts the next server of the cluster on a disk, and connects it to the others.
+func (r *release) join(t *testing.T, c *cluster, disk *memfs.FS, watch func(*rig)) {
+	t.Helper()
+	i := len(c.rigs)
+	c.add(func(config *engine.Config) {
+		config.Cluster.Expected = len(r.Disks)
+		if len(r.Disks) == 1 {
+			config.Cluster = engine.Cluster{}
+		}
+		if r.configure != nil {
+			r.configure(config)
+		}
+	})
+	c.queue = nil
+
+	server := c.rigs[i]
+	server.disk = disk
+	server.storage.Encryption = storage.Encryption{Key: r.Key, Iterations: 1}
+	server.storage.Log.SegmentBytes = releaseSegmentBytes
+	if i == 0 {
+		server.now.Wall = r.Wall
+	}
+	server.logged = func(line event.LogLine) {
+		if line.Level == event.Error {
+			t.Errorf("server %d logs: %s", i, line.Text)
+		}
+	}
+	server.stepEnded = func() {
+		server.servesNoOldGroup()
+		if watch != nil {
+			watch(server)
+		}
+	}
+	server.restart()
+	for j := range i {
+		c.connect(i, j)
+	}
+}
+
+// servesNoOldGroup fails the test if the server serves a group whose rules only the state machines know.
+func (r *rig) servesNoOldGroup() {
+	r.node.Engine().EachReplica(func(group ident.Group, own *replica.Replica) {
+		if version := own.Machine().Version(); version < rules.Oldest && r.node.Engine().Serves(group) {
+			r.t.Fatalf("%s serves group %d at version %d", r.config.ServerName, group, version)
+		}
+	})
 }
 
 // compare repeats the requests of the release's client, and checks that all replicas of each group are equal.
@@ -160,10 +205,7 @@ func TestDirectoriesOfReleases(t *testing.T) {
 	for _, name := range names {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			r := readRelease(t, name)
-			var disks []*memfs.FS
-			for i := range r.Disks {
-				disks = append(disks, r.disk(t, i))
-			}
+			disks := r.disks(t)
 			c := r.start(t, disks...)
 			r.compare(t, c)
 			for i, server := range c.rigs {

@@ -14,6 +14,9 @@ import (
 
 const oldBucketKeys, oldBucketGap = 1000, 5000
 
+// oldBucketBytesPerKey is the most that a key of such a bucket may take in a checkpoint.
+const oldBucketBytesPerKey = 150
+
 // restoreOldBucket restores the stream KV, whose keys lie far apart.
 func (r *rig) restoreOldBucket() {
 	r.t.Helper()
@@ -37,7 +40,7 @@ func (r *rig) expectOldBuckets(names ...string) {
 	r.t.Helper()
 	r.pass(30)
 	files := strings.Count(strings.Join(r.disk.Files("data"), " "), ".blk")
-	if bytes := r.checkpointBytes() / int64(len(names)*oldBucketKeys); files != len(names) || bytes > 150 {
+	if bytes := r.checkpointBytes() / int64(len(names)*oldBucketKeys); files != len(names) || bytes > oldBucketBytesPerKey {
 		r.t.Errorf("%d streams have %d blocks, and %d bytes of checkpoint for each key", len(names), files, bytes)
 	}
 

@@ -15,7 +15,6 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/auth"
 	"weir/node/broker/exports"
@@ -99,7 +98,6 @@ func configure(t *testing.T, c *engine.Config, o options) {
 		RejectQoS2: o.has("noqos2"), DowngradeQoS2: o.has("noqos2"), AckWait: time.Duration(o.int("ackwait")) * time.Second,
 		MaxAckPendingBytes: int64(o.int("windowbytes")),
 	}
-	c.HoldVersion = rules.Version(o.int("hold"))
 	c.Limits.PayloadBytes = cmp.Or(o.int("payload"), c.Limits.PayloadBytes)
 	c.Limits.Connections = cmp.Or(o.int("connections"), c.Limits.Connections)
 	c.Limits.Subscriptions = o.int("subscriptions")

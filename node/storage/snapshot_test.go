@@ -394,11 +394,10 @@ func TestOvertakenTransferIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestLeftoverBlockIsNotInstalledOnceBegunAgain stages a snapshot that reuses files of an earlier process. The replica then applies the
-// first of their messages again, and its index writes over them.
+// TestLeftoverBlockIsNotInstalledOnceBegunAgain stages a snapshot beside files of an earlier process that have the same messages. The
+// replica then applies the first of those messages again, and its index writes over the files.
 func TestLeftoverBlockIsNotInstalledOnceBegunAgain(t *testing.T) {
 	from, to := newCopy(t, 1), newCopy(t, 2)
-	to.byFiles = true
 	from.store(40)
 	must(t, from.save())
 	to.store(40)

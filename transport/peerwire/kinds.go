@@ -64,7 +64,7 @@ const (
 	Copies Kind = 22
 	// Use reports the sizes of the streams that the sender leads: Payload (triples of group, applied index and bytes, as uvarints).
 	Use Kind = 23
-	// Piece is a part of a large frame: Payload, Last, Token (the same for all its pieces; 0 before version 7).
+	// Piece is a part of a large frame: Payload, Last, Token (the same for all its pieces).
 	Piece Kind = 24
 	// MQTT is a message between a server with MQTT clients and the leader of their sessions: Account, Group, Hops, Token, Index, Header,
 	// Payload (all defined by node/mqtt/internal/linkwire).
@@ -135,11 +135,11 @@ type Frame struct {
 	Client []byte
 	// Confirmation is the word of the sender's replica for a read that it forwards (encoded by node/multiraft), or is empty.
 	Confirmation []byte
-	// Conn tells the clients of the sending server apart, and is 0 if the client is not known. Older servers send 1.
+	// Conn tells the clients of the sending server apart, and is 0 if the client is not known.
 	Conn uint64
 	// Hops is how often the message has been forwarded.
 	Hops uint64
-	// ReturnedKind is the Kind of the frame that is returned. Older servers send 0.
+	// ReturnedKind is the Kind of the frame that is returned.
 	ReturnedKind uint64
 
 	// Topic names what is requested.

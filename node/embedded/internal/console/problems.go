@@ -114,6 +114,6 @@ func silentProblem(server string) monitor.Problem {
 	return monitor.Problem{
 		Server: server, About: server,
 		What:   "the server is connected but sent no report, so its problems, its clients and the state of the streams that it leads are not shown",
-		Remedy: "The server runs an earlier release, or is very busy. Ask its own /healthz.",
+		Remedy: "The server is probably very busy. Ask its own /healthz.",
 	}
 }

@@ -168,7 +168,7 @@ func (q *survey) received(state *consumer.State, d consumer.Delivery) bool {
 		}
 	}
 
-	// A former leader and an older server name no ranges. But each outlet gets its deliveries in order, so a delivery has been passed on
+	// A former leader names no ranges. But each outlet gets its deliveries in order, so a delivery has been passed on
 	// if all of them have got at least that far.
 	return justSettled && !q.incomplete && beyond == len(q.answers)
 }

@@ -18,7 +18,7 @@ type address struct {
 	kind kind
 	// repeated says that an earlier leader may have had the message.
 	repeated bool
-	// saved says that the leader must raise the stream to rules.ResultsSaved before it proposes the publish.
+	// saved marks a publish whose result the leader has to save in its checkpoints. Only the previous release reads it.
 	saved bool
 	// server and boot identify the process that keeps the message, and group and number the message there.
 	server ident.Server

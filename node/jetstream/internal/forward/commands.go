@@ -29,8 +29,6 @@ type keptCommand struct {
 	until, slowBefore int64
 
 	isAck bool
-	// saved says that every replica which has its entry knows its result, even from a checkpoint.
-	saved bool
 	// done says that it has been answered or returned, and only waits for the ones before it to leave.
 	done bool
 	// dropped says that its leader has lost the leadership, and knows that it will never be applied.

@@ -50,7 +50,7 @@ type order struct {
 	View     meta.View   `json:"view"` // Online are the survivors
 	Quorum   int         `json:"quorum"`
 	TakeOver bool        `json:"take_over,omitempty"`
-	// Describe asks only for report.Replica. A server before 0.7.0 takes the order for a survey.
+	// Describe asks only for report.Replica.
 	Describe bool `json:"describe,omitempty"`
 }
 

@@ -52,7 +52,7 @@ const missing = (state, kind, name) => [
   problemList(concerning(state)),
   note(kind === 'consumer' && state.availability.unreported > 0
     ? 'The state of this consumer is unknown, because no leader answers for its stream.'
-    : `No server describes this ${kind}. It does not exist, or the server that has it does not answer or runs an earlier release.`),
+    : `No server describes this ${kind}. It does not exist, or the server that has it does not answer.`),
 ];
 
 /** @type {Page} */
