@@ -15,10 +15,10 @@ var ForeignRow = scenario.Row{
 }
 
 func startForeign(e *scenario.Env) scenario.Running {
-	if e.World.Key().Chance(333, "empty seed") {
-		return startEmptySeed(e)
+	if e.World.Key().Chance(667, "foreign server") {
+		return play(e, 3, 1, (*run).meetForeignServer)
 	}
-	return play(e, 3, 1, (*run).meetForeignServer)
+	return startEmptySeed(e)
 }
 
 func (r *run) meetForeignServer() {
