@@ -254,6 +254,10 @@ groups:
         expr: weir_problems{kind="unacknowledged"} > 0
         labels: { severity: warning }
         annotations: { summary: "Messages were removed or reached max_deliver without an acknowledgement; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemDeadLetters
+        expr: weir_problems{kind="dead_letters"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "Messages have failed, and nothing reads their dead letters; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemHandshakeFailed
         expr: weir_problems{kind="handshake_failed"} > 0
         for: 5m

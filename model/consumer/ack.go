@@ -45,6 +45,9 @@ func (s *State) Term(b *Batch, d Delivery, reason string) {
 	case !e.phase.failed(): // it ends when its dead letter is stored
 		before := s.urgency()
 		s.pending.fail(e, terminated)
+		if b.Rules.Has(rules.DeadLettersExplain) {
+			s.pending.reasons.add(d.StreamSeq, shortReason(reason))
+		}
 		s.wake(b, before)
 	}
 	if s.policy.ack != jsapi.AckNone {

@@ -14,11 +14,15 @@ func (s *State) Audit() {
 		assert.True(e.seq > s.floor.Stream, "no message at or below the ack floor is pending", s.id, e.seq, s.floor.Stream)
 		want.live++
 		want.hash ^= e.digest()
+		if e.phase == terminated {
+			want.reasons.add(e.seq, p.reasons.of(e.seq))
+		}
 		want.count(e, 1)
 	}
 
 	assert.True(p.live == want.live && p.redelivered == want.redelivered, "a consumer counts its pending messages", s.id)
 	samePhases := p.queued == want.queued && p.reserved == want.reserved && p.failed.Len() == want.failed.Len()
 	assert.True(samePhases, "a consumer counts its pending messages by phase", s.id)
+	assert.True(p.reasons.hash == want.reasons.hash, "only terminated messages have reasons", s.id)
 	assert.True(p.hash == want.hash, "hash of the pending set == that of its entries", s.id)
 }

@@ -27,6 +27,9 @@ const encodedQueuedByTime = 0x80
 // encodedReserved stands for the phase of a waiting entry that is reserved; see rules.ReservedMessages.
 const encodedReserved = 0x81
 
+// encodedWithReason stands for the phase of a terminated entry whose reason follows; see rules.DeadLettersExplain.
+const encodedWithReason = 0x82
+
 // ErrMalformed is returned for an encoded state or Progress that cannot be decoded.
 var ErrMalformed = errors.New("malformed consumer state")
 
@@ -37,7 +40,8 @@ var ErrMalformed = errors.New("malformed consumer state")
 //	exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
-// in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). Numbers are varints.
+// in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). After encodedWithReason comes a text.
+// Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
 	if s.configJSON == "" {
 		s.configJSON = string(s.config.AppendJSON(nil))
@@ -98,6 +102,10 @@ func (p *pendingSet) append(dst []byte) []byte {
 		n := len(dst)
 		dst = slices.Grow(dst, len(tail))[:n+tailBytes]
 		*(*[entryTailBytes]byte)(dst[n : n+len(tail)]) = tail
+		if e.phase == terminated && p.reasons.of(e.seq) != "" {
+			dst[len(dst)-1] = encodedWithReason // a tail without a deadline ends with the phase
+			dst = fields.AppendText(dst, p.reasons.of(e.seq))
+		}
 		before = e
 	}
 	return dst
@@ -227,6 +235,10 @@ func (p *pendingSet) read(r *fields.Reader) {
 		}
 		if e.phase == encodedReserved {
 			e.phase, e.settled = waiting, true
+		}
+		if e.phase == encodedWithReason {
+			e.phase = terminated
+			p.reasons.add(e.seq, string(r.Bytes()))
 		}
 		if e.phase < queued || e.phase == encodedQueuedByTime {
 			e.phase = min(e.phase, queued)

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"slices"
+	"strings"
 
 	"weir/model/effect"
 	"weir/model/header"
@@ -46,6 +47,8 @@ type Failure struct {
 	Subject, Consumer string
 	// Terminated is set if a client terminated the message; otherwise it reached max_deliver.
 	Terminated bool
+	// TermReason is the text that the client gave with its Term, or "".
+	TermReason string
 }
 
 // Failures tells which messages of a consumer need dead letters. It is a read-only view of the State.
@@ -80,7 +83,10 @@ func (f Failures) Of(seq uint64, now int64) (Failure, bool) {
 		return Failure{}, false
 	}
 	meta, _ := f.state.log.Meta(seq)
-	return Failure{Seq: seq, Subject: meta.Subject, Consumer: f.state.name, Deliveries: uint64(e.deliveries), Terminated: e.phase == terminated}, true
+	return Failure{
+		Seq: seq, Subject: meta.Subject, Consumer: f.state.name, Deliveries: uint64(e.deliveries),
+		Terminated: e.phase == terminated, TermReason: f.pending.reasons.of(seq),
+	}, true
 }
 
 func (r *policy) timedOutFinally(e *entry, now int64) bool {
@@ -126,7 +132,7 @@ func (f Failures) Final(d Delivery, term bool) bool {
 
 // DeadLetterHeader returns the header of the dead letter of a message whose own header is original. Fields that instruct the
 // server (rollup, TTL, schedules, the message id) are left out, since they must not act a second time.
-func (f Failure) DeadLetterHeader(original []byte) []byte {
+func (f Failure) DeadLetterHeader(original []byte, version rules.Version) []byte {
 	reason := header.DeadLetterMaxDeliver
 	if f.Terminated {
 		reason = header.DeadLetterTerminated
@@ -139,11 +145,25 @@ func (f Failure) DeadLetterHeader(original []byte) []byte {
 	hdr = header.AppendField(hdr, header.DeadLetterReason, reason)
 	own := header.Without(original,
 		header.DeadLetterSubject, header.DeadLetterSequence, header.DeadLetterConsumer, header.DeadLetterDeliveries, header.DeadLetterReason)
+	if version.Has(rules.DeadLettersExplain) {
+		hdr = appendClientText(hdr, header.DeadLetterMsgID, string(header.Get(original, header.MsgID)))
+		hdr = appendClientText(hdr, header.DeadLetterTermReason, f.TermReason)
+		own = header.Without(own, header.DeadLetterMsgID, header.DeadLetterTermReason)
+	}
 	own = header.DeletePrefix(header.DeletePrefix(own, header.ServerPrefix), header.DeadLetterPrefix)
 	for name, value := range header.Fields(own) {
 		hdr = header.AppendField(hdr, string(name), string(value))
 	}
 	return header.AppendEnd(hdr)
+}
+
+// appendClientText appends a field with a text that a client has chosen, unless that is empty. Line breaks become spaces, because they
+// would let the text add fields of its own.
+func appendClientText(hdr []byte, name, text string) []byte {
+	if text == "" {
+		return hdr
+	}
+	return header.AppendField(hdr, name, strings.ReplaceAll(strings.ReplaceAll(text, "\r", " "), "\n", " "))
 }
 
 // GiveUp ends a message that Failures.Of returned. If its dead letter is stored, the message counts as acknowledged. Otherwise
@@ -159,9 +179,9 @@ func (s *State) giveUp(b *Batch, e *entry, stored bool) {
 	if e.phase != terminated { // Term has reported it
 		out := b.Out.Add(effect.MaxDeliveries)
 		out.Consumer, out.Seq, out.Deliveries = s.id, e.seq, uint64(e.deliveries)
-		if !stored {
-			s.outcomes.GivenUp.Add(1, b.Time)
-		}
+	}
+	if !stored {
+		s.outcomes.GivenUp.Add(1, b.Time)
 	}
 	if stored {
 		b.acked(e.seq)

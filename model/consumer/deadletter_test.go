@@ -1,9 +1,11 @@
 package consumer
 
 import (
+	"strings"
 	"testing"
 
 	"weir/model/effect"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
 )
@@ -30,12 +32,13 @@ func TestRepeatedTermKeepsAMessageWithoutDeadLetter(t *testing.T) {
 // TestDeadLetterFieldsCannotBeForged uses spellings that some client libraries take for the server's fields.
 func TestDeadLetterFieldsCannotBeForged(t *testing.T) {
 	f := Failure{Seq: 1, Deliveries: 2, Subject: "job", Consumer: "C"}
-	want := string(f.DeadLetterHeader([]byte("NATS/1.0\r\nKept: 1\r\n\r\n")))
+	want := string(f.DeadLetterHeader([]byte("NATS/1.0\r\nKept: 1\r\n\r\n"), rules.Latest))
 	for _, line := range []string{
 		"Weir-Dead-Letter-Subject: x", "weir-dead-letter-subject: x", " Weir-Dead-Letter-Reason: x",
 		"A: b\nWeir-Dead-Letter-Sequence: 9", "A: b\rWeir-Dead-Letter-Consumer: x",
+		"Weir-Dead-Letter-Msg-Id: x", "weir-dead-letter-term-reason: x",
 	} {
-		if got := f.DeadLetterHeader([]byte("NATS/1.0\r\n" + line + "\r\nKept: 1\r\n\r\n")); string(got) != want {
+		if got := f.DeadLetterHeader([]byte("NATS/1.0\r\n"+line+"\r\nKept: 1\r\n\r\n"), rules.Latest); string(got) != want {
 			t.Errorf("%q: got %q", line, got)
 		}
 	}
@@ -83,6 +86,47 @@ func TestEachRoundFindsAsManyFinalTimeoutsAsItMay(t *testing.T) {
 		for _, seq := range seqs {
 			f, _ := s.Failures().Of(seq, b.Time)
 			s.GiveUp(b, f, true)
+		}
+	}
+}
+
+// TestTermReasonWaitsForItsDeadLetter saves and loads the consumer between a Term and its dead letter.
+func TestTermReasonWaitsForItsDeadLetter(t *testing.T) {
+	long := strings.Repeat("€", TermReasonMax)
+	for _, test := range []struct {
+		version            rules.Version
+		reason, id, wanted string
+	}{
+		{version: rules.Latest, reason: "declined", id: "order-1", wanted: "declined"},
+		{version: rules.Latest, reason: "a\r\nNats-Rollup: all", id: "order-1", wanted: "a  Nats-Rollup: all"},
+		{version: rules.Latest, reason: long, id: "order-1", wanted: long[:TermReasonMax-1]},
+		{version: rules.Version(rules.DeadLettersExplain) - 1, reason: "declined"},
+	} {
+		var log fakeLog
+		seq := log.store("job", 1, 10)
+		silent := log.store("job", 1, 10)
+		config := &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, Metadata: map[string]string{jsapi.MetadataDeadLetter: "dead"}}
+		s, b := New(Params{ID: 1, Name: "C", Config: config}, &log, 1), &Batch{Time: 1, Index: 1, Out: new(effect.List), Rules: test.version}
+		s.Deliver(b, Request{Count: 2})
+		s.Term(b, Delivery{StreamSeq: seq, ConsumerSeq: 1, Deliveries: 1}, test.reason)
+		s.Term(b, Delivery{StreamSeq: silent, ConsumerSeq: 2, Deliveries: 1}, "")
+
+		loaded, err := RestoreState(s.AppendState(nil), &log, Options{})
+		if err != nil || loaded.Digest() != s.Digest() {
+			t.Fatalf("the loaded consumer differs: %v", err)
+		}
+		failure, _ := loaded.Failures().Next(seq)
+		hdr := failure.DeadLetterHeader([]byte("NATS/1.0\r\nNats-Msg-Id: order-1\r\n\r\n"), test.version)
+		if string(header.Get(hdr, header.DeadLetterTermReason)) != test.wanted || string(header.Get(hdr, header.DeadLetterMsgID)) != test.id {
+			t.Errorf("version %d, reason %.20q: the header is %q", test.version, test.reason, hdr)
+		}
+		if other, ok := loaded.Failures().Next(silent); !ok || other.TermReason != "" {
+			t.Errorf("the Term without a reason has become %+v", other)
+		}
+
+		loaded.GiveUp(b, failure, true)
+		if len(loaded.pending.reasons.bySeq) > 0 || loaded.pending.reasons.hash != 0 {
+			t.Error("the reason outlives its dead letter")
 		}
 	}
 }

@@ -17,6 +17,9 @@ func (s *State) Digest() uint64 {
 	if credit := s.Credit(); credit > 0 {
 		h = mix(h ^ credit)
 	}
+	if reasons := s.pending.reasons.hash; reasons != 0 {
+		h = mix(h ^ reasons)
+	}
 	if s.paused {
 		h = mix(h)
 	}

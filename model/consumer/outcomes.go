@@ -26,7 +26,7 @@ func (t *Tally) Add(messages uint64, now int64) {
 type Outcomes struct {
 	// Missed were evicted before their delivery.
 	Missed Tally
-	// GivenUp reached max_deliver, and have no dead letter.
+	// GivenUp reached max_deliver and have no dead letter, or were terminated and the stream has refused their dead letter.
 	GivenUp Tally
 	// Unacked were evicted after their delivery. Their workers may still finish them, so each late ack takes one off. SilentSince is the time
 	// from which no worker has answered for any of them.

@@ -95,6 +95,8 @@ type pendingSet struct {
 	redeliveries heap
 	// failed has the sequences of the entries that wait for their dead letters.
 	failed seqset.Set
+	// reasons has what the workers said about the terminated ones among them.
+	reasons termReasons
 	// chains is nil unless the consumer orders per subject.
 	chains *subjectChains
 }
@@ -288,6 +290,9 @@ func (p *pendingSet) remove(e *entry) (wasFirst bool) {
 	wasFirst = e == &p.entries[p.head]
 	p.count(e, -1)
 	p.hash ^= e.digest()
+	if e.phase == terminated {
+		p.reasons.remove(e.seq)
+	}
 	e.phase = gone
 	p.live--
 	if p.chains != nil {
@@ -319,6 +324,7 @@ func (p *pendingSet) reset() {
 func (p *pendingSet) clear() {
 	p.live, p.queued, p.redelivered, p.reserved, p.hash = 0, 0, 0, 0, 0
 	p.failed.Clear()
+	p.reasons = termReasons{}
 	if p.chains != nil {
 		clear(p.chains.links)
 		clear(p.chains.newest)

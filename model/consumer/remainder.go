@@ -99,6 +99,9 @@ func (r *remainder) keep(e entry) {
 		r.update.anticipate(&e, r.pending.blocked(e.seq))
 	}
 	r.pending.restore(e)
+	if e.phase == terminated {
+		r.pending.reasons.add(e.seq, r.source.reasons.of(e.seq))
+	}
 }
 
 // take returns what the removal that is being applied leaves of p, or nil if that is not known.

@@ -56,6 +56,7 @@ var otherFields = [...][]string{
 		header.TimeStamp, header.LastSequence, header.NumPending, header.UpToSequence, header.MsgSize, header.LastConsumer,
 		header.LastStream, header.PendingMessages, header.PendingBytes, header.PinID, header.ResponseType, header.DeadLetterSubject,
 		header.DeadLetterSequence, header.DeadLetterConsumer, header.DeadLetterDeliveries, header.DeadLetterReason,
+		header.DeadLetterMsgID, header.DeadLetterTermReason, header.OriginalMsgID,
 	},
 }
 

@@ -2,11 +2,13 @@ package stream
 
 import (
 	"math"
+	"slices"
 
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/index"
 )
 
 // FailedMessage is a message that waits for its dead letter. The leader reads it and proposes a DeadLetter command.
@@ -18,6 +20,16 @@ type FailedMessage struct {
 
 // HasDeadLetters reports whether any consumer has a dead-letter subject.
 func (m *Machine) HasDeadLetters() bool { return m.consumers.HasDeadLetters() }
+
+// DeadLetters counts the messages on each dead-letter subject of the consumers, in the order of the subjects. A count may be 0.
+func (m *Machine) DeadLetters() (counts []jsapi.SubjectCount) {
+	subjects := m.consumers.DeadLetterSubjects()
+	slices.Sort(subjects)
+	for _, subject := range slices.Compact(subjects) {
+		counts = append(counts, jsapi.SubjectCount{Subject: subject, Msgs: m.CountFrom(subject, 1)})
+	}
+	return counts
+}
 
 // FailedMessages returns up to limit messages that wait for their dead letters, or whose last delivery has timed out by now. They are
 // ordered by consumer.
@@ -50,14 +62,27 @@ func (w *writer) deadLetter(c *command.Command) {
 		return
 	}
 	p := admit.Message{Subject: []byte(state.Config().DeadLetterSubject()), Payload: c.Payload, Now: w.entry.Time}
-	p.SetHeader(failure.DeadLetterHeader(c.Header))
+	p.SetHeader(failure.DeadLetterHeader(c.Header, w.entry.Rules))
 	p.Rules = w.entry.Rules // only now, because existing logs have had this header parsed without them
 	// If the stream would reject or drop the copy, it has to keep the original instead.
-	stored := w.interest.Wanted(p.Subject, w.index.Last()+1) && w.checker.Sourced(&p) == nil
+	stored := w.interest.Wanted(p.Subject, w.index.Last()+1) && w.checker.Sourced(&p) == nil && !w.displacesDeadLetter(p.Subject)
 	w.consumers.GiveUp(c.Consumer, failure, stored) // first, so that the copy can take the room of the original
 	if !stored {
 		w.entry.Result()
 		return
 	}
 	w.store(&p)
+}
+
+// displacesDeadLetter reports whether max_msgs_per_subject would make a new dead letter remove the only copy of another failed message.
+//
+// Dead letters share one subject, so a limit that is meant for each customer or device applies to all failures together. A queue holds only
+// dead letters that nobody has handled yet. With the retention "limits", handled ones stay too, and refusing would stop new ones for good.
+func (w *writer) displacesDeadLetter(subject []byte) bool {
+	limit := w.config.MaxMsgsPerSubject
+	if limit <= 0 || w.config.Retention == jsapi.LimitsRetention || !w.entry.Rules.Has(rules.DeadLettersKeepEachOther) {
+		return false
+	}
+	id := w.index.Subjects.Find(subject)
+	return id != index.NoSubject && w.index.Subjects.Seqs(id).Len() >= uint64(limit)
 }

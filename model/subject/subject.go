@@ -136,6 +136,16 @@ func Matches[L, P Text](literal L, pattern P) bool {
 	return l > len(literal) && p > len(pattern)
 }
 
+// Selected reports whether the filters of a consumer or source select a literal subject. Without filters, every subject is selected.
+func Selected(literal string, filters []string) bool {
+	for _, filter := range filters {
+		if Matches(literal, filter) {
+			return true
+		}
+	}
+	return len(filters) == 0
+}
+
 // Overlaps reports whether some literal matches both patterns.
 func Overlaps[A, B Text](a A, b B) bool {
 	i, j := 0, 0

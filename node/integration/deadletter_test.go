@@ -125,3 +125,68 @@ func TestTermIsNotOvertakenWhileItsMessageIsRead(t *testing.T) {
 		}
 	}
 }
+
+// failJobs creates the stream S with further options, and terminates one job on each of three subjects. With read set, a second consumer
+// selects the dead letters, but never fetches them.
+func failJobs(c *cluster, options string, read bool) {
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{`+options+`"name":"S","subjects":["job.*","dead"]}`, `"created"`)
+	c.expect(0, "$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+		`"filter_subject":"job.*","metadata":{"weir.dead_letter_subject":"dead"}}}`, `"created"`)
+	if read {
+		c.expect(0, "$JS.API.CONSUMER.CREATE.S.R", `{"stream_name":"S","config":{"durable_name":"R","ack_policy":"explicit",`+
+			`"filter_subject":"dead"}}`, `"created"`)
+	}
+
+	for seq := 1; seq <= 3; seq++ {
+		c.expect(0, fmt.Sprint("job.", seq), "x", `"seq"`)
+	}
+	for seq := 1; seq <= 3; seq++ {
+		c.expect(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", "1", "$JS.ACK.")
+		c.request(0, fmt.Sprintf("$JS.ACK.S.C.1.%d.%[1]d.1.0", seq), "+TERM")
+	}
+}
+
+func TestDeadLettersDoNotPushEachOtherOutOfAQueue(t *testing.T) {
+	const refused = "unacknowledged $G > S > C"
+	for _, test := range []struct {
+		retention, left string
+		problems        []string
+	}{
+		{retention: "workqueue", left: `{"dead":2,"job.3":1}`, problems: []string{refused}},
+		{retention: "interest", left: `{"dead":2,"job.3":1}`, problems: []string{refused}},
+		{retention: "limits", left: `{"dead":2,"job.1":1,"job.2":1,"job.3":1}`},
+	} {
+		t.Run(test.retention, func(t *testing.T) {
+			c := newCluster(t, 1)
+			failJobs(c, `"max_msgs_per_subject":2,"retention":"`+test.retention+`",`, true)
+			c.expect(0, "$JS.API.STREAM.INFO.S", `{"subjects_filter":">"}`, `"subjects":`+test.left)
+			c.expectProblems(test.problems...)
+
+			// The manual gives this way to deliver the kept originals again.
+			c.expect(0, "$JS.API.CONSUMER.RESET.S.C", `{"seq":1}`, `"reset_seq"`)
+			c.expect(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", "3", "job.3")
+		})
+	}
+}
+
+func TestDeadLettersAreAProblemUntilSomethingSelectsThem(t *testing.T) {
+	const unread = "dead_letters $G > S"
+	for _, test := range []struct {
+		name, request, body string
+		problems            []string
+	}{
+		{name: "consumer", request: "CONSUMER.CREATE.S.R", body: `{"stream_name":"S","config":{"durable_name":"R"}}`},
+		{name: "source", request: "STREAM.CREATE.F", body: `{"name":"F","sources":[{"name":"S","filter_subject":"dead"}]}`},
+		{name: "purge", request: "STREAM.PURGE.S", body: `{"filter":"dead"}`},
+		{name: "source of jobs", request: "STREAM.CREATE.F", body: `{"name":"F","sources":[{"name":"S","filter_subject":"job.*"}]}`, problems: []string{unread}},
+		{name: "mirror", request: "STREAM.CREATE.F", body: `{"name":"F","mirror":{"name":"S"}}`, problems: []string{unread}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newCluster(t, 1)
+			failJobs(c, "", false)
+			c.expectProblems(unread)
+			c.expect(0, "$JS.API."+test.request, test.body, `_response"`)
+			c.expectProblems(test.problems...)
+		})
+	}
+}

@@ -50,6 +50,7 @@ const (
 	ProblemLoginUndecided      ProblemKind = "login_undecided"
 	ProblemHandshakeFailed     ProblemKind = "handshake_failed"
 	ProblemUnacknowledged      ProblemKind = "unacknowledged"
+	ProblemDeadLetters         ProblemKind = "dead_letters"
 	ProblemImportUnfinished    ProblemKind = "import_unfinished"
 	ProblemConsumersGone       ProblemKind = "consumers_gone"
 	ProblemSlowConsumer        ProblemKind = "slow_consumer"
@@ -72,7 +73,7 @@ var (
 		ProblemMemoryShort, ProblemZoneShared, ProblemMoveAbandoned,
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
-		ProblemConsumersGone, ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
+		ProblemConsumersGone, ProblemUnacknowledged, ProblemDeadLetters, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
 	}
 )
 

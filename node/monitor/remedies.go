@@ -45,6 +45,9 @@ func (k ProblemKind) Remedy() string {
 		return "Start the application that reads from the consumer, or pause the consumer if it is not needed now."
 	case ProblemConsumerFilter:
 		return "Compare the filter with the subjects of the stream, and correct it."
+	case ProblemDeadLetters:
+		return "Find out why these messages have failed, correct the workers, and run weir dead-letters retry. Or purge the subject if " +
+			"the messages are no longer needed. See weir help consumers."
 	case ProblemConsumersGone:
 		return "Create the consumers again, or delete the stream if nobody needs it. A stream with file storage keeps its consumers."
 	case ProblemHandshakeFailed:

@@ -481,6 +481,8 @@ type Graph = plan.Graph
 //		// Ordered turns on order per subject. Policy is the priority policy, "" for none.
 //		Ordered bool   `json:"ordered,omitempty"`
 //		Policy  string `json:"policy,omitempty"`
+//		// PerSubject is max_msgs_per_subject, 0 for none. With it, each job has a subject of its own, so that only dead letters reach it.
+//		PerSubject int `json:"per_subject,omitempty"`
 //	}
 type Jobs = plan.Jobs
 

@@ -55,6 +55,8 @@ type Pending struct {
 	Since int64
 	// Failed is why a queued message is not delivered again but waits for its dead letter; "" for other messages.
 	Failed string
+	// TermReason is what the client said when it terminated the message.
+	TermReason string
 	// Reserved says that a settlement of credit began the ack wait, and that nothing has happened to the message since.
 	Reserved bool
 }

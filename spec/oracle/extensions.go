@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // The reasons for which a pending message waits for its dead letter.
@@ -39,7 +41,7 @@ func (c *Consumer) inFlight() (n int) {
 }
 
 // Term ends the delivery of a message like Ack, unless the message is to get a dead letter first.
-func (c *Consumer) Term(seq uint64) (answered bool) {
+func (c *Consumer) Term(seq uint64, reason string) (answered bool) {
 	p := c.find(seq)
 	if p == nil && c.deadLetterSubject() != "" && slices.Contains(c.exhausted, seq) {
 		return true // it has no dead letter, so the stream keeps it
@@ -49,8 +51,21 @@ func (c *Consumer) Term(seq uint64) (answered bool) {
 	}
 	if p.Failed == "" {
 		p.Queued, p.Failed = true, failedTerminated
+		if c.stream.Version.Has(rules.DeadLettersExplain) {
+			p.TermReason = firstKiB(reason)
+		}
 	}
 	return true
+}
+
+// firstKiB returns the first 1,024 bytes of a text, without the start of a character that goes on behind them.
+func firstKiB(text string) string {
+	for _, end := range []int{1024, 1023, 1022} {
+		if end >= len(text) || utf8.RuneStart(text[end]) {
+			return text[:min(end, len(text))]
+		}
+	}
+	return text[:1021]
 }
 
 // giveUp ends a message that is not delivered again. Without a dead letter the stream keeps it.
@@ -82,6 +97,11 @@ func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
 	} {
 		header += fmt.Sprintf("Weir-Dead-Letter-%v: %v\r\n", field[0], field[1])
 	}
+	for _, field := range [][2]string{{"Msg-Id", parseFields(original.Header)["Nats-Msg-Id"]}, {"Term-Reason", p.TermReason}} {
+		if field[1] != "" && s.Version.Has(rules.DeadLettersExplain) {
+			header += fmt.Sprintf("Weir-Dead-Letter-%v: %v\r\n", field[0], strings.NewReplacer("\r", " ", "\n", " ").Replace(field[1]))
+		}
+	}
 	for _, line := range strings.Split(original.Header, "\r\n")[1:] {
 		if line != "" && !strings.HasPrefix(line, "Nats-") && !strings.HasPrefix(line, "Weir-Dead-Letter-") {
 			header += line + "\r\n"
@@ -89,10 +109,22 @@ func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
 	}
 	m := Message{Seq: s.Last + 1, Time: now, Subject: c.deadLetterSubject(), Header: header + "\r\n", Payload: original.Payload}
 	fields := parseFields(m.Header)
-	stored = s.checkCopy(m, fields) == nil && (s.Config.Retention != jsapi.InterestRetention || s.wanted(m))
+	stored = s.checkCopy(m, fields) == nil && (s.Config.Retention != jsapi.InterestRetention || s.wanted(m)) && !s.pushesOutDeadLetter(m)
 	c.giveUp(*p, stored)
 	if stored {
 		s.keep(m, fields)
 	}
 	return stored
+}
+
+// pushesOutDeadLetter reports whether a queue has as many messages on the subject of a dead letter as max_msgs_per_subject allows.
+func (s *Stream) pushesOutDeadLetter(letter Message) bool {
+	others := int64(0)
+	for _, m := range s.Messages {
+		if m.Subject == letter.Subject {
+			others++
+		}
+	}
+	full := s.Config.MaxMsgsPerSubject > 0 && others >= s.Config.MaxMsgsPerSubject
+	return full && s.Config.Retention != jsapi.LimitsRetention && s.Version.Has(rules.DeadLettersKeepEachOther)
 }

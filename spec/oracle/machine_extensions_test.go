@@ -3,6 +3,7 @@ package oracle_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -26,6 +27,9 @@ func startExtensions(t *rapid.T) *machineRun {
 	r.putConsumer()
 	return r
 }
+
+// termReasons are what workers say with a Term. The last is cut inside a character.
+var termReasons = []string{"", "why", "two\r\nNats-Rollup: all", strings.Repeat("€", 400)}
 
 // drawExtensions adds options to the metadata of a consumer.
 func (r *machineRun) drawExtensions(c *jsapi.ConsumerConfig) {

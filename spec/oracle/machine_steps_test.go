@@ -557,8 +557,8 @@ func (r *machineRun) answer(d delivered, kind string, delay time.Duration) {
 	want := ""
 	switch kind {
 	case "term":
-		cmd.Kind, cmd.Reason = command.Term, []byte("why")
-		want = fmt.Sprintf("answered %v", c.Term(d.seq))
+		cmd.Kind, cmd.Reason = command.Term, []byte(termReasons[d.cseq%uint64(len(termReasons))])
+		want = fmt.Sprintf("answered %v", c.Term(d.seq, string(cmd.Reason)))
 	case "ack":
 		cmd.Kind = command.Ack
 		want = fmt.Sprintf("answered %v", c.Ack(d.seq))

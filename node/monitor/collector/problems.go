@@ -103,6 +103,7 @@ func (d *diagnosis) checkStream(g *Group) {
 		d.checkInterest(g)
 		d.checkSessions(g)
 		d.checkQueue(g)
+		d.checkDeadLetters(g)
 		d.checkConsumers(g) // last, because the engine may run meanwhile
 	}
 }

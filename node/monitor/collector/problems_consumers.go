@@ -103,6 +103,9 @@ func (d *diagnosis) givenUp(c *consumer.State) *monitor.Problem {
 	if !d.recent(failed) {
 		return nil
 	}
+	if c.Failures().Enabled() {
+		return d.refusedDeadLetters(failed)
+	}
 
 	return &monitor.Problem{
 		Kind: monitor.ProblemUnacknowledged, Item: "max_deliver", Since: d.ago(d.age(failed.Last)),

@@ -199,6 +199,7 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 		s.RaftGroup = groupName(g.id(), g.Entry)
 	}
 	v.env.FillStreamInfo(id, &s.Info)
+	s.DeadLetters = g.Stream.DeadLetters()
 	if v.want.Consumers {
 		s.Consumers = v.consumers(g, s.Info.Cluster)
 	}

@@ -243,6 +243,8 @@ type Jobs struct {
 	// Ordered turns on order per subject. Policy is the priority policy, "" for none.
 	Ordered bool   `json:"ordered,omitempty"`
 	Policy  string `json:"policy,omitempty"`
+	// PerSubject is max_msgs_per_subject, 0 for none. With it, each job has a subject of its own, so that only dead letters reach it.
+	PerSubject int `json:"per_subject,omitempty"`
 }
 
 // Backup is a stream with a half-acknowledged consumer that is backed up and restored under another name.

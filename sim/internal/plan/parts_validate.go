@@ -137,7 +137,7 @@ func validateMove(p *Plan) error {
 }
 
 func (j *Jobs) validate() error {
-	if j != nil && (min(j.Count, j.Keys, j.Workers) < 1 || max(j.Count, j.Keys, j.Workers) > jobsMax || !inRun(j.EveryMillis)) {
+	if j != nil && (min(j.Count, j.Keys, j.Workers) < 1 || max(j.Count, j.Keys, j.Workers) > jobsMax || j.PerSubject < 0 || !inRun(j.EveryMillis)) {
 		return fmt.Errorf("%w: jobs %+v", ErrInvalid, *j)
 	}
 	return nil

@@ -132,7 +132,7 @@ func (s *Shadow) consumer(c *command.Command) (lost string) {
 	case command.DeadLetter:
 		of.DeadLetter(s.clock, c.StreamSeq)
 	case command.Term:
-		of.Term(c.StreamSeq)
+		of.Term(c.StreamSeq, string(c.Reason))
 	case command.Ack:
 		of.AckDelivery(c.StreamSeq, c.ConsumerSeq)
 	case command.AckCopied:

@@ -351,6 +351,14 @@ func servesCopy(c *jsapi.ConsumerConfig) bool { return c.Direct || c.Sourcing }
 // HasDeadLetters reports whether any consumer has a dead-letter subject.
 func (s *Set) HasDeadLetters() bool { return len(s.deadLettering) > 0 }
 
+// DeadLetterSubjects returns the dead-letter subject of each consumer that has one, in a new slice.
+func (s *Set) DeadLetterSubjects() (subjects []string) {
+	for _, m := range s.deadLettering {
+		subjects = append(subjects, m.state.Config().DeadLetterSubject())
+	}
+	return subjects
+}
+
 // Failures visits up to limit messages that need dead letters at the time now.
 func (s *Set) Failures(now int64, limit int, visit func(consumerID, seq uint64)) {
 	for _, m := range s.deadLettering {

@@ -38,6 +38,7 @@ func badDay() *cluster {
 		c.Stream, c.Name, c.NumAckPending = marked("ORDERS"), marked("worker"), 10
 		c.Config.Metadata = map[string]string{jsapi.MetadataDeadLetter: marked("dead"), "password": "SECRET"}
 	})}
+	orders.DeadLetters = []jsapi.SubjectCount{{Subject: marked("dead"), Msgs: 37}}
 	addSource(c.add("FAILED", "n1"), jsapi.StreamSourceInfo{Name: marked("ORDERS"), FilterSubject: marked("dead"), Lag: 42})
 	addSource(orders, jsapi.StreamSourceInfo{Name: "FAILED"}) // a cycle
 	addSource(orders, jsapi.StreamSourceInfo{
@@ -127,7 +128,7 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 		}},
 		{"account", clickLink, marked("SHOP"), []string{"3 MiB of 3 MiB · 100%", "2 clients"}},
 		{"server", clickLink, marked("n2") + " leads", []string{"max_connections", "nats server info " + monitor.ShellWord(marked("n2"))}},
-		{"flow", clickLink, "Flow", []string{marked("worker"), marked("dead"), marked("error"), "external stream", "lag 42", "72/s"}},
+		{"flow", clickLink, "Flow", []string{marked("worker"), marked("dead"), "37 in ", marked("error"), "external stream", "lag 42", "72/s"}},
 		{"consumers", clickLink, "Consumers", []string{marked("worker"), "at max_ack_pending", "0/s"}},
 		{"accounts", clickLink, "Accounts", []string{marked("SHOP"), "100%"}},
 		{"connections", clickLink, "Connections", []string{marked("app"), marked("go")}},

@@ -47,6 +47,13 @@ func streamCommands(name string) []Command {
 	}
 }
 
+func deadLetterCommands(stream string) []Command {
+	return []Command{
+		command("List the dead letters", "weir dead-letters list", stream),
+		command("Retry all dead letters", "weir dead-letters retry --all", stream),
+	}
+}
+
 func consumerCommands(stream, name string) []Command {
 	return []Command{
 		command("Show configuration and state", "nats consumer info", stream, name),

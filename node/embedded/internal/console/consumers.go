@@ -1,6 +1,9 @@
 package console
 
 import (
+	"slices"
+	"strings"
+
 	"weir/model/jsapi"
 	"weir/node/monitor"
 )
@@ -22,6 +25,8 @@ type Consumer struct {
 	Trouble    bool     `json:"trouble,omitempty"`
 	Filters    []string `json:"filters,omitempty"`
 	DeadLetter string   `json:"dead_letter,omitempty"`
+	// DeadLetters counts the messages on the subject DeadLetter, which other consumers may share.
+	DeadLetters uint64 `json:"dead_letters,omitempty"`
 	// Unknown is set if the row has only names, because the stream has no leader.
 	Unknown bool `json:"unknown,omitempty"`
 
@@ -52,7 +57,7 @@ func (r *Consumer) rank(s *selection) rank {
 	return place
 }
 
-func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, h *history) {
+func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, deadLetters []jsapi.SubjectCount, h *history) {
 	of := object{stream.AccountID, stream.Name, asJSON(info.Name)}
 	trouble := v.troubles[of]
 	r := Consumer{
@@ -60,6 +65,10 @@ func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, h *his
 		Backlog: info.NumPending, AckPending: info.NumAckPending, Redelivered: info.NumRedelivered, Rate: h.rate(of),
 		Reason: reasonOf(info, stream.info, trouble), Trouble: trouble != "",
 		Filters: clipAll(info.Config.Filters()), DeadLetter: clip(info.Config.DeadLetterSubject()), info: info, stream: stream.info,
+	}
+	bySubject := func(c jsapi.SubjectCount, subject string) int { return strings.Compare(c.Subject, subject) }
+	if i, found := slices.BinarySearchFunc(deadLetters, info.Config.DeadLetterSubject(), bySubject); found {
+		r.DeadLetters = deadLetters[i].Msgs
 	}
 
 	switch {

@@ -23,6 +23,8 @@ type Stream struct {
 	// Leader is empty if no server reports that it leads the stream. Followers are the other replicas.
 	Leader    string     `json:"leader,omitempty"`
 	Followers []Follower `json:"followers,omitempty"`
+	// DeadLetters counts the messages on the dead-letter subjects of its consumers.
+	DeadLetters uint64 `json:"dead_letters,omitempty"`
 	// CopyLag is the number of messages that its mirror or sources have yet to copy.
 	CopyLag  uint64   `json:"copy_lag,omitempty"`
 	Trouble  bool     `json:"trouble,omitempty"`
@@ -64,6 +66,8 @@ func (r *Stream) rank(s *selection) rank {
 		place.Size = r.Rate
 	case "consumers":
 		place.Size = float64(r.Consumers)
+	case "dead_letters":
+		place.Size = float64(r.DeadLetters)
 	case "copy_lag":
 		place.Size = float64(r.CopyLag)
 	default:
@@ -111,6 +115,7 @@ func (v *inventory) addReplica(account string, s *monitor.Stream, h *history) {
 	of := object{account: account, stream: r.Name}
 	r.info, r.Leader, r.ledElsewhere = info, v.server.Name, ""
 	r.Rate, r.Trouble = h.rate(of), v.troubles[of] != ""
+	r.DeadLetters = s.NumDeadLetters()
 	for _, origin := range originStates(info) {
 		r.CopyLag += origin.Lag
 	}
@@ -125,7 +130,7 @@ func (v *inventory) addReplica(account string, s *monitor.Stream, h *history) {
 
 	r.firstConsumer, r.Consumers = len(v.consumers), len(s.Consumers)
 	for i := range s.Consumers {
-		v.addConsumer(r, &s.Consumers[i], h)
+		v.addConsumer(r, &s.Consumers[i], s.DeadLetters, h)
 	}
 }
 
@@ -135,6 +140,10 @@ func (r *Stream) detail() *Detail {
 	d := &Detail{Config: document(&config), Commands: streamCommands(config.Name)}
 	if r.info == nil {
 		return d
+	}
+
+	if r.DeadLetters > 0 {
+		d.Commands = append(deadLetterCommands(config.Name), d.Commands...)
 	}
 
 	state := &r.info.State

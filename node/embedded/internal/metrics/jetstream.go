@@ -77,6 +77,9 @@ var (
 	replicasMissing = newOwnFamily("weir_stream_replicas_missing",
 		"The number of a stream's configured replicas that are not up to date, as seen by the stream's leader.",
 		"server_id", "account", "stream_name")
+	deadLetters = newOwnFamily("weir_stream_dead_letters",
+		"The number of messages on the dead-letter subjects of a stream's consumers, as seen by the stream's leader.",
+		"server_id", "account", "stream_name")
 )
 
 // limit shows "no limit" as the documents of the monitoring port do.
@@ -146,6 +149,9 @@ func (j jetStream) stream(account string, s *monitor.Stream, labels []string) {
 	if s.Led && info.Cluster != nil {
 		j.lag(account, info.Config.Name, info.Cluster.Replicas)
 		replicasMissing.emit(j.out, number(missingReplicas(info)), j.server.ID, account, info.Config.Name)
+	}
+	if s.Led && len(s.DeadLetters) > 0 {
+		deadLetters.emit(j.out, number(s.NumDeadLetters()), j.server.ID, account, info.Config.Name)
 	}
 	origin := func(o *jsapi.StreamSourceInfo, lag, active family) {
 		labels := append(slices.Clip(labels), o.Name, "", "")

@@ -32,7 +32,7 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 		Queues:  []monitor.Queue{{Name: "Writes", Pending: 3}},
 		Cluster: &monitor.Cluster{Name: "C", Meta: &monitor.MetaGroup{Leader: "a", Leading: true, Replicas: group.Replicas, Size: 3, Quorum: 2}},
 		JetStream: &monitor.JetStream{Limits: monitor.JetStreamLimits{DefaultMaxConsumers: 9}, Accounts: []monitor.Account{{Name: "A", ReservedMemory: -1, Streams: []monitor.Stream{{
-			Led: true, Info: jsapi.StreamInfo{
+			Led: true, DeadLetters: []jsapi.SubjectCount{{Subject: "a", Msgs: 2}, {Subject: "b", Msgs: 3}}, Info: jsapi.StreamInfo{
 				Config: config, Cluster: group, State: jsapi.StreamState{Msgs: 5}, Mirror: &jsapi.StreamSourceInfo{Name: "M", Lag: 2},
 				Sources: []*jsapi.StreamSourceInfo{{Name: "M"}, {Name: "M"}, {Name: "N", External: &jsapi.ExternalStream{APIPrefix: "$JS.d.API"}}},
 			},
@@ -103,6 +103,7 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 	_, body := scrapeOf(t, member{}, "")
 	for _, line := range []string{
 		`weir_replica_lag_entries{account="A",replica="b",server_id="NID",stream_name="S?"} 7`,
+		`weir_stream_dead_letters{account="A",server_id="NID",stream_name="S?"} 5`,
 		`weir_stream_replicas_missing{account="A",server_id="NID",stream_name="S?"} 2`,
 		`weir_replica_lag_entries{account="",replica="b",server_id="NID",stream_name=""} 7`,
 		`weir_busy_seconds_total{part="engine",server_id="NID"} 1.5`,

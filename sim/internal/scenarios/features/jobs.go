@@ -3,6 +3,7 @@ package features
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -29,14 +30,22 @@ func drawJobs(d *scenario.Draw) {
 		EveryMillis: int64(r.Below(int(p.HealMillis)/count + 1)), Ordered: r.Chance(700),
 		Policy: keyed.Pick(r, "", "overflow", "prioritized", "pinned_client"),
 	}
+	if r.Chance(500) {
+		p.Jobs.PerSubject = r.Between(1, 2)
+	}
 }
 
-// Jobs drives a work queue with unreliable workers. It checks that every job is acknowledged or has exactly one dead letter, that jobs
-// of one subject are delivered one after the other, and that a pin belongs to one worker.
+// Jobs drives a work queue with unreliable workers. It checks that no job vanishes: each is acknowledged, has exactly one dead letter with
+// its ID and its worker's reason, or stays in a queue that has no room for another dead letter. It also checks that jobs of one subject are
+// delivered one after the other, and that a pin belongs to one worker.
 type Jobs struct {
 	script
 	spec   *plan.Jobs
 	poison Poison
+	// mixesVersions is set if some of the run may go by the rules of the previous release.
+	mixesVersions bool
+	// perSubject is max_msgs_per_subject, or 0.
+	perSubject int
 	// published has the sequences of the jobs whose publishing was acknowledged.
 	published []uint64
 	drained   bool
@@ -62,6 +71,11 @@ func StartJobs(client scenario.Client, p *plan.Plan) *Jobs {
 	j := &Jobs{script: script{client: client}, spec: spec, poison: NewPoison(p, spec.Name)}
 	j.acked, j.pins, j.owners = map[uint64]bool{}, make([]string, spec.Workers), map[string]int{}
 	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
+	j.mixesVersions = scenario.MixedVersions(p)
+	if spec.PerSubject > 0 && !j.mixesVersions { // the previous release lets dead letters push each other out
+		j.perSubject = spec.PerSubject
+		stream["max_msgs_per_subject"] = spec.PerSubject
+	}
 	consumer := object{
 		"durable_name": "w", "ack_policy": "explicit", "filter_subject": spec.Name + ".job.*",
 		"max_deliver": jobDeliveriesMax, "backoff": []int64{300 * millisecond, 600 * millisecond},
@@ -90,8 +104,12 @@ func (j *Jobs) publish(n int) {
 		j.whenSteady(j.awaitDrained)
 		return
 	}
-	subject := fmt.Sprint(j.spec.Name, ".job.", j.client.Key().Below(uint64(j.spec.Keys), "job", uint64(n)))
-	j.client.Once(scenario.Request{Subject: subject, Body: []byte(subject)}, func(a *scenario.Answer) {
+	key := j.client.Key().Below(uint64(j.spec.Keys), "job", uint64(n))
+	if j.perSubject > 0 {
+		key = uint64(n)
+	}
+	subject, hdr := fmt.Sprint(j.spec.Name, ".job.", key), fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: job-%d\r\n\r\n", n)
+	j.client.Once(scenario.Request{Subject: subject, Header: hdr, Body: []byte(subject)}, func(a *scenario.Answer) {
 		if result, ok := succeeded(a); ok {
 			j.published = append(j.published, result.Seq)
 		}
@@ -144,10 +162,23 @@ func (j *Jobs) delivered(worker int, m *scenario.Answer) {
 		j.acked[meta.StreamSeq] = true
 		j.client.Respond(m, "+ACK")
 	case draw < 4:
-		j.client.Respond(m, "+TERM")
+		j.client.Respond(m, "+TERM "+termReason(meta.StreamSeq))
 	case draw < 8:
 		j.client.Respond(m, "-NAK")
 	}
+}
+
+func termReason(seq uint64) string { return fmt.Sprint("job ", seq, " is bad") }
+
+// checkExplanation checks the fields that a dead letter has beyond those of the previous release, which may have stored it.
+func (j *Jobs) checkExplanation(seq uint64, hdr []byte) {
+	id, reason := response.Field(hdr, "Weir-Dead-Letter-Msg-Id"), response.Field(hdr, "Weir-Dead-Letter-Term-Reason")
+	wanted := ""
+	if response.Field(hdr, "Weir-Dead-Letter-Reason") == "terminated" {
+		wanted = termReason(seq)
+	}
+	explained := strings.HasPrefix(id, "job-") && reason == wanted
+	j.expect(explained || j.mixesVersions && reason == "", "dead-letter", "%s: the dead letter of job %d has the header %q", j.spec.Name, seq, hdr)
 }
 
 // awaitDrained judges the run once the consumer has nothing left.
@@ -169,6 +200,7 @@ func (j *Jobs) awaitDrained() {
 			letters[seq]++
 			j.expect(err == nil && letters[seq] == 1 && string(m.Data) == response.Field(m.Header, "Weir-Dead-Letter-Subject"),
 				"dead-letter", "%s: dead letter %d of job %d has header %q and payload %q", j.spec.Name, letters[seq], seq, m.Header, m.Data)
+			j.checkExplanation(seq, m.Header)
 		}, func() { j.judge(left, letters) })
 	})
 }
@@ -176,9 +208,12 @@ func (j *Jobs) awaitDrained() {
 // judge checks the jobs against the messages that are left in the stream and the number of dead letters of each job.
 func (j *Jobs) judge(left map[uint64]bool, letters map[uint64]int) {
 	j.finished = true
+	// Nothing removes dead letters, so a queue that has refused one is still full of them.
+	full := j.perSubject > 0 && len(letters) >= j.perSubject
 	for _, seq := range j.published {
-		j.expect(j.acked[seq] || letters[seq] > 0, "dead-letter", "%s: job %d has neither an ack nor a dead letter", j.spec.Name, seq)
-		j.expect(!left[seq], "dead-letter", "%s: job %d is still in the drained queue", j.spec.Name, seq)
+		kept := left[seq] && letters[seq] == 0 && full
+		j.expect(j.acked[seq] || letters[seq] > 0 || kept, "dead-letter", "%s: job %d has neither an ack nor a dead letter", j.spec.Name, seq)
+		j.expect(!left[seq] || kept, "dead-letter", "%s: job %d is still in the drained queue", j.spec.Name, seq)
 	}
 	if !j.spec.Ordered {
 		return

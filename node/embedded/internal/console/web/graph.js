@@ -98,7 +98,7 @@ export class Graph {
 
     if (c.dead_letter) {
       const to = idOf(streamId, 'dead', c.dead_letter);
-      this.boxes.set(to, {kind: 'dead letters', name: c.dead_letter, facts: `in ${c.stream}`, className: 'outline'});
+      this.boxes.set(to, {kind: 'dead letters', name: c.dead_letter, facts: `${brief(c.dead_letters ?? 0)} in ${c.stream}`, className: 'outline'});
       this.arrows.push({from: id, to, labels: ['gives up'], className: 'dead'});
     }
   }

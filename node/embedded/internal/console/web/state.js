@@ -35,7 +35,7 @@
 /**
  * @typedef {{
  *   account: string, account_id: string, name: string, messages: number, bytes: number, rate: number, consumers: number,
- *   leader?: string, followers?: Follower[], copy_lag?: number, trouble?: boolean, subjects?: string[], flow?: Flow
+ *   leader?: string, followers?: Follower[], copy_lag?: number, dead_letters?: number, trouble?: boolean, subjects?: string[], flow?: Flow
  * }} Stream
  */
 
@@ -48,7 +48,8 @@
 /**
  * @typedef {{
  *   account: string, account_id: string, stream: string, name: string, backlog: number, ack_pending: number, redelivered: number,
- *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string, unknown?: boolean
+ *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string,
+ *   dead_letters?: number, unknown?: boolean
  * }} Consumer
  */
 

@@ -72,6 +72,7 @@ export const STREAMS = [
   {title: 'Size', kind: 'number', order: 'bytes', cell: s => s.leader ? bytes(s.bytes) : unknown()},
   {title: 'Stored', kind: 'number', order: 'rate', cell: s => s.leader ? rate(s.rate) : unknown()},
   {title: 'Consumers', kind: 'number', order: 'consumers', cell: s => s.leader ? s.consumers > 0 && whole(s.consumers) : unknown()},
+  {title: 'Dead letters', kind: 'number', order: 'dead_letters', cell: s => s.dead_letters ? whole(s.dead_letters) : ''},
   {title: 'Behind origin', kind: 'number', order: 'copy_lag', cell: s => s.copy_lag ? whole(s.copy_lag) : ''},
 ];
 
