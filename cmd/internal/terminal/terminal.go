@@ -5,11 +5,13 @@
 package terminal
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -30,6 +32,27 @@ func Line(text string) string { return string(AppendLine(nil, text)) }
 // Writer returns a writer that escapes like Line, but keeps line feeds. Each write must hold whole characters, so a buffer belongs below it.
 // It is safe for concurrent use if w is.
 func Writer(w io.Writer) io.Writer { return writer{w} }
+
+// WriteJSON writes a value as one line of JSON. It also escapes the control characters that JSON allows in a string, in JSON's own way.
+func WriteJSON(w io.Writer, value any) error {
+	encoded, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+
+	line := make([]byte, 0, len(encoded)+1)
+	for _, r := range string(encoded) {
+		if isText(r) {
+			line = utf8.AppendRune(line, r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			line = fmt.Appendf(line, `\u%04x`, unit)
+		}
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
+}
 
 type writer struct{ to io.Writer }
 
