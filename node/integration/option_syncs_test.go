@@ -177,6 +177,7 @@ var irrelevantOptions = map[string][]string{
 	},
 	"header": {
 		"Nats-Required-Api-Level", "Nats-Trace-Only", // these only keep a message from being stored
+		"Weir-Original-Msg-Id", // only workers read it
 		// The others are set by servers.
 		"Nats-Counter-Sources", "Nats-Marker-Reason", "Nats-Stream-Source", "Nats-Stream-Identity", "Nats-Request-Info", "Nats-Server-Xkey",
 		"Nats-Schedule-Next", "Nats-Scheduler", "Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp", "Nats-Last-Sequence",

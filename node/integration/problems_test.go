@@ -183,10 +183,11 @@ func TestProblemsCountHowMessagesEnd(t *testing.T) {
 		backlog, burst         int
 		work                   func(c *cluster, last int)
 		want                   string
+		lasts                  bool
 	}{
 		{name: "given up", consumer: durable + `"max_deliver":1,`, work: answers("-NAK", 0), want: consumerUnacked},
 		{name: "dead letters", consumer: durable + `"max_deliver":1,"filter_subject":"s.job","metadata":{"weir.dead_letter_subject":"s.dead"},`,
-			work: func(c *cluster, _ int) { pull(c, 1) }, want: "dead_letters $G > S"},
+			work: func(c *cluster, _ int) { pull(c, 1) }, want: "dead_letters $G > S", lasts: true},
 		{name: "terminated", stream: queue, consumer: durable, work: answers("+TERM", 0)},
 		{name: "served queue", stream: queue + expiring, consumer: durable, work: answers("+ACK", 0)},
 		{name: "queue without a consumer", stream: queue + expiring, want: "consumer_loss $G > S"},
@@ -240,7 +241,11 @@ func TestProblemsCountHowMessagesEnd(t *testing.T) {
 				c.expectProblems(test.want)
 				c.runFor(time.Minute)
 			}
-			c.expectProblems()
+			if test.lasts {
+				c.expectProblems(test.want)
+			} else {
+				c.expectProblems()
+			}
 		})
 	}
 }

@@ -264,10 +264,12 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 	}
 }
 
-// tap is a connection that shows each write to a function first, which says how much of it to send. After a shorter write it is closed.
+// tap is a connection that shows each write to a function first, which says how much of it to send. A shorter write is the last.
+// The server then closes the connection, once it has read everything before that point.
 type tap struct {
 	net.Conn
 	allow func(data []byte) int
+	ended bool
 }
 
 func (t *tap) Dial(network, address string) (net.Conn, error) {
@@ -277,10 +279,13 @@ func (t *tap) Dial(network, address string) (net.Conn, error) {
 }
 
 func (t *tap) Write(data []byte) (int, error) {
+	if t.ended {
+		return len(data), nil
+	}
 	allowed := t.allow(data)
 	n, err := t.Conn.Write(data[:allowed])
-	if allowed < len(data) {
-		return n, errors.Join(io.ErrClosedPipe, t.Close())
+	if t.ended = allowed < len(data); t.ended {
+		return len(data), t.Conn.(*net.TCPConn).CloseWrite()
 	}
 	return n, err
 }
@@ -319,7 +324,9 @@ func TestKilledRetryLosesNothing(t *testing.T) {
 		var left atomic.Int64
 		left.Store(1 << 30)
 		nc := w.connect(nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), nats.SetCustomDialer(&tap{allow: func(data []byte) int {
-			return len(data) + int(max(min(left.Add(-int64(len(data))), 0), -int64(len(data))))
+			allowed := min(int64(len(data)), left.Load())
+			left.Add(-allowed)
+			return int(allowed)
 		}}))
 		c := w.client(nc)
 		letters, err := c.Find("JOBS", Selection{})
@@ -329,10 +336,9 @@ func TestKilledRetryLosesNothing(t *testing.T) {
 		finished = err == nil
 		nc.Close()
 
-		// Removals of the ended connection may still be under way. Each follows its retry, so the retries are read last.
-		before, after := w.contents(), w.contents()
+		after := w.contents()
 		for i, subject := range subjects {
-			dead, retried := before[fmt.Sprint("dead ", i)], after[fmt.Sprint(subject, " ", i)]
+			dead, retried := after[fmt.Sprint("dead ", i)], after[fmt.Sprint(subject, " ", i)]
 			if dead+retried == 0 {
 				t.Fatalf("after %d bytes, job %d is lost: %v", budget, i, after)
 			}

@@ -87,7 +87,7 @@ func (c *Client) bystanders(r route, l *Letter) (others []string, err error) {
 		if to := s.Republish; to != nil && subject.Matches(l.Subject, cmp.Or(to.Source, ">")) {
 			others = append(others, fmt.Sprintf("the subscribers of %s, to which %s republishes", to.Destination, s.Name))
 		}
-		if s.Retention == jsapi.WorkQueuePolicy {
+		if s.Retention == jsapi.WorkQueueRetention {
 			continue // it hands each message to one reader
 		}
 
