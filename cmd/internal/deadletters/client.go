@@ -87,7 +87,7 @@ func (c *Client) exchange(requests []*nats.Msg) ([]answer, error) {
 
 func (c *Client) unanswered(request *nats.Msg, err error) error {
 	if denied := c.conn.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
-		return fmt.Errorf("%w; weir help dead-letters lists the permissions that the user needs", denied)
+		return fmt.Errorf("%w; weir dead-letters --help lists the permissions that the user needs", denied)
 	}
 	return fmt.Errorf("no response to %s: %w; check that the account has JetStream and that the stream has a leader",
 		request.Subject, cmp.Or(c.conn.LastError(), err))
