@@ -103,6 +103,9 @@ func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group id
 	if m.rules.Has(rules.DeletionEndsShelved) && stream.WasRestored() {
 		m.deleteShelved(key{stream.Account, stream.Name})
 	}
+	if m.rules.Has(rules.LostDataQuarantined) && m.Stranded(stream) {
+		m.abandon(stream)
+	}
 	m.remove(stream)
 	out.Add(effect.GroupDeleted).Group = stream.Group
 	return stream.Group, nil

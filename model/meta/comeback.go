@@ -6,6 +6,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -13,10 +15,12 @@ import (
 // A server that starts without its volume is a new server, and replaces the one of its name. Nobody has said that the volume is lost, so
 // the replaced server may come back, and then replaces its successor in turn. All of this needs rules.VolumesReturn.
 
-// Shelved is an unreplicated stream that has left the catalog while its server was replaced, to make room for another of its name.
+// Shelved is an unreplicated stream that has left the catalog while its server was replaced. If that server comes back, the stream either
+// returns to the catalog or is quarantined.
 type Shelved struct {
 	Group ident.Group `json:"group"`
-	// Entry is its checkpoint section. It is empty once the server has come back and found the name or the subjects taken.
+	// Entry is its checkpoint section. It is empty if the stream cannot return: a client has deleted it, or the server has come back and
+	// found the name or the subjects taken.
 	Entry []byte `json:"entry,omitempty"`
 	// ForRestore says that the operator has asked for a backup to take the stream's place; see rules.DeletionEndsShelved.
 	ForRestore bool `json:"for_restore,omitempty"`
@@ -26,6 +30,12 @@ type Shelved struct {
 func Shelve(s *Stream, forRestore bool) command.Command {
 	p := &proposal{Shelve: s.Group, ForRestore: forRestore}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, p)}.Command()
+}
+
+// Renewable reports whether the stream may be begun anew, without an operator, once its only replica is lost. Applications expect to find a
+// memory stream empty after a failure. No application declares the stream of MQTT sessions, and MQTT tells a client that its session is gone.
+func (s *Stream) Renewable() bool {
+	return s.Config.Storage == jsapi.MemoryStorage || s.Name == mqtt.StreamName
 }
 
 // MayReturn reports whether a removed server can register again.
@@ -45,6 +55,17 @@ func (m *Machine) shelve(s *Stream, forRestore bool, out *effect.List) {
 
 	m.remove(s)
 	out.Add(effect.GroupDeleted).Group = s.Group
+}
+
+// abandon makes the former servers of a stranded stream quarantine its data if they come back. Whoever deletes such a stream wants its name
+// for a new one, and may only believe that the data is gone.
+func (m *Machine) abandon(s *Stream) {
+	for _, r := range s.Former {
+		if holder := *m.Server(r.Server); holder.MayReturn() {
+			holder.Shelved = append(slices.Clip(holder.Shelved), Shelved{Group: s.Group})
+			m.putServer(&holder)
+		}
+	}
 }
 
 // deleteShelved forgets the streams of a name that were shelved for a restore, so that their servers erase them when they come back.
@@ -89,10 +110,9 @@ func (m *Machine) unshelve(id ident.Server, out *effect.List) {
 func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
 	s := shelved.stream()
 
-	// A namesake gives way only if it has just lost its own server.
 	namesake, displaced := m.byName[key{s.Account, s.Name}], ident.Group(0)
 	switch {
-	case namesake != nil && m.Stranded(namesake):
+	case namesake != nil && m.givesWay(namesake):
 		displaced = namesake.Group
 	case namesake != nil || len(m.order) >= StreamsMax:
 		return false
@@ -110,6 +130,13 @@ func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
 	m.insert(s)
 	out.Add(effect.GroupCreated).Group = s.Group
 	return true
+}
+
+// givesWay reports whether a stream makes room for a shelved one of its name, because it has just lost its own server. A stream that may
+// have acknowledged messages for good stays, and is reported as lost, or nobody would learn that these messages are missing.
+func (m *Machine) givesWay(s *Stream) bool {
+	owesNothing := s.Renewable() || s.Config.Restoring()
+	return m.Stranded(s) && (owesNothing || !m.rules.Has(rules.LostDataQuarantined))
 }
 
 // Unreplaced returns a replicated stream that has yet to make up for the replica on the server's predecessor, and has none on the server

@@ -64,3 +64,47 @@ func TestReplacementMayUseTheRoomOfTheOldStream(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletedLostStreamIsNotErasedAndDoesNotReturn(t *testing.T) {
+	for version, erased := range map[rules.Version]bool{15: true, rules.Latest: false} {
+		f := newFleetAt(t, 2, version)
+		f.store("S", 1, 11)
+		f.view.Online = []ident.Server{12}
+		f.register(21, "n11")
+		lost := f.stream("S")
+		f.must(f.apply(Delete(lost)).Err)
+
+		f.register(11, "n11")
+		if got := f.m.Clone().Deleted(lost.Group, 11); got != erased || f.m.ByGroup(lost.Group) != nil {
+			t.Errorf("version %d: the server is to erase the data: %t; the catalog has %v", version, got, f.m.ByGroup(lost.Group))
+		}
+	}
+}
+
+// TestShelvedStreamDisplacesOnlyWhatOwesNoMessages puts the namesake on the disk that the server has used while its volume was away.
+func TestShelvedStreamDisplacesOnlyWhatOwesNoMessages(t *testing.T) {
+	for _, c := range []struct {
+		version rules.Version
+		storage jsapi.StorageType
+		returns bool
+	}{
+		{version: rules.Latest, storage: jsapi.FileStorage},
+		{version: rules.Latest, storage: jsapi.MemoryStorage, returns: true},
+		{version: 15, storage: jsapi.FileStorage, returns: true},
+	} {
+		f := newFleetAt(t, 2, c.version)
+		f.store("S", 1, 11)
+		f.view.Online = []ident.Server{12}
+		f.register(21, "n11")
+		lost := f.stream("S")
+		f.must(f.apply(Shelve(lost, true)).Err)
+		f.view.Online = []ident.Server{21}
+		f.must(f.apply(f.view.Create("A", clustered(t, jsapi.StreamConfig{Name: "S", Replicas: 1, Storage: c.storage}), clusterLimits())).Err)
+
+		f.view.Online = []ident.Server{12}
+		f.register(11, "n11")
+		if got := f.stream("S").Group == lost.Group; got != c.returns || f.m.Deleted(lost.Group, 11) != c.returns {
+			t.Errorf("%+v: the shelved stream has returned: %t", c, got)
+		}
+	}
+}

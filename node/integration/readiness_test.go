@@ -211,9 +211,9 @@ func TestStreamIsRescuedWhileTheCatalogIsHealthy(t *testing.T) {
 	}
 }
 
-// TestLostStreamIsReportedAndBegunAnewOnlyByItsOwner wipes the server that has the only replica of a stream.
-func TestLostStreamIsReportedAndBegunAnewOnlyByItsOwner(t *testing.T) {
-	for _, verb := range []string{"CREATE", "UPDATE", "DELETE"} {
+// TestLostStreamIsReportedAndBegunAnewOnlyAfterItsDeletion wipes the server that has the only replica of a stream.
+func TestLostStreamIsReportedAndBegunAnewOnlyAfterItsDeletion(t *testing.T) {
+	for _, verb := range []string{"CREATE", "UPDATE"} {
 		t.Run(verb, func(t *testing.T) {
 			c := newCluster(t, 3)
 			c.create("S", 1)
@@ -249,11 +249,11 @@ func TestLostStreamIsReportedAndBegunAnewOnlyByItsOwner(t *testing.T) {
 				c.expect(i, "S", "x", why)
 			}
 
-			if verb == "DELETE" {
-				c.expect(asked, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
-				verb = "CREATE"
+			for _, wayOut := range []string{`"err_code":10194`, "bring that volume back", "weir restore --replace-lost", "delete it"} {
+				c.expect(asked, "$JS.API.STREAM."+verb+".S", `{"name":"S","max_msgs":7}`, wayOut)
 			}
-			c.expect(asked, "$JS.API.STREAM."+verb+".S", `{"name":"S","max_msgs":7}`, `"max_msgs":7`)
+			c.expect(asked, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+			c.expect(asked, "$JS.API.STREAM.CREATE.S", `{"name":"S","max_msgs":7}`, `"max_msgs":7`)
 			c.expect(asked, "S", "x", `"seq":1`)
 		})
 	}

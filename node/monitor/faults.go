@@ -46,8 +46,8 @@ func Explained(kind ProblemKind, account, stream, text string) Problem {
 	case kind == ProblemDiskFull && advice != ExhaustedAdvice:
 		p.Remedy = kind.Remedy()
 	case kind == ProblemLost:
-		p.Remedy = "If that data directory still exists, first save its messages with weir salvage DIR --to BACKUP. " +
-			"Then restore a backup (see weir help restore), or " + advice + "."
+		p.Remedy = "You can " + advice + ". If the old data directory exists but cannot return, save its messages with " +
+			"weir salvage DIR --to BACKUP. See weir help replace-server."
 	case advice != "":
 		first, size := utf8.DecodeRuneInString(advice)
 		p.Remedy = string(unicode.ToUpper(first)) + advice[size:] + "."

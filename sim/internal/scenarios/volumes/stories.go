@@ -191,23 +191,34 @@ func (r *run) mountWrongSnapshot() {
 	r.judge("MOVED")
 }
 
-// mountLate starts a server without its volume, and then with it. Meanwhile applications create their streams again.
+// mountLate starts a server without its volume, and then with it. Meanwhile an application declares its stream, and an operator deletes two
+// others, one of them in order to create it elsewhere.
 func (r *run) mountLate() {
-	for _, stream := range []string{"UNTOUCHED", "AGAIN", "ELSEWHERE"} {
+	for _, stream := range []string{"UNTOUCHED", "DECLARED", "DELETED", "ELSEWHERE"} {
 		r.put("CREATE", stream, 1, name(r.a))
 	}
 	r.put("CREATE", "THREE", 3)
-	r.publish("UNTOUCHED", "AGAIN", "THREE")
+	r.publish("UNTOUCHED", "DECLARED", "THREE")
 	owed := len(r.acked)
-	r.publish("ELSEWHERE")
-	displaced := r.takeSince(owed)
+	r.publish("DELETED", "ELSEWHERE")
+	deleted := r.takeSince(owed)
 
 	volume := r.site.Snapshot(r.a)
 	r.site.Reinstall(r.a)
 	r.site.Invariants.Waive(excuse.InvariantsAfterOldVolume) // they allow no loss of an only replica
 	r.switchOn(r.a)
 	r.awaitHealth()
-	r.put("CREATE", "AGAIN", 1, name(r.a))
+
+	c := r.site.Connect(r.b)
+	config := fmt.Appendf(nil, `{"name":"DECLARED","placement":{"tags":[%q]}}`, name(keyed.Pick(r.rand, r.a, r.b)))
+	for _, verb := range []string{"CREATE", "UPDATE"} {
+		r.Sleep(time.Second)
+		if c.Request("$JS.API.STREAM."+verb+".DECLARED", config, 5*time.Second).Succeeded() {
+			r.Fail("begun-anew", "STREAM.%s succeeds while the stream's only replica is on a volume that is away", verb)
+		}
+	}
+	c.API("$JS.API.STREAM.DELETE.DELETED", "", nil)
+	c.API("$JS.API.STREAM.DELETE.ELSEWHERE", "", nil)
 	r.put("CREATE", "ELSEWHERE", 1, name(r.b))
 	r.publish("ELSEWHERE", "THREE")
 
@@ -215,9 +226,9 @@ func (r *run) mountLate() {
 	for range 2 {
 		r.site.SwitchOff(r.a)
 		r.switchOn(r.a)
-		r.judge("UNTOUCHED", "AGAIN", "ELSEWHERE", "THREE")
+		r.judge("UNTOUCHED", "DECLARED", "ELSEWHERE", "THREE")
 	}
-	r.expectAside(displaced, r.a)
+	r.expectAside(deleted, r.a)
 }
 
 // cloneAndSwap starts one server on a copy of another's volume, and then exchanges two volumes.
