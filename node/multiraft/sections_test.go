@@ -5,8 +5,11 @@ import (
 	"testing"
 
 	"weir/disk/checkpoint"
+	"weir/disk/msgstore"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/event"
 )
 
@@ -29,6 +32,36 @@ func TestRestoreSkipsTheIndexAndRejectsDamage(t *testing.T) {
 		mark, _, err := restoreMachine(meta.New(), &state)
 		if restored := err == nil && mark == (checkpoint.Mark{Index: 1, Term: 2}); restored != (id == event.IndexSections) {
 			t.Errorf("garbage in section %d: %v, %v", id, mark, err)
+		}
+	}
+}
+
+// TestSnapshotOfAnotherStateAtTheSameEntryIsRejected is about the loader, which runs before a snapshot replaces any file.
+func TestSnapshotOfAnotherStateAtTheSameEntryIsRejected(t *testing.T) {
+	options := stream.Options{Account: "A", Name: "S", Config: &jsapi.StreamConfig{Name: "S"}, ConfigVersion: 1}
+	sent := stream.New(options)
+	sent.Apply(1, nil, &effect.List{})
+	sent.Apply(2, nil, &effect.List{})
+	state := checkpoint.State{Index: 2, Term: 1}
+	for _, id := range sent.Sections(nil) {
+		if data, ok := sent.AppendSection(nil, id); ok {
+			state.Sections = append(state.Sections, checkpoint.Section{ID: id, Data: data})
+		}
+	}
+
+	for _, c := range []struct {
+		ownIndex, ownDigest uint64
+		rejected            bool
+	}{
+		{ownIndex: 2, ownDigest: sent.Digest()},
+		{ownIndex: 2, ownDigest: sent.Digest() + 1, rejected: true},
+		{ownIndex: 1, ownDigest: sent.Digest() + 1},
+	} {
+		loader := snapshotLoader{
+			machine: stream.New(options), index: msgstore.NewIndex(msgstore.IndexOptions{}), ownIndex: c.ownIndex, ownDigest: c.ownDigest,
+		}
+		if err := loader.LoadState(&state); (err != nil) != c.rejected {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

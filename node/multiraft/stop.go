@@ -27,7 +27,9 @@ import (
 
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
-	keep := gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
+	// A digest shows that two states differ, but does not prove which of them is right.
+	stoppedForDigest := g.Health.Diverged() || g.replayErr != nil
+	keep := stoppedForDigest || gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
 	gs.resign(g)
 	gs.retireReplica(g)
 	gs.markAbsent(g)

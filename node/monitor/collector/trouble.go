@@ -70,7 +70,7 @@ func (g *Group) failedWithoutDamage() bool {
 func (g *Group) damage() string {
 	switch {
 	case g.Contradicted != nil:
-		return g.Contradicted.Error() + "; compare what clients read through each server, or restore the stream"
+		return g.Contradicted.Error() + "; choose the right replica, and have the others rebuilt"
 	case g.ReadFailed == nil || g.failedWithoutDamage():
 		return ""
 	case g.Repairing:

@@ -40,8 +40,9 @@ type Shadow struct {
 
 // New returns the shadow of a stream that has applied nothing but empty entries, up to the index.
 func New(m *stream.Machine) *Shadow {
+	config := *m.Config() // a fault of the machine's memory must not reach the oracle
 	s := &Shadow{
-		stream: oracle.New(m.Config()), version: m.ConfigVersion(), applied: m.Applied(), names: map[uint64]string{},
+		stream: oracle.New(&config), version: m.ConfigVersion(), applied: m.Applied(), names: map[uint64]string{},
 	}
 	s.stream.Version = m.Version()
 	if state := m.State(); state.Msgs > 0 || m.LastTime() != 0 {

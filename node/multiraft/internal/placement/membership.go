@@ -92,18 +92,22 @@ func (g *Membership) Next() Step {
 			return Step{Promote, w}
 		}
 	}
+	blocked := false
 	for _, m := range g.Have {
 		switch {
-		case replica.HasMember(g.Want, m.ID):
+		case replica.HasMember(g.Want, m.ID), blocked && m.ID == g.Self:
 		case !g.mayShrink():
 			return Step{}
 		case m.ID == g.Self:
 			return Step{Kind: HandOver}
 		default:
-			return g.remove(m)
+			if step := g.remove(m); step.Kind == Remove {
+				return step
+			}
+			blocked = true // perhaps by a later unwanted voter that cannot catch up, and so has to go first
 		}
 	}
-	if !g.complete() {
+	if blocked || !g.complete() {
 		return Step{}
 	}
 	return Step{Kind: Done}

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // Replicas exchange state digests at the same log indexes. The majority is right, even against the leader. A stream replica that differs
-// transfers its leadership and stops.
+// transfers its leadership and stops. Its data is quarantined when it is replaced, since the majority may have copied a wrong state.
 //
 // A corrupt catalog must not spread from its leader and delete streams. The log of the differing server is still sound, so it stays a
 // member, gives up leadership and installs the new leader's state.
@@ -19,11 +20,16 @@ import (
 // catalogDigestEvery is the distance in log entries between two comparisons of the catalog, which is small and seldom changes.
 const catalogDigestEvery = 8
 
-// Applied starts a digest comparison if index is one of the comparison points.
+// errOutvoted is in the cause of a stream's replica that is stopped for its digest.
+var errOutvoted = errors.New("differs from that of the other replicas")
+
+// Applied sends the local digest if index is one of the comparison points, or if a replica that is ahead has sent its digest of that index.
 func (r *Repairer) Applied(group ident.Group, index uint64) {
 	switch every := r.config.DigestEvery; {
 	case every == 0:
 	case group == catalog && index%catalogDigestEvery == 0, group != catalog && index%every == 0 && len(r.env.Replica(group).Members()) > 1:
+		r.exchangeDigests(group)
+	case group != catalog && r.groups[group].digests.Has(index):
 		r.exchangeDigests(group)
 	}
 }
@@ -53,8 +59,8 @@ func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, di
 	h.digests.Note(index, from, digest)
 	if index == own.Machine().Applied() && !h.Stopped() {
 		// The sender may be verifying its own state, and may have missed ours. What it repeats gets no reply, which ends the exchange.
-		_, told := h.digests.Of(index, r.config.Server)
-		if !told || !known || before != digest {
+		mine, told := h.digests.Of(index, r.config.Server)
+		if !told || !known || before != digest || mine != own.Machine().Digest() {
 			r.sendDigest(group)
 		}
 	}
@@ -78,17 +84,22 @@ func (r *Repairer) compareDigests(group ident.Group, index uint64) {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:
 	case verdict == tallySplit:
 		// There is no majority, so the wrong replica is unknown. Stopping all of them would only cost availability.
-		if h.undecided == nil {
-			h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
-			r.step.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.env.Name(group), h.undecided))
-		}
+		r.noteUndecided(group, index)
 	case verdict == tallyAgreed && digest == right:
 		h.undecided = nil
 		h.note(confirmed, nil) // in a dispute, it is the leader that is wrong
 	case verdict == tallyAgreed && group != catalog:
-		r.Condemn(group, fmt.Errorf("its state at entry %d differs from that of the other replicas", index))
+		r.Condemn(group, fmt.Errorf("its state at entry %d %w", index, errOutvoted))
 	case verdict == tallyAgreed:
 		r.overrule(index, right)
+	}
+}
+
+// noteUndecided reports, once until a majority agrees again, that the digests of an entry differ and none has a majority.
+func (r *Repairer) noteUndecided(group ident.Group, index uint64) {
+	if h := r.groups[group]; h.undecided == nil {
+		h.undecided = fmt.Errorf("the servers have different states at entry %d, and no majority agrees", index)
+		r.step.Log(event.Error, fmt.Sprintf("Data of %s may be wrong: %v", r.env.Name(group), h.undecided))
 	}
 }
 

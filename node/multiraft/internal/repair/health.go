@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"errors"
 	"fmt"
 )
 
@@ -113,6 +114,9 @@ func (h *Health) Undecided() error { return h.undecided }
 
 // Stopped reports whether the replica does not run.
 func (h *Health) Stopped() bool { return h.state == Stopped }
+
+// Diverged reports whether the replica is stopped because a majority has another state.
+func (h *Health) Diverged() bool { return h.Stopped() && errors.Is(h.cause, errOutvoted) }
 
 // Fetches reports whether the local data is being replaced with the leader's.
 func (h *Health) Fetches() bool { return h.state >= Repairing && h.state <= Outvoted }

@@ -24,7 +24,7 @@ type reportedDigest struct{ server, digest uint64 }
 // tallyRoundsMax bounds the entries that a digestTally remembers: a replica that lags behind reports its digests later than the others.
 const tallyRoundsMax = 8
 
-//go:generate go tool stringer -type=tallyResult -output=enum_string.go
+//go:generate go tool stringer -type=tallyResult,Standing -output=enum_string.go
 
 // tallyResult is the state of the comparison at one entry.
 type tallyResult uint8
@@ -77,6 +77,11 @@ func (t *digestTally) Forget(server ident.Server) {
 		r := &t.rounds[i]
 		r.reported = slices.DeleteFunc(r.reported, func(d reportedDigest) bool { return d.server == uint64(server) })
 	}
+}
+
+// Has reports whether any server has reported a digest of an entry.
+func (t *digestTally) Has(index uint64) bool {
+	return slices.ContainsFunc(t.rounds, func(r tallyRound) bool { return r.index == index })
 }
 
 // Of returns the digest that a server has reported of an entry.

@@ -103,6 +103,8 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) {
 	}
 }
 
+func (s *fakeServer) Reachable(server ident.Server) bool { return !s.servers[server-1].down }
+
 func (s *fakeServer) Replica(group ident.Group) Replica {
 	if r := s.replicas[group]; r != nil {
 		return r

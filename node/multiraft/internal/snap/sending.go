@@ -24,6 +24,7 @@ type sending struct {
 	// pinning says that a Pin is under way, saving that a checkpoint has to be made first.
 	pinning, saving bool
 	until           int64
+	comparison      comparison
 	// erased says that a message of the group has been erased meanwhile.
 	erased bool
 	// asked are the requested pieces not yet sent. The next one is read no earlier than freeAt.
@@ -132,12 +133,9 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 	}
 	s.until = t.step.Mono + IdleNanos
 	if string(f.Topic) == string(textManifest) {
-		if t.env.Replica(group).Broken() != nil { // since it made the offer
-			t.refuse(from, group, "the replica has stopped")
-			t.endSending(s, false)
-			return
+		if !t.refusedAsStopped(s) {
+			t.manifest(s)
 		}
-		t.manifest(s)
 		return
 	}
 	size, n := binary.Uvarint(f.Payload)
@@ -162,6 +160,16 @@ func (t *Transfers) refuse(to ident.Server, group ident.Group, why string) {
 	t.env.Send(to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: group, Reason: []byte(why)})
 }
 
+// refusedAsStopped ends a transfer, and returns true, if the replica has stopped since the transfer began.
+func (t *Transfers) refusedAsStopped(s *sending) bool {
+	if t.env.Replica(s.group).Broken() == nil {
+		return false
+	}
+	t.refuse(s.to, s.group, "the replica has stopped")
+	t.endSending(s, false)
+	return true
+}
+
 // readRequested reads the requested pieces as far as the rate limit allows.
 func (t *Transfers) readRequested(s *sending) {
 	n, now := 0, t.step.Mono
@@ -182,14 +190,21 @@ func (t *Transfers) readRequested(s *sending) {
 	}
 }
 
-// manifest pins a checkpoint for a receiver. It first makes a current one, so that all later entries are still in memory.
+// manifest pins a checkpoint for a receiver. It first has the state confirmed, and makes a current checkpoint, so that all later entries
+// are still in memory.
 func (t *Transfers) manifest(s *sending) {
-	if s.pinning || s.saving {
+	if s.pinning || s.saving || s.comparison.state == comparing {
 		return
 	}
 	if s.member != 0 {
 		t.env.Replica(s.group).SnapshotBegun(s.member)
-	} else {
+	}
+	if s.comparison.state == notCompared {
+		t.beginComparison(s)
+		return
+	}
+
+	if s.member == 0 {
 		t.env.SealLongTail(s.group) // a snapshot that Raft has not offered is for a repair
 	}
 	if s.saving = t.env.Save(s.group); !s.saving {

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/node/event"
+	"weir/node/multiraft/internal/repair"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -24,6 +25,7 @@ import (
 //	offer SERVER                        Raft offers a snapshot to the replica on the server
 //	repair SERVER                       the server fetches its data again
 //	stop SERVER                         the replica on the server stops for good
+//	standing SERVER unconfirmed|confirmed|contradicted   what the other voters say about the state there
 //	rot SERVER PART                     the part cannot be read there
 //	index SERVER INDEX                  the replica has entries up to the index
 //	unsaved|saved SERVER                whether a checkpoint has to be made first
@@ -101,6 +103,9 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.transfers.Repair(group, r.leader)
 	case "stop":
 		r.broken = errorNamed("corrupt")
+	case "standing":
+		s.standing = map[string]repair.Standing{"confirmed": repair.Confirmed, "contradicted": repair.Contradicted}[word(d, 1)]
+		s.transfers.Compared(group)
 	case "rot":
 		r.rotten[number(t, d, word(d, 1))] = true
 	case "index":

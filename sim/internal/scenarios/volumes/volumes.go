@@ -1,6 +1,8 @@
 // Package volumes is the scenario of volumes that come back: from snapshots, late, cloned or swapped. It also replaces them by empty ones.
 //
 // Whatever an intact or newer volume holds is served or set aside, and the cluster becomes healthy without an operator.
+//
+// A second scenario, in wrongstate.go, asks the same of a replica whose state has gone wrong in memory.
 package volumes
 
 import (
@@ -51,7 +53,14 @@ type message struct {
 }
 
 func start(e *scenario.Env) scenario.Running {
-	r := &run{rand: e.World.Key().Rand(e.Name)}
+	r := &run{}
+	r.startCluster(e)
+	stories[e.Values["story"]](r)
+	return r.Report()
+}
+
+func (r *run) startCluster(e *scenario.Env) {
+	r.rand = e.World.Key().Rand(e.Name)
 	r.a = r.rand.Below(3)
 	r.b = (r.a + r.rand.Between(1, 2)) % 3
 	r.c = 3 - r.a - r.b
@@ -69,8 +78,6 @@ func start(e *scenario.Env) scenario.Running {
 	}}).For(e)
 	r.site = r.Hub
 	r.awaitHealth()
-	stories[e.Values["story"]](r)
-	return r.Report()
 }
 
 func name(server int) string { return fmt.Sprintf("n-%d", server+1) }
