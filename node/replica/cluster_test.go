@@ -84,7 +84,7 @@ func (w *world) trouble(h *host, n int) {
 			w.handover++
 		}
 	case n < 990:
-		h.replica.Quiesce(h)
+		h.replica.QuiesceWithout(nil, h)
 	case n < 992:
 		h.replica.Wake(h)
 	case w.options.resize:
@@ -288,7 +288,7 @@ func (w *world) rest() {
 	for range 100 {
 		w.round()
 		if l = w.leader(); l != nil {
-			l.replica.Quiesce(l)
+			l.replica.QuiesceWithout(nil, l)
 		}
 		for len(w.net) > 0 {
 			w.deliver()

@@ -42,11 +42,8 @@ func (r *Replica) canQuiesce(absent []ident.Server) bool {
 	return ready
 }
 
-// Quiesce quiesces the group, if possible, by sending a last round of heartbeats.
-func (r *Replica) Quiesce(sink Sink) { r.QuiesceWithout(nil, sink) }
-
-// QuiesceWithout is like Quiesce, but does not wait for the members on absent servers. The others must be a majority, and the owner must
-// wake the group when an absent server returns.
+// QuiesceWithout quiesces the group, if possible, by sending a last round of heartbeats. It does not wait for the members on absent
+// servers. The others must be a majority, and the owner must wake the group when an absent server returns.
 func (r *Replica) QuiesceWithout(absent []ident.Server, sink Sink) {
 	if r.canQuiesce(absent) {
 		r.quiesced = true

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/stream/outcomes"
 	"weir/spec/ident"
 )
 
@@ -123,6 +124,22 @@ func TestPublishIsRepeatedOnlyWhileItsClientWaits(t *testing.T) {
 				t.Errorf("the publish was repeated %d times and refused %d times; want it refused: %t", repeated, o.refused, c.refused)
 			}
 		})
+	}
+}
+
+// A replica that has dropped the result of a publish cannot tell whether the publish is stored.
+func TestPublishWithAnUnknownOutcomeIsNeitherRepeatedNorRefused(t *testing.T) {
+	o := newOutage()
+	o.publish("forgotten")
+	forgotten := o.last.number
+	o.publish("known")
+	passedBefore := o.passed
+
+	o.relay.ServerDown(2)
+	o.report(&report{Term: 1, Report: outcomes.Report{Forgotten: forgotten}})
+	o.relay.Audit()
+	if repeated := o.passed - passedBefore; repeated != 1 || o.refused != 0 || string(o.last.reply) != "known" {
+		t.Errorf("%d publishes are repeated, the last for %q, and %d are refused; want only the second repeated", repeated, o.last.reply, o.refused)
 	}
 }
 
