@@ -57,7 +57,7 @@ func TestReadmeShowsWhatItsCommandsPrint(t *testing.T) {
 			case "weir sim --plant skips-fsync --shrink":
 				expectShownLines(t, "weir sim --plant skips-fsync --shrink --dir .", shown.output)
 			case "make sim":
-				expectShownLines(t, "weir sim --nodes 3 --seeds 2", shown.output)
+				expectShownLines(t, "weir sim --nodes 3 --seeds 3", shown.output)
 			case "make properties":
 				expectPropertiesAreRun(t, root, shown.output)
 			case "weir check --server localhost:4222 --duration 5s":

@@ -26,11 +26,22 @@ func TestCompressedMessagesAreSearched(t *testing.T) {
 	payload := append([]byte(strings.Repeat(canary.New(canary.Workload, 1), 50)), hidden...)
 	index := msgstore.NewIndex(msgstore.IndexOptions{Group: group, Compress: true})
 	index.Append(msgstore.Msg{Seq: 1, Subject: []byte("s"), Payload: payload})
-	if err := msgstore.NewFiles(disk, dir, group).Write(index.TakeWrites(nil)); err != nil {
+	index.SealTail()
+	files := msgstore.NewFiles(disk, dir, group)
+	if err := files.Write(index.TakeWrites(nil)); err != nil {
 		t.Fatal(err)
 	}
 
-	name := disk.Files(dir)[0]
+	// A small message is compressed when its sealed block is rewritten.
+	rewrite, due := index.TakeRewrite()
+	if !due {
+		t.Fatal("the sealed block is not rewritten")
+	}
+	if _, err := files.Rewrite(&rewrite); err != nil {
+		t.Fatal(err)
+	}
+
+	name := slices.Max(disk.Files(dir))
 	data, err := vfs.ReadFile(disk, name)
 	if err != nil || bytes.Contains(data, hidden) {
 		t.Fatalf("the block does not hide the canary (error: %v)", err)
