@@ -31,6 +31,8 @@ const defaultStoreVariable = "WEIR_DEFAULT_STORE_DIR"
 type defaultStore struct {
 	// dir is an absolute path.
 	dir string
+	// isVolume says that defaultStoreVariable has named dir. Servers in different containers may then share it.
+	isVolume bool
 	// host and port are where the server listens for clients.
 	host string
 	port int
@@ -57,7 +59,7 @@ func findDefaultStore(o *Options, c *config.Config) (*defaultStore, error) {
 	}
 
 	dir := os.Getenv(defaultStoreVariable)
-	if dir == "" {
+	if d.isVolume = dir != ""; !d.isVolume {
 		home, err := os.UserHomeDir()
 		if err != nil {
 			return nil, withLeftBehind(fmt.Sprintf("JetStream needs a directory, and %v: set store_dir, or pass -sd DIR", err))
@@ -88,7 +90,6 @@ func (d *defaultStore) first() string {
 // claim locks the first store_dir that no other server uses, until release is called.
 func (d *defaultStore) claim() (base string, release func(), err error) {
 	own := filepath.Join(d.dir, d.portDir())
-	address := net.JoinHostPort(d.host, strconv.Itoa(d.port))
 	candidates := slices.Compact([]string{d.first(), own})
 	for i := 0; ; i++ {
 		if i == len(candidates) { // servers on different addresses may have the same port
@@ -103,17 +104,33 @@ func (d *defaultStore) claim() (base string, release func(), err error) {
 		addressFile := filepath.Join(base, "weir.address")
 		if errors.Is(err, vfs.ErrLocked) {
 			// A restart that overtakes the shutdown before it must not leave its data behind for an empty directory.
-			if holder, _ := os.ReadFile(addressFile); d.port > 0 && string(holder) == address {
-				return "", nil, fmt.Errorf("another server on %s is still running: %w", address, err)
+			if holder, _ := os.ReadFile(addressFile); d.maySucceed(string(holder), errors.Is(err, errNamedStore)) {
+				return "", nil, fmt.Errorf("another server is still running on %s: %w; wait until it has stopped, or give this server "+
+					"a store_dir of its own", base, err)
 			}
 			continue
 		}
 		if err != nil {
 			return "", nil, fmt.Errorf("could not create storage directory - %w; set store_dir, or pass -sd DIR", err)
 		}
-		_ = os.WriteFile(addressFile, []byte(address), 0o600) // a server has to start on a full disk
+		_ = os.WriteFile(addressFile, []byte(d.address()), 0o600) // a server has to start on a full disk
 		return base, release, nil
 	}
+}
+
+func (d *defaultStore) address() string { return net.JoinHostPort(d.host, strconv.Itoa(d.port)) }
+
+// maySucceed reports whether this server may be the successor of the one that uses a directory. holder is the address in the latest claim
+// of that directory, and named says that its present user has made no claim.
+func (d *defaultStore) maySucceed(holder string, named bool) bool {
+	if d.port <= 0 {
+		return false
+	}
+	if !d.isVolume {
+		return holder == d.address()
+	}
+	// A new container has a network of its own, so its host may differ, and it can listen while its predecessor still does.
+	return named || strings.HasSuffix(holder, ":"+strconv.Itoa(d.port))
 }
 
 // temporaryBase is the default store_dir of nats-server and of the releases up to 0.12.0.
@@ -172,6 +189,9 @@ func holdsData(base string) bool {
 	return false
 }
 
+// errNamedStore says that the server which uses a directory has it as its store_dir.
+var errNamedStore = fmt.Errorf("%w, which names this directory", vfs.ErrLocked)
+
 // claimBase locks a store_dir. The storage locks the data directory in it only later, and two servers may start at once.
 func claimBase(base string) (release func(), err error) {
 	disk, err := osfs.New(base)
@@ -196,7 +216,7 @@ func claimBase(base string) (release func(), err error) {
 	probe, err := disk.Lock(storageLock)
 	if errors.Is(err, vfs.ErrLocked) {
 		release()
-		return nil, err
+		return nil, errNamedStore
 	}
 	if err == nil {
 		_ = probe.Close() // nothing was written

@@ -187,6 +187,36 @@ func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 	expect("4003", "port-4003/jetstream")
 }
 
+// A server that began in a subdirectory would stay there, and never see the streams of its volume again.
+func TestNewContainerWaitsForTheVolumeOfItsPredecessor(t *testing.T) {
+	newMachine(t)
+	volume := t.TempDir()
+	t.Setenv(defaultStoreVariable, volume)
+	claim := func(flags string) (release func(), err error) {
+		_, release, err = loadForStart(&Options{Flags: strings.Fields("-js " + flags)})
+		return release, err
+	}
+	expectRefusal := func(predecessor string) {
+		t.Helper()
+		release, err := claim("-a 127.0.0.2 -p 4001")
+		if err == nil {
+			release()
+		}
+		if !strings.Contains(fmt.Sprint(err), "still running on "+volume) {
+			t.Errorf("beside a server %s: %v", predecessor, err)
+		}
+	}
+
+	release := must(claim("-a 127.0.0.1 -p 4001"))
+	expectRefusal("on another host")
+	must(claim("-p 4002"))() // a further server
+	release()
+
+	must(0, os.Remove(filepath.Join(volume, "weir.address")))
+	start(t, Options{StoreDir: volume, DontListen: true})
+	expectRefusal("that names the volume")
+}
+
 // The directory may be that of nats-server, whose health check fails over any entry that is no account.
 func TestClaimLeavesNothingInTheDataDirectory(t *testing.T) {
 	base := newMachine(t)
