@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -18,7 +19,7 @@ func (v *Collector) recoversByItself(g *Group) bool {
 
 	if g.Damaged != nil {
 		var defect *replica.Fault
-		rebuilt := len(g.Entry.Replicas) > 1 && !errors.As(g.Damaged, &defect)
+		rebuilt := len(g.Entry.Replicas) > 1 && !errors.As(g.Damaged, &defect) && !errors.Is(g.Damaged, multiraft.ErrNotRebuilt)
 		return rebuilt && (v.leaderOf(g) != 0 || v.expectsLeader(g))
 	}
 

@@ -10,6 +10,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/vfs"
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -41,6 +42,8 @@ func (v *Collector) notServed(g *Group) string {
 	case errors.As(g.Damaged, &fault):
 		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
 		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or " + salvage
+	case errors.Is(g.Damaged, multiraft.ErrNotRebuilt):
+		return g.Damaged.Error()
 	case g.Orphan:
 		return g.Damaged.Error() + "; its data is left untouched: add the account or wait for its JWT, or, if the account is gone for " +
 			"good, delete its streams with $JS.API.ACCOUNT.PURGE." + g.Entry.Account

@@ -17,6 +17,7 @@ import (
 	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -173,6 +174,8 @@ func (g *Group) wrong(what, why string) error {
 	switch what {
 	case "damaged":
 		g.Damaged = err
+	case "given-up":
+		g.Damaged = fmt.Errorf("%w; %w", err, multiraft.ErrNotRebuilt)
 	case "unreadable":
 		g.ReadFailed = err
 	case "mending":

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -13,15 +14,36 @@ import (
 // replica with a new Raft id on the same server fetches everything again. Its files are kept until then, unless a snapshot has already
 // replaced them. The only replica of a stream stays stopped, with its data.
 
-// Fence stops the local replica of a stream, logs the reason and requests a replacement.
+// rebuildsMax is how often a process has its replica of a stream rebuilt because it was outvoted. Each time leaves a whole replica in the
+// quarantine, so a cause that persists, such as faulty memory, would otherwise fill the disk.
+const rebuildsMax = 3
+
+// ErrNotRebuilt is in the cause of a replica that stays stopped because of rebuildsMax.
+var ErrNotRebuilt = errors.New("to have it rebuilt again, test this machine's memory and restart the server")
+
+// Fence stops the local replica of a stream, logs the reason and requests a replacement, unless that would exceed rebuildsMax.
 func (r *Repairer) Fence(group ident.Group, why error) {
 	assert.True(group != catalog, "the catalog is repaired, or joined again: nobody else gives it another replica")
-	if !r.groups[group].note(fenced, why) {
+	h, outvoted := r.groups[group], errors.Is(why, errOutvoted)
+	givenUp := outvoted && h.rebuilds == rebuildsMax
+	if givenUp {
+		why = fmt.Errorf("%w, although it was rebuilt %d times; %w", why, rebuildsMax, ErrNotRebuilt)
+	}
+	if !h.note(fenced, why) {
 		return
 	}
 	r.step.Log(event.Error, fmt.Sprintf("The replica of %s on this server is stopped: %v", r.env.Name(group), why))
 	r.env.Stop(group, why)
-	r.groups[group].askAt = 0
+	if givenUp {
+		// The group may still be listed for the replica before this one.
+		r.stopped = slices.DeleteFunc(r.stopped, func(other ident.Group) bool { return other == group })
+		return
+	}
+
+	if outvoted {
+		h.rebuilds++
+	}
+	h.askAt = 0
 	if !slices.Contains(r.stopped, group) {
 		r.stopped = append(r.stopped, group)
 	}

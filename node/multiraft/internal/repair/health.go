@@ -101,6 +101,7 @@ type Health struct {
 	undecided error
 	mismatch  bool  // digests differ, and too few replicas have reported to decide
 	askAt     int64 // earliest monotonic time at which a replacement is requested again
+	rebuilds  int   // how many of the group's replicas in this process were outvoted and then replaced
 }
 
 // State returns the state.
