@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"weir/node/engine"
 )
 
 // TestACapturedScheduleIsNotCarriedOutAgain also checks that only the capturing stream loses the fields, and that it does not store the mark.
@@ -29,4 +31,21 @@ func TestACapturedScheduleIsNotCarriedOutAgain(t *testing.T) {
 			t.Errorf("the second stream has stored %s in %q", spent, got)
 		}
 	}
+}
+
+// A server without JetStream relays messages straight to the leader, so it must tell a stream's output from a client's publish itself.
+func TestServerWithoutJetStreamRecognizesTheOutputOfStreams(t *testing.T) {
+	c := newClusterOf(t, 2, func(config *engine.Config) { config.JetStream.Enabled = config.ServerName == "n1" })
+	c.storeClient(0).create("FIRST", `"subjects":["first"],"allow_msg_ttl":true`)
+	c.storeClient(0).create("SECOND", `"subjects":["second"]`)
+	c.run(20)
+	s := c.storeClient(1)
+
+	s.expect(publishText("second", "Weir-Captured: 7\r\nNats-TTL: 1h", "forged"), 1, "TTL is disabled")
+
+	s.succeed(publishText("first", "Nats-TTL: 1h", "delivered"))
+	s.succeed(publishText("$JS.API.CONSUMER.CREATE.FIRST.C", "", `{"stream_name":"FIRST","config":{"durable_name":"C","ack_policy":"none"}}`))
+	s.send("PUB $JS.API.CONSUMER.MSG.NEXT.FIRST.C second 1\r\n1\r\n")
+	c.run(2)
+	s.expect(publishText("$JS.API.STREAM.INFO.SECOND", "", ""), 1, `"messages":1,`)
 }

@@ -60,6 +60,17 @@ func (in *ingest) markIfOutput(m *bridge.Message) *bridge.Message {
 	return &own
 }
 
+// unmarkIfEarly removes the mark from a forwarded message if its stream would store the mark as an ordinary field. That happens when the
+// sender learns of a finalized upgrade before the leader does.
+func (in *ingest) unmarkIfEarly(g *multiraft.Group, m *bridge.Message) {
+	if !header.IsCaptured(m.Header) || g.Stream == nil {
+		return
+	}
+	if version := max(in.groups.Version(), g.Stream.Version()); !version.Has(rules.CapturesMarked) {
+		m.Header, _ = header.CutCaptured(m.Header)
+	}
+}
+
 // reportUncaptured tells the operator that a stream has not stored the output of another, and why.
 func (in *ingest) reportUncaptured(g *multiraft.Group, refused *jsapi.Error) {
 	in.step.Reached(limits.CaptureRefused, g.Entry.Account, g.Entry.Name, refused.Description)

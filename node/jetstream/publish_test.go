@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft/multirafttest"
@@ -76,6 +78,22 @@ func TestForwardedMessageOnAFormerSubjectIsRoutedAgain(t *testing.T) {
 	in.storeForwarded(s.Stream, multirafttest.Message("s", "r", "y"), forward.Source{})
 	s.Sync()
 	s.Clients.Expect(t, "former x", `"seq":1`)
+}
+
+func TestMarkOfAForwardedCaptureIsNeverStored(t *testing.T) {
+	storedBytes := func(version rules.Version, hdr []byte) uint64 {
+		s := multirafttest.NewAt(version, jsapi.StreamConfig{})
+		m := multirafttest.Message("s", "", "x")
+		m.Header = hdr
+		serve(s, Config{}).ingest.storeForwarded(s.Stream, m, forward.Source{})
+		s.Sync()
+		return s.Stream.Stream.State().Bytes
+	}
+	for _, version := range []rules.Version{rules.Oldest, rules.Latest} {
+		if got, want := storedBytes(version, header.MarkCaptured(nil, 7)), storedBytes(version, nil); got != want || got == 0 {
+			t.Errorf("at version %v, the message has %d bytes, and %d without a mark", version, got, want)
+		}
+	}
 }
 
 func TestAtomicBatch(t *testing.T) {
