@@ -27,7 +27,7 @@ The user must be allowed to publish to these subjects, each of which begins with
 
   STREAM.INFO.NAME, CONSUMER.LIST.NAME, STREAM.MSG.GET.NAME   for both commands, where NAME is that of the stream
   STREAM.MSG.DELETE.NAME                                      for a retry, which also publishes to the original subjects
-  STREAM.LIST                                                 for a list of all streams, and for a retry outside a work queue`
+  STREAM.LIST                                                 for a list of all streams, and for a retry that other streams may copy`
 
 const retryHelp = `Publishes the message of each selected dead letter to its original subject, with its headers, and then removes the dead letter. Select
 dead letters by the sequences that "weir dead-letters list" shows, with --subject, or with --all.

@@ -379,6 +379,30 @@ func TestRetryAsksIfOthersWouldGetTheMessage(t *testing.T) {
 	}
 }
 
+func TestRetryAsksIfAStreamCopiesTheWorkQueue(t *testing.T) {
+	w := newWorld(t)
+	w.createJobs(workQueue)
+	w.stream("CREATE", "ARCHIVE", `"sources":[{"name":"JOBS","filter_subject":"jobs.a"}]`)
+	w.consumer("ARCHIVE", "reader", `"filter_subject":"jobs.a"`)
+	w.publish("jobs.a", "copied")
+	_, err := w.nc.Request("$JS.API.CONSUMER.MSG.NEXT.ARCHIVE.reader", []byte("1"), patience)
+	w.check(err)
+	w.answer("+TERM broken")
+	w.fail("jobs.b")
+
+	var asked []string
+	declined := errors.New("declined")
+	decline := func(others []string) error { asked = others; return declined }
+	_, err = retryAll(w.client(w.nc), "JOBS", Selection{}, decline)
+	if !errors.Is(err, declined) || !slices.Contains(asked, "the consumers of ARCHIVE, which copies JOBS") {
+		t.Errorf("asked about %q, then %v", asked, err)
+	}
+
+	if result, err := retryAll(w.client(w.nc), "JOBS", Selection{Subject: "jobs.b"}, decline); err != nil || result.Retried != 1 {
+		t.Errorf("nothing copies jobs.b: %+v, %v", result, err)
+	}
+}
+
 func TestRetryCrossesASource(t *testing.T) {
 	t.Run("that has brought the job", func(t *testing.T) {
 		w := newWorld(t)

@@ -87,11 +87,13 @@ func (c *Client) bystanders(r route, l *Letter) (others []string, err error) {
 		if to := s.Republish; to != nil && subject.Matches(l.Subject, cmp.Or(to.Source, ">")) {
 			others = append(others, fmt.Sprintf("the subscribers of %s, to which %s republishes", to.Destination, s.Name))
 		}
-		if s.Retention == jsapi.WorkQueueRetention {
-			continue // it hands each message to one reader
+		// A work queue has one worker for each subject. But a mirror or source gets the message too, through a consumer of its own.
+		readers := s.readers(l.Subject)
+		if s.Retention == jsapi.WorkQueueRetention && len(readers) <= 1 {
+			continue
 		}
 
-		for _, name := range s.readers(l.Subject) {
+		for _, name := range readers {
 			if s != r.queue || name != l.Consumer {
 				others = append(others, fmt.Sprintf("the consumer %s of %s", name, s.Name))
 			}
