@@ -72,7 +72,7 @@ func (g *generator) addRareConsumerOptions(o object) {
 		o["deliver_policy"], o["opt_start_time"] = "by_start_time", g.recentTime()
 	}
 	g.maybe(6, o, "replay_policy", "original")
-	g.maybe(10, o, "sourcing", true)
+	g.maybe(4, o, "sourcing", true)
 
 	if o["deliver_subject"] == nil {
 		g.maybe(4, o, "max_waiting", 2)

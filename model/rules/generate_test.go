@@ -321,6 +321,9 @@ func (g *generator) store() command.Command {
 	}
 	c := command.Command{Kind: command.Publish, Subject: []byte(subject), Header: g.header(subject)}
 	config := g.stream.Config()
+	if g.version.Has(rules.CopiesComparePayloads) && !config.AllowMsgCounter {
+		c.Payload = []byte(pick(g, "", "x"))
+	}
 	switch {
 	case config.Mirror != nil:
 		at := g.stream.Copied()
@@ -351,6 +354,8 @@ func (g *generator) store() command.Command {
 		if g.stream.FastBatches() > 0 {
 			c.Fast = command.Fast{ID: []byte("f"), Seq: 2 + g.Uint64N(4), Flow: 2, GapOK: true, Op: pick(g, command.FastAppend, command.FastCommit)}
 		}
+	case g.version.Has(rules.CapturesMarked) && g.oneIn(3):
+		c.Header = header.MarkCaptured(c.Header, pick[uint64](g, 0, 7, 7, 7, 8))
 	}
 	return c
 }
@@ -403,6 +408,8 @@ func (g *generator) putConsumer() command.Command {
 	}
 	if g.version > rules.V1 && g.oneIn(10) {
 		args.Action = command.Pause
+	} else if g.version.Has(rules.RefilteredFeedsBeginAnew) && g.consumers[name]["sourcing"] == true && !g.oneIn(4) {
+		args.Action = command.Refilter
 	}
 	return args.Command()
 }
@@ -453,6 +460,9 @@ func (g *generator) consumerCommand() command.Command {
 	if c.Kind == command.Nak {
 		c.Delay = pick[int64](g, 0, 0, 1e9)
 	}
+	if c.Kind == command.Term && g.version.Has(rules.DeadLettersExplain) {
+		c.Reason = []byte(pick(g, "", "broken"))
+	}
 	if g.version.Has(rules.RepeatedAcksMarked) && c.Kind != command.Ack && c.Kind != command.Release && g.oneIn(3) {
 		c.Repeated = true
 		c.Deliveries = pick(g, c.Deliveries, 1)
@@ -464,7 +474,11 @@ func (g *generator) consumerCommand() command.Command {
 func (g *generator) leaderCommand() command.Command {
 	if failed := g.stream.FailedMessages(g.now, 4); len(failed) > 0 {
 		f := pick(g, failed...)
-		return command.Command{Kind: command.DeadLetter, Consumer: f.Consumer, StreamSeq: f.Seq}
+		c := command.Command{Kind: command.DeadLetter, Consumer: f.Consumer, StreamSeq: f.Seq}
+		if g.version.Has(rules.DeadLettersExplain) {
+			c.Header = g.header(g.subject())
+		}
+		return c
 	}
 	for _, s := range g.stream.DueSchedules(g.now, 1) {
 		hdr := header.Append(header.Append(nil, header.Schedule, "@every 2s"), header.ScheduleTarget, "s.c")
