@@ -80,6 +80,25 @@ func TestOnlySourcesSideBySideMayCopyAgain(t *testing.T) {
 	}
 }
 
+func TestSourceThatWasThereBeforeExcusesNoRepeatOfAChangedOne(t *testing.T) {
+	s := newSystem(limits, "")
+	beside, changed := &sourceConfig{Name: "G0", Filter: "*.a.x"}, &sourceConfig{Name: "G0", Filter: "*.a.>"}
+	s.copy.adopt(&streamVersion{period: made(150), Retention: limits, Sources: []*sourceConfig{s.links[0].config, beside}})
+	s.copy.adopt(&streamVersion{period: made(200), Retention: limits, Sources: []*sourceConfig{changed, beside}})
+	s.store(s.copy)
+	s.store(s.copy)
+	s.copy.messages[1].source.selection = beside.selection()
+	if v := s.copy.checkCopiedOnce(); v != nil {
+		t.Errorf("for one copy by each of two sources, the verdict is %v", v)
+	}
+
+	s.store(s.copy)
+	s.copy.messages[2].source.selection = changed.selection()
+	if v := s.copy.checkCopiedOnce(); v == nil || v.class != "copied-twice" {
+		t.Errorf("for a third copy, the verdict is %v", v)
+	}
+}
+
 func TestOriginMayStoreTwiceBeforeItsSourcesAreAnswered(t *testing.T) {
 	s := newSystem(limits, "")
 	s.store(s.copy)

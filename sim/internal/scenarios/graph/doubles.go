@@ -57,10 +57,14 @@ func (s *stream) mayCopyAgain(m *message, first, second sourceField) bool {
 		return true // nothing tells the copy that both ways lead to one stream
 	}
 
+	earlier := s.linksOf(first)
+	mayOwnFirst := func(o *link) bool {
+		return slices.ContainsFunc(earlier, func(e *link) bool { return e == o || e.mayEnd <= o.begun })
+	}
 	return slices.ContainsFunc(later, func(l *link) bool {
 		return slices.ContainsFunc(s.links, func(o *link) bool {
 			sideBySide := o.origin == origin && o.config.selection() != second.selection && o.mayBegin < l.mayEnd && l.mayBegin < o.mayEnd
-			return sideBySide && m.selectedBy(o.config.filters())
+			return sideBySide && m.selectedBy(o.config.filters()) && mayOwnFirst(o)
 		})
 	})
 }
