@@ -16,7 +16,7 @@ import (
 // of its blocks have no summaries, no block is packed, and a sparse block is always sealed.
 func recordedStore(t *testing.T, name string, options IndexOptions) *store {
 	t.Helper()
-	file, err := os.Open("testdata/version5.json.gz")
+	file, err := os.Open("testdata/recorded/version5.json.gz")
 	must(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
