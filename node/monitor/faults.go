@@ -128,6 +128,8 @@ func (s *Snapshot) catalogFault() []fault {
 		return faultIf(ProblemSplit, "JetStream is split: "+m.Split)
 	case m.Removed:
 		return faultIf(ProblemRemoved, "this server was removed from the JetStream cluster")
+	case m.Leader == "" && m.Awaited != "":
+		return faultIf(ProblemNoLeader, "JetStream has not established contact with a meta leader, and is waiting for "+m.Awaited)
 	case m.Leader == "":
 		return faultIf(ProblemNoLeader, "JetStream has not established contact with a meta leader")
 	case m.Behind != "":

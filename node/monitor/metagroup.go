@@ -51,6 +51,8 @@ type MetaGroup struct {
 	Removed bool
 	// Split explains that the other servers have another catalog; "" if they do not.
 	Split string
+	// Awaited says what this server is waiting for while it has no catalog; "" otherwise.
+	Awaited string
 }
 
 // metaCluster is the JSON form of MetaGroup.

@@ -49,6 +49,14 @@ func TestProblemsHaveWhatAHealthReasonHides(t *testing.T) {
 	}
 }
 
+func TestServerWithoutACatalogSaysWhatItWaitsFor(t *testing.T) {
+	const awaited = "a second server with JetStream to connect"
+	s := &troubled{snapshot: Snapshot{JetStream: &JetStream{}, Cluster: &Cluster{Meta: &MetaGroup{Awaited: awaited}}}}
+	if all := Problems(s); len(all) != 1 || !strings.HasSuffix(all[0].What, "is waiting for "+awaited) {
+		t.Errorf("got %+v", all)
+	}
+}
+
 func TestARemedyLeadsToItsRunbook(t *testing.T) {
 	p := Explained(ProblemDamaged, "A", "S", "message 7 is damaged; restore the stream")
 	if want := "Restore the stream. See weir help corruption."; p.Remedy != want {

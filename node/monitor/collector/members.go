@@ -174,7 +174,7 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		m.Leader, m.Peer = v.serverName(leader), leader.Short()
 	}
 	m.Leading, m.Removed = leader == self.ID, c.Removed
-	m.Split = c.Split
+	m.Split, m.Awaited = c.Split, c.Awaited
 	g := v.env.Group(meta.Group)
 	if g.Replica == nil {
 		m.Behind = "no replica is running"
