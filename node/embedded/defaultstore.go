@@ -159,6 +159,10 @@ func (d *defaultStore) checkNothingLeftBehind(base string) error {
 	if former == "" || ofFirstServer || holdsData(base) {
 		return nil
 	}
+	// The directory itself belongs to the first server, which would begin anew elsewhere if it found another one there.
+	if former != temporaryBase() {
+		base = filepath.Join(d.dir, d.portDir())
+	}
 	// Each step names the directory, so that the earlier server finds the same data if the operator goes back to it.
 	return fmt.Errorf("no store_dir is set, and %[1]s exists, where nats-server and earlier releases keep their streams by default. "+
 		"To keep these streams, stop their server, move the contents of that directory to one that lasts, such as %[2]s, and set "+

@@ -90,6 +90,12 @@ func TestStepsOfTheRefusalKeepTheStreams(t *testing.T) {
 	}
 }
 
+func TestSecondServerIsNotSentToTheDirectoryOfTheFirst(t *testing.T) {
+	base := newMachine(t)
+	serveOnce(t, "-sd", filepath.Join(temporaryBase(), "port-4002"))
+	expectNoStart(t, Options{Flags: []string{"-js", "-p", "4002"}}, "such as "+filepath.Join(base, "port-4002")+",")
+}
+
 func TestTemporaryStoreDoesNotHideTheDefault(t *testing.T) {
 	newMachine(t)
 	serveOnce(t)
