@@ -33,6 +33,7 @@ const retryHelp = `Publishes the message of each selected dead letter to its ori
 dead letters by the sequences that "weir dead-letters list" shows, with --subject, or with --all.
 
 The retry has a new Nats-Msg-Id, so that the duplicate window does not drop it. The header Weir-Original-Msg-Id has the original's ID.
+The retry also has a header Nats-Expected-Stream, so that no other stream can store it.
 
 If the command is interrupted, nothing is lost, and you can run it again. Do so within the stream's duplicate window, or up to 256 messages
 can be published twice.
@@ -95,7 +96,8 @@ func (f *deadLetterFlags) command(use, short string, args cobra.PositionalArgs, 
 
 	flags := c.Flags()
 	f.server.AddFlags(flags, "the account")
-	flags.StringVar(&f.wanted.Subject, "subject", "", "select the dead letters whose original subject matches this `PATTERN`")
+	flags.StringVar(&f.wanted.Subject, "subject", "",
+		"select the dead letters whose original subject matches this `PATTERN`, or which are stored on exactly this subject")
 	flags.StringVar(&f.wanted.StoredOn, "dead-letter-subject", "",
 		"look for dead letters on this `SUBJECT`, if their consumer is deleted or a source has moved them")
 	flags.DurationVar(&f.timeout, "timeout", 30*time.Second, "how long to wait for each response")
@@ -141,7 +143,7 @@ func (f *deadLetterFlags) list(c *deadletters.Client, args []string) (err error)
 	case f.asJSON:
 		return terminal.WriteJSON(terminal.Exact, append([]deadletters.Letter{}, letters...)) // an empty list is not null
 	case len(letters) == 0:
-		_, err := fmt.Fprintln(terminal.Stdout, "No dead letters were found.")
+		_, err := fmt.Fprintln(terminal.Stdout, "No dead letters were found. To find those of a deleted consumer, pass --dead-letter-subject.")
 		return err
 	}
 

@@ -3,6 +3,7 @@ package deadletters
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -195,6 +196,9 @@ func (r *retry) publish(room *room, letters []*Letter) (stored []*Letter, err er
 
 // refusal returns why the answer to a retry does not prove that a stream has it, or "" if it does.
 func refusal(target *stream, a answer) string {
+	if errors.Is(a.unsent, nats.ErrMaxPayload) {
+		return "with its headers, the retry exceeds the server's max_payload; raise that limit, and retry again"
+	}
 	if a.unsent != nil {
 		return fmt.Sprintf("the retry cannot be sent: %v", a.unsent)
 	}
