@@ -95,13 +95,28 @@ func (c *Catalog) Update(account string, config *jsapi.StreamConfig, limits *jsa
 	return 0
 }
 
-// Delete removes a stream.
+// Delete removes a stream. If the stream is lost with servers that may return, these must then quarantine its data.
 func (c *Catalog) Delete(s *meta.Stream) jsapi.Code {
 	if s.Config.Restoring() {
 		return jsapi.CodeStreamNotFound
 	}
+	for _, id := range serversOf(s.Former) {
+		if holder := c.Server(id); c.isLost(s) && holder.Replaced && !holder.Lost {
+			holder.Shelved = append(holder.Shelved, meta.Shelved{Group: s.Group})
+		}
+	}
 	c.Streams = without(c.Streams, s)
 	return 0
+}
+
+// isLost reports whether an unreplicated stream has yet to arrive from servers that were all given up, or have lost their names to others.
+func (c *Catalog) isLost(s *meta.Stream) bool {
+	gone := filter(serversOf(s.Former), func(id ident.Server) bool {
+		holder := c.Server(id)
+		namesake := find(c.Members(), func(member *meta.Server) bool { return member.Name == holder.Name })
+		return holder.Removed && (holder.Lost || namesake != nil)
+	})
+	return len(s.Replicas) == 1 && len(s.Former) > 0 && len(gone) == len(s.Former)
 }
 
 // EndRestore makes a completely restored stream visible, or removes an incomplete one.

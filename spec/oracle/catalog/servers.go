@@ -21,7 +21,7 @@ func (c *Catalog) Members() []*meta.Server {
 // Register adds or updates a server. A new server succeeds an offline one of the same name.
 func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	server.Removed, server.Replaced = false, false // only the catalog sets these
-	server.Misfits = nil
+	server.Misfits, server.Shelved = nil, nil
 	known := c.Server(server.ID)
 	namesake := find(c.Members(), func(s *meta.Server) bool { return s.Name == server.Name && s.ID != server.ID })
 	if known != nil && !known.Removed && namesake != nil { // two members exchange their names
@@ -35,7 +35,7 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	case known != nil:
 		server.Registered = known.Registered
 		server.Drain = known.Drain
-		server.Misfits = known.Misfits
+		server.Misfits, server.Shelved = known.Misfits, known.Shelved
 		*known = server
 	default:
 		c.Servers = append(c.Servers, &server)
