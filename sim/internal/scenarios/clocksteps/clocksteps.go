@@ -13,7 +13,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "clock-steps", PerMille: 22, Alone: true, Draw: draw, Start: start,
+	Name: "clock-steps", PerMille: 21, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 6 * time.Second, Progress: []string{"clock-late"}},
 }
 

@@ -21,7 +21,7 @@ import (
 // The stream skips no sequences. If a corrupt last block skips many, a starting server stops the replica, which only an intact replica can
 // replace. A repair in place would need a checkpoint that lists the block's sequences.
 var RotRow = scenario.Row{
-	Name: "mutual-repair", PerMille: 24, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
+	Name: "mutual-repair", PerMille: 23, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
 	UnderFaults: scenario.UnderFaults{Span: 15 * time.Second, Progress: []string{"leader-bounces"}},
 }
 

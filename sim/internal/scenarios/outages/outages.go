@@ -20,7 +20,7 @@ import (
 
 // Row is the scenario. Random faults replace the outage. They can break the workers' connections, so only the invariants are checked then.
 var Row = scenario.Row{
-	Name: "outages", PerMille: 24, Nodes: servers, Alone: true, Start: start,
+	Name: "outages", PerMille: 21, Nodes: servers, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: randomFaultsTime, Progress: []string{sites.NoProgress, sleeps, overfull}},
 	Draw: func(d *scenario.Draw) {
 		d.Values["case"] = int64(d.Rand.Below(cases))

@@ -20,7 +20,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "slow-reads", PerMille: 24, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "slow-reads", PerMille: 21, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 16 * time.Second, Progress: []string{sites.NoProgress, "delivery-used-up", "scenario-idle"}},
 }
 

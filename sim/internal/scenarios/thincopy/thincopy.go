@@ -19,7 +19,7 @@ import (
 
 // Row is the scenario.
 var Row = scenario.Row{
-	Name: "thin-mirrors", PerMille: 22, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "thin-mirrors", PerMille: 21, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     40 * time.Second,
 		Progress: []string{sites.NoProgress, "copy-wasteful", "copy-unfair", "copy-stalled", "copy-info"},

@@ -21,7 +21,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "volumes", PerMille: 24, Nodes: 3, Alone: true, Start: start,
+	Name: "volumes", PerMille: 21, Nodes: 3, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 5 * time.Second, Progress: []string{sites.NoProgress}},
 	Draw:        func(d *scenario.Draw) { d.Values["story"] = int64(d.Plan.Seed % uint64(len(stories))) },
 }
