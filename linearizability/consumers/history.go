@@ -16,8 +16,8 @@ type History struct {
 	// GivenUp reports whether the server has said, in an advisory, that a message has reached max_deliver. It is nil if no client has
 	// listened to the advisories.
 	GivenUp func(seq uint64) bool
-	// LostInBreak, unless nil, reports whether the connection or route on which a message was sent has broken. A break that a failure of
-	// the stream's leader has caused does not count.
+	// LostInBreak, unless nil, reports whether the client's own connection has broken while a message was on its way. A break that the
+	// stop or failure of a server has caused does not count, and neither does that of a route.
 	LostInBreak func(seq uint64) bool
 }
 

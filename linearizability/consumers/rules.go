@@ -293,7 +293,7 @@ func (h *History) CheckWatch() []check.Violation {
 //
 //   - It has used up max_deliver, for which it needs unseen deliveries of its own, and the server has reported that. Under cumulative
 //     acks no report is needed, because a later ack can cover the last attempt before that times out.
-//   - Acks are cumulative, and the message was sent on a connection or route that has broken.
+//   - Acks are cumulative, and the client's own connection has broken under the message, while its server went on running.
 func (c *checker) checkArrivals() {
 	if !c.Drained {
 		return

@@ -76,6 +76,33 @@ func TestOnlyAFailureRepeatsPendingMessages(t *testing.T) {
 	}
 }
 
+func TestLossOfTheReadersServerRepeatsPendingMessages(t *testing.T) {
+	for _, config := range []string{pushesAll, pullsAll} {
+		for _, stepsDown := range []bool{false, true} {
+			f := newFailover(t, 3, "")
+			f.startReader("S", config)
+			f.listenToPushes()
+			f.store("a", "b")
+			f.expectReceived("a", "b")
+			for stepsDown {
+				f.stepDownInOrder()
+				stepsDown = f.leader == f.origin
+			}
+
+			f.kill(f.origin)
+			f.origin = f.leader
+			f.connectClient()
+			f.listenToPushes()
+			if config == pullsAll {
+				f.pub("$JS.API.CONSUMER.MSG.NEXT.S.P", "in.again", `{"batch":100}`)
+			}
+			f.store("c")
+			f.run(2)
+			f.expectReceived("a", "b", "c")
+		}
+	}
+}
+
 // The subscription at the silent leader outlasts the election, and the client connects to another server only afterwards.
 func TestReaderOfASilentLeaderPassesOverNothing(t *testing.T) {
 	f := newFailover(t, 3, "")

@@ -46,6 +46,7 @@ func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 // ServerDown handles the end of the session with another server. What was requested from it is requested again, or fails.
 func (s *Service) ServerDown(id ident.Server) {
 	s.forwarder.ServerDown(id)
+	s.deliveries.dispatcher.ServerDown(s.step.Mono, id)
 	s.copies.mirrors.ServerLost(id)
 }
 

@@ -31,6 +31,8 @@ type Observer interface {
 	StreamServed(g *Group)
 	// Transferring is called before this server passes the leadership of a group on. The successor gets what the observer proposes.
 	Transferring(g *Group)
+	// AwaitsDeliveries is replica.Config.AwaitsDeliveries. Groups.ResumeTransfer has it asked again.
+	AwaitsDeliveries(g *Group) bool
 	// Resigning follows when the transfer no longer waits for deliveries; see replica.Config.Resigning.
 	Resigning(g *Group) (inFull bool)
 	// LeadershipLost is called when this server stops leading the group. stalled means that there is no quorum.

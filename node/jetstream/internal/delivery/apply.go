@@ -87,6 +87,12 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 			p.count--
 			it.request = c.pull.assign(p)
 		}
+		if it.request == nil && p != nil && c.repeatsAfterFailure() {
+			// A later request could get the messages of the next proposal first, and their ack would cover this one.
+			c.out.recallAll()
+			c.out.recall(it)
+			return false
+		}
 		if it.request == nil {
 			// The requests have ended or their clients have gone, or the proposal had been given up.
 			c.out.release(&it)

@@ -72,6 +72,9 @@ func (c *activeConsumer) isIdle(o outlet) bool {
 
 // adoptOutlets continues with the outlets of the earlier leader.
 func (c *activeConsumer) adoptOutlets(state *consumer.State) {
+	if state.Config().Push() {
+		return // its outlets promise nothing, and only name its carriers for a handover (carriers.go)
+	}
 	for _, o := range state.Outlets() {
 		c.outlets.all = append(c.outlets.all, outlet{Outlet: o, applied: true})
 	}

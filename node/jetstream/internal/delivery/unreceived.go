@@ -48,7 +48,7 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 	questions := map[consumer.Outlet][]Question{}
 	for _, c := range d.groups[group].consumers {
 		state := c.state()
-		if !named || !state.MayHaveUnreceived() {
+		if !named || c.push != nil || !state.MayHaveUnreceived() {
 			// New messages still wait for the settlement, so that they do not overtake reserved ones that a limit can remove.
 			c.survey = survey{open: state.Credit() > 0, incomplete: true}
 			continue

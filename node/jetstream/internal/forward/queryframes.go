@@ -96,8 +96,13 @@ const interestNanos = int64(10e9)
 
 // FlushPeer calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
 func (fw *Forwarder) FlushPeer(server ident.Server, done func()) {
+	fw.RoundTrip(server, func(bool) { done() })
+}
+
+// RoundTrip is FlushPeer for a caller that has to know whether the server has answered.
+func (fw *Forwarder) RoundTrip(server ident.Server, done func(answered bool)) {
 	q := &api.Query{Topic: barrierQuery, Server: server, WaitNanos: interestNanos}
-	fw.Query(q, func([]byte) { done() })
+	fw.Query(q, func(answer []byte) { done(answer != nil) })
 }
 
 // queryTransport adapts Deps to queryEnv.

@@ -16,11 +16,11 @@ import (
 )
 
 // CumulativeRow is a short run on servers of its own. A push consumer and a pull consumer with the ack policy "all" replay a stream or a
-// mirror from slow disks, each to one reader. Meanwhile one leader after another steps down or fails, and each new leader gets a
-// new message.
+// mirror from slow disks, each to one reader. Meanwhile leaders step down or fail, the servers of the readers stop or fail, and
+// routes break. A new message follows each of these events.
 //
-// Every message has to reach its reader. Nothing but the leader fails here, so no broken connection excuses a message, even if the reader
-// was connected to that leader. Until the first failure no message may come twice. If the leaders only step down, a consumer without acks
+// Every message has to reach its reader. A connection breaks only together with its server here, so nothing excuses a message.
+// Until the first failure no message may come twice. If the leaders only step down, a consumer without acks
 // must get every message too.
 var CumulativeRow = scenario.Row{
 	Name: "cumulative-acks", PerMille: 150, Epilogue: true, OwnServers: true, AvoidsDamage: true,
@@ -45,7 +45,7 @@ type replay struct {
 	readers []*reader
 	// stored counts the messages so far.
 	stored int
-	// failures counts the leaders that have failed so far.
+	// failures counts the servers and routes that have failed so far.
 	failures int
 }
 
@@ -83,7 +83,11 @@ func startReplay(e *scenario.Env) scenario.Running {
 	for range r.rand.Between(2, 5) {
 		if r.awaitProgress() {
 			leader, _ := r.Hub.Invariants.StreamLeader(r.stream)
-			keyed.Pick(r.rand, events...)(leader)
+			if servers > 1 && !onlyStepDowns && r.rand.Chance(500) {
+				r.strikeReader(leader)
+			} else {
+				keyed.Pick(r.rand, events...)(leader)
+			}
 			r.publish()
 		}
 	}
@@ -100,14 +104,17 @@ func startReplay(e *scenario.Env) scenario.Running {
 }
 
 // connect returns a new client of any server that runs, beginning with a given one.
-func (r *replay) connect(server int) *sites.Client {
+func (r *replay) connect(server int) *sites.Client { return r.Hub.Connect(r.accepting(server)) }
+
+// accepting returns a server that accepts clients, beginning with a given one.
+func (r *replay) accepting(server int) int {
 	for end := r.Now() + replayPatience; r.Now() < end && !r.Failed(); server = (server + 1) % r.Hub.Machines() {
 		if r.Hub.Responds(server) && !r.Hub.TurnsAway(server) {
 			break
 		}
 		r.Sleep(50 * time.Millisecond)
 	}
-	return r.Hub.Connect(server)
+	return server
 }
 
 // api is Client.API on a connection of its own.
@@ -248,6 +255,41 @@ func (r *replay) stallDisk(leader int) {
 	r.failWhile(stall, func() {
 		r.Hub.SlowDisk(leader, world.Slowdown{Until: int64(r.Now() + stall), Calls: world.LogSyncs, Delay: stall})
 	})
+}
+
+// strikeReader takes the server of a reader away, or its routes, whether or not that server leads.
+func (r *replay) strikeReader(leader int) {
+	const (
+		brief  = 300 * time.Millisecond
+		silent = 4 * time.Second
+	)
+	server := keyed.Pick(r.rand, r.readers...).server
+	inject := func(f plan.Fault) {
+		f.Nodes = 1 << server
+		r.Hub.Inject(f)
+	}
+	pass := func(d time.Duration) { r.await(d, func() bool { return false }) }
+
+	r.failures++
+	switch r.rand.Below(5) {
+	case 0:
+		r.Hub.PowerOff(server, brief)
+	case 1:
+		r.Hub.PowerOffSilently(server, silent)
+	case 2:
+		inject(plan.Fault{Kind: plan.FaultStop, DurMillis: brief.Milliseconds()})
+		r.await(silent, func() bool { return r.Hub.Up() < r.Hub.Machines() })
+	default:
+		// Deliveries pile up on the route, and are lost when its session ends. The leader may hand the stream over before that.
+		inject(plan.Fault{Kind: plan.FaultPartition, DurMillis: brief.Milliseconds(), Hold: true})
+		pass(brief / 3)
+		if leader != server && r.rand.Chance(500) {
+			r.connect(leader).RequestAsync("$JS.API.STREAM.LEADER.STEPDOWN."+r.stream, nil, func(*sites.Message) {})
+		}
+		pass(brief / 3)
+		inject(plan.Fault{Kind: plan.FaultSessions})
+	}
+	pass(brief)
 }
 
 // failWhile waits for the end of a fault, so that the next one finds a majority.

@@ -41,7 +41,8 @@ func (r *reader) recover() {
 	}
 	if r.client == nil || r.noticesAt != 0 && r.Now() >= r.noticesAt {
 		r.noticesAt = 0
-		r.client = r.connect(r.server)
+		r.server = r.accepting(r.server)
+		r.client = r.Hub.Connect(r.server)
 		inbox := r.name + ".*"
 		if r.batch == 0 {
 			inbox = r.name + ".pushed"

@@ -8,7 +8,7 @@ import (
 )
 
 // A job may stay unseen for two reasons (rule 10 of linearizability/consumers): an advisory has reported that the job has reached
-// max_deliver, or a cumulative ack has covered a job that was lost on a broken connection or route. This file collects the evidence for
+// max_deliver, or a cumulative ack has covered a job that was lost on the worker's own connection. This file collects the evidence for
 // both. The consumers that it concerns have one worker each.
 
 // unseen is what that worker knows about the jobs that it may not have got.
@@ -30,10 +30,19 @@ type unseen struct {
 	givenUp map[uint64]bool
 }
 
+// request says when a worker has sent a pull request, and to which process of which server.
+type request struct {
+	at      int64
+	server  int
+	process uint32
+	// down says that the server was starting or stopping then.
+	down bool
+}
+
 // overtaken describes a job that was missing when a later job came.
 type overtaken struct {
 	sentAfter int64
-	// broken is the fault of the connection or route on which the job was sent, or "".
+	// broken is the fault of the connection on which the job was sent, or "".
 	broken excuse.Name
 }
 
@@ -70,32 +79,35 @@ func (c *consumer) noteOvertaken(job uint64, asked int64) {
 	u.highest, u.highestAskedAt = job, asked
 }
 
-// breakSince returns a fault that can have lost a job between the leader and the worker since a time, or "". What was lost before the
+// noteAbandoned follows a pull request that the worker has given up. If its server has gone down meanwhile, that excuses nothing, because
+// the leader has to deliver the jobs again.
+func (c *consumer) noteAbandoned(asked request) {
+	wentDown := c.World.Machines() > 1 && !asked.down && c.wasDown(asked.server, asked.at)
+	if !wentDown {
+		c.unseen.abandonedAt, c.unseen.abandonedBy = c.World.Now(), asked.process
+	}
+}
+
+// wasDown reports whether a server has been stopping, stopped or starting since a time.
+func (c *consumer) wasDown(server int, since int64) bool {
+	return c.World.Disconnection(1<<server, since) == excuse.ServerDown
+}
+
+// breakSince returns the fault by which the worker's own connection can have lost a job since a time, or "". What was lost before the
 // latest failure of a leader does not count, because the next leader has to deliver it again.
 func (c *consumer) breakSince(since int64) excuse.Name {
 	u := &c.unseen
-	if c.World.Machines() == 1 {
-		if u.abandonedAt >= since && u.abandonedBy == u.worker.Incarnation() {
-			return excuse.ConnectionFault
+	for _, s := range c.World.Invariants.Successions(c.group) {
+		if s.At >= since && !s.HandedOver && c.World.Machines() > 1 {
+			since = s.At
 		}
-		return ""
 	}
 
-	leader, _ := c.World.Invariants.StreamLeader(stream)
-	ends, formerLeaders := uint64(1)<<leader|1<<u.worker.Server(), uint64(0)
-	for _, s := range c.World.Invariants.Successions(c.group) {
-		switch {
-		case s.At < since:
-		case s.HandedOver:
-			formerLeaders |= 1 << s.From
-		default:
-			since, formerLeaders = s.At, 0
-		}
+	restarted := c.World.Machines() == 1 && u.abandonedBy != u.worker.Incarnation()
+	if u.abandonedAt < since || restarted {
+		return ""
 	}
-	if u.abandonedAt >= since {
-		return excuse.ConnectionFault
-	}
-	return c.World.Disconnection(ends|formerLeaders, since)
+	return excuse.ConnectionFault
 }
 
 // lostInBreak is consumers.History.LostInBreak.

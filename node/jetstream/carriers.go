@@ -1,0 +1,46 @@
+package jetstream
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/rules"
+	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
+	"weir/spec/ident"
+)
+
+// This file implements delivery.CarrierEnv.
+
+func (d *deliveries) Peer(server ident.Server) (peer delivery.Peer) {
+	if server == d.config.Server {
+		peer.Outlet = consumer.Outlet{Server: server, Boot: d.config.Boot}
+		peer.Leaving = d.step.Phase.Leaving()
+	} else if p := d.forwarder.Peers.Get(server); p != nil {
+		peer.Session = delivery.Session{Outlet: consumer.Outlet{Server: server, Boot: p.Hello.Boot}, Began: p.BeganNanos}
+		peer.Leaving, peer.Silent = p.Hello.Leaving, p.Silent
+	}
+	return peer
+}
+
+func (d *deliveries) RoundTrip(server ident.Server, done func(answered bool)) {
+	d.forwarder.RoundTrip(server, done)
+}
+
+func (d *deliveries) AppendSubscribed(dst []delivery.Session, id ident.Group, subject []byte, literal bool) []delivery.Session {
+	if !d.clustered() {
+		return dst // the loss of the only server is the loss of the leader
+	}
+
+	d.subscribed = d.groups.Get(id).Account.AppendSubscribedServers(d.subscribed[:0], forward.ClientReply(subject), literal)
+	slices.Sort(d.subscribed)
+	for _, server := range slices.Compact(d.subscribed) {
+		dst = append(dst, d.Peer(cmp.Or(server, d.config.Server)).Session)
+	}
+	return dst
+}
+
+func (d *deliveries) NamesPushOutlets() bool { return d.groups.Version().Has(rules.PushOutletsNamed) }
+
+func (d *deliveries) ResumeTransfer(id ident.Group) { d.groups.ResumeTransfer(id) }
