@@ -34,15 +34,15 @@ var Settlement = Sent{StreamSeq: math.MaxUint64, ConsumerSeq: math.MaxUint64}
 
 // creditMax returns the most credit that a configuration allows.
 func creditMax(c *jsapi.ConsumerConfig) uint64 {
-	// A settled message that never left must only be late. It would use up an attempt of max_deliver, be lost without acks, and be
-	// covered by the next cumulative ack.
-	limited := c.MaxDeliver > 0 || c.DeadLetterSubject() != ""
+	// A settled message that never left must only be late. It would be lost without acks, and be covered by the next cumulative ack. It
+	// also uses up an attempt, after which max_deliver must still allow a delivery and a retry.
+	fewAttempts := c.MaxDeliver == 1 || c.MaxDeliver == 2
 	ackedSingly := c.AckPolicy == jsapi.AckExplicit
 	// Push consumers have no round trip to save. The others do not simply deliver the next message.
 	takesNext := !c.Push() && !c.OrdersPerSubject() && c.ReplayPolicy != jsapi.ReplayOriginal && c.PriorityPolicy == jsapi.PriorityNone
 
 	switch {
-	case limited || !ackedSingly || !takesNext:
+	case fewAttempts || !ackedSingly || !takesNext:
 		return 0
 	case c.MaxAckPending > 0:
 		return min(uint64(c.MaxAckPending)/2, CreditMax)
@@ -55,6 +55,9 @@ func (s *State) Credit() uint64 { return s.creditLimit - min(s.delivered.Consume
 
 // CreditMax returns the most credit that the consumer can have, which is 0 for many configurations.
 func (s *State) CreditMax() uint64 { return s.policy.creditMax }
+
+// LimitsAttempts reports whether the consumer has max_deliver or dead letters.
+func (s *State) LimitsAttempts() bool { return s.policy.maxDeliver > 0 || s.policy.deadLetters }
 
 // SettledWait returns how many nanoseconds a settled message waits for its redelivery, and false if it waits for ever.
 func (s *State) SettledWait() (nanos int64, ends bool) {
@@ -73,7 +76,8 @@ func (s *State) Sent(b *Batch, sent Sent) {
 	s.record(b, sent)
 
 	s.creditLimit = 0
-	if sent.Credit > 0 {
+	allowed := !s.LimitsAttempts() || b.Rules.Has(rules.CreditWithLimitedAttempts)
+	if sent.Credit > 0 && allowed {
 		wanted := min(sent.ConsumerSeq, s.delivered.Consumer) + min(sent.Credit, math.MaxUint32)
 		s.creditLimit = min(wanted, s.delivered.Consumer+min(s.policy.creditMax, Ahead{State: s}.CreditRoom()))
 	}

@@ -124,7 +124,11 @@ func (f Failures) Final(d Delivery, term bool) bool {
 		return false
 	}
 	e := f.pending.find(d.StreamSeq)
-	if e == nil || e.phase.failed() {
+	if e == nil {
+		// The record of a delivery on credit may not be applied yet, but it precedes the Term in the log.
+		return term && d.ConsumerSeq > f.state.delivered.Consumer && d.ConsumerSeq <= f.state.creditLimit
+	}
+	if e.phase.failed() {
 		return false
 	}
 	return term || f.policy.exhausted(uint64(e.deliveries)) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer

@@ -62,7 +62,7 @@ var decisions = map[string]decision{
 	"priority_timeout":   {value: `5`},
 
 	// Extensions need explicit acks, so their consumers are never local.
-	jsapi.MetadataDeadLetter:   {value: `"dead"`, noCredit: true, notLocal: true, requeues: true},
+	jsapi.MetadataDeadLetter:   {value: `"dead"`, notLocal: true, requeues: true},
 	jsapi.MetadataSubjectOrder: {value: `"true"`, noCredit: true, notLocal: true, requeues: true},
 	jsapi.MetadataNakBackOff:   {value: `"true"`, notLocal: true, nakWaits: true},
 }

@@ -62,8 +62,59 @@ func TestBusyWorkerWaitsForNoSync(t *testing.T) {
 	})
 }
 
+func TestWorkerWithMaxDeliverWaitsOnlyIfALimitCanRemoveItsJobs(t *testing.T) {
+	gate.Only(t, "runs servers for many steps")
+
+	const fiveAttempts = `,"max_deliver":5`
+	for _, c := range []struct {
+		name, stream, consumer string
+		waited                 int
+	}{
+		{name: "no limit", consumer: fiveAttempts},
+		{name: "dead letters", consumer: fiveAttempts + withDeadLetters},
+		{name: "a week", stream: `,"max_age":604800000000000`, consumer: fiveAttempts},
+		{name: "no message has a TTL", stream: `,"allow_msg_ttl":true`, consumer: fiveAttempts},
+		{name: "discard new", stream: `,"max_msgs":9000,"discard":"new"`, consumer: fiveAttempts},
+		{name: "discard old", stream: `,"max_msgs":9000`, consumer: fiveAttempts, waited: 20},
+		{name: "an hour", stream: `,"max_age":3600000000000`, consumer: fiveAttempts, waited: 20},
+		{name: "dead letters alone", stream: `,"max_age":3600000000000`, consumer: withDeadLetters, waited: 20},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := busyWorker(newLockstep(t, 1, c.stream).caller(0), c.consumer)
+			if waited := w.fetch(20, 0); waited != c.waited {
+				t.Errorf("%d of 20 fetches have waited for a sync, want %d", waited, c.waited)
+			}
+		})
+	}
+
+	t.Run("a later message has a TTL", func(t *testing.T) {
+		w := busyWorker(newLockstep(t, 1, `,"allow_msg_ttl":true`).caller(0), fiveAttempts)
+		const hdr = "NATS/1.0\r\nNats-TTL: 1h\r\n\r\n"
+		w.rig.send(w.id, fmt.Sprintf("HPUB s.0 %d %[1]d\r\n%s\r\n", len(hdr), hdr))
+		w.l.settle()
+		if waited := w.fetch(20, 0); waited != 20 {
+			t.Errorf("only %d of 20 fetches have waited for a sync", waited)
+		}
+	})
+}
+
+const withDeadLetters = `,"filter_subject":"s.*","metadata":{"weir.dead_letter_subject":"s.dead.letters"}`
+
+func TestTermOfAnUnrecordedDeliverySharesItsEntryWithTheDeadLetter(t *testing.T) {
+	w := busyWorker(newLockstep(t, 1, "").caller(0), `,"max_deliver":5`+withDeadLetters)
+	held := ackSubjects.FindAllString(w.received(), -1)
+	if recorded := w.state(0).Delivered().Stream; recorded >= 1000 {
+		t.Fatalf("the deliveries up to job %d are recorded", recorded)
+	}
+
+	w.ask(held[len(held)-1], "+TERM", "MSG "+w.inbox)
+	if _, stored := w.rig.replica(meta.FirstGroup).Machine().(*stream.Machine).Get(5001); !stored {
+		t.Error("the Term is confirmed before its dead letter is stored")
+	}
+}
+
 func TestConsumersWithoutCreditWaitForEachSync(t *testing.T) {
-	for _, fields := range []string{`,"max_deliver":9`, `,"ack_policy":"all"`, `,"replay_policy":"original"`, `,"backoff":[0]`} {
+	for _, fields := range []string{`,"max_deliver":2`, `,"ack_policy":"all"`, `,"replay_policy":"original"`, `,"backoff":[0]`} {
 		t.Run(fields, func(t *testing.T) {
 			w := busyWorker(newLockstep(t, 1, "").caller(0), fields)
 			if waited := w.fetch(20, 0); waited != 20 {

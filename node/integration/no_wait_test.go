@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"weir/node/event"
 	"weir/spec/gate"
+	"weir/spec/ident"
 )
 
 const (
@@ -174,5 +176,34 @@ func TestLimitOfParkedFetchesIsReported(t *testing.T) {
 	}
 	if len(*lines) != 1 || !strings.Contains((*lines)[0], "S > C") {
 		t.Errorf("the log has %q, want one line that names the consumer", *lines)
+	}
+}
+
+func TestReplacedLeaderDoesNotSayNoMessages(t *testing.T) {
+	f := newFailover(t, 3, "")
+	old := f.rigs[f.leader]
+	old.open(leavingWorker, `"headers":true`)
+	old.send(leavingWorker, "SUB inbox 1\r\n")
+	f.silenceLeader()
+	f.run(10)
+	f.store("job")
+
+	old.pub(leavingWorker, nextW, "inbox", noWaitPull)
+	f.settle()
+	if got := old.read(leavingWorker); strings.Contains(got, foundNothing) {
+		t.Fatalf("the worker has got %q", got)
+	}
+
+	f.kill(f.leader) // the routes have lost frames, so they end
+	f.down[f.leader] = false
+	for i := range f.rigs {
+		if i != f.leader {
+			old.node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + i)})
+			f.connect(f.leader, i)
+		}
+	}
+	f.run(20)
+	if got := old.read(leavingWorker); !strings.Contains(got, "job") {
+		t.Errorf("the request has not reached the next leader: %q", got)
 	}
 }

@@ -130,7 +130,7 @@ var consumerRows = []optionRow{
 	{consumer: `"max_ack_pending":1`, messages: 50, most: 50, why: "each delivery has to follow the previous ack in the log"},
 	{consumer: bySubject, subjects: 1, messages: 50, most: 50, why: "each delivery has to follow the previous ack of its subject"},
 	{consumer: `"replay_policy":"original"`, messages: 50, most: 75, why: "each gap is counted from the previous delivery"},
-	{consumer: `"max_deliver":5`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
+	{consumer: `"max_deliver":2`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
 	{consumer: `"ack_policy":"all"`, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
 	{consumer: noAcks, pull: `"batch":1`, workers: 1, messages: 50, most: 50, why: noCredit},
 	{consumer: groupPolicy + `"pinned_client"`, pull: inGroup + `"batch":1`, messages: 50, most: 50, why: noCredit},
@@ -138,6 +138,7 @@ var consumerRows = []optionRow{
 
 var readRows = []optionRow{
 	{pull: `"batch":1`, workers: 1, most: 80},
+	{pull: `"batch":1`, consumer: `"max_deliver":5`, workers: 1, most: 80},
 	{pull: `"batch":1,` + mebibytePull, workers: 1, messages: 50, most: 50, why: noCredit},
 	{pull: reachedPull, size: 300, workers: 50, most: 8},
 	{pull: reachedPull, size: 3000, workers: 50, most: 45},

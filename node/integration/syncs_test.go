@@ -390,11 +390,11 @@ func TestSyncsOfAReplay(t *testing.T) {
 	})
 }
 
-// Without credit, which max_deliver rules out, each round of jobs takes one sync.
+// Without credit, which a max_deliver of 2 rules out, each round of jobs takes one sync.
 func TestSyncsAreSharedByWorkers(t *testing.T) {
 	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {
 		c.l.fill(1000, 10)
-		c.createWorker(`,"max_deliver":5`)
+		c.createWorker(`,"max_deliver":2`)
 		workers := make([]*caller, 16)
 		for i := range workers {
 			workers[i] = c.l.caller(slices.Index(c.l.rigs, c.rig))

@@ -23,6 +23,7 @@ func startCredit(t *rapid.T) *machineRun {
 	r.often = slices.Repeat([]string{"sent", "sent", "on credit", "on credit", "publish", "publish", "ack", "expedite"}, 8)
 
 	config := &jsapi.ConsumerConfig{Name: "c1", Durable: "c1", AckPolicy: jsapi.AckExplicit, MaxAckPending: oneOf(t, "max_ack_pending", -1, 3, 8)}
+	config.MaxDeliver = oneOf(t, "max_deliver", -1, -1, 2, 3)
 	r.putConsumerConfig(command.CreateOnly, config)
 	return r
 }

@@ -19,7 +19,9 @@ var promises = []struct {
 		"committed-before-durable", "compacted-before-durable", "confirmed-before-commit", "count-lost", "log-unrecoverable", "lost",
 		"lost-message", "not-durable", "queue-lost", "stuck-stream-lost",
 	}},
-	{"linearizability", []string{"expectation-broken", "not-linearizable", "porcupine-illegal", "purged-seen", "read-unconfirmed", "stale-read"}},
+	{"linearizability", []string{
+		"expectation-broken", "not-linearizable", "porcupine-illegal", "purged-seen", "read-unconfirmed", "stale-no-messages", "stale-read",
+	}},
 	{"order, and no duplicates", []string{"batch-twice", "pipeline-duplicate", "pipeline-order", "publish-overtaken", "stored-twice"}},
 	{"deliveries and acks", []string{
 		"consumer-count", "consumer-max-ack-pending", "consumer-max-deliver", "consumer-order", "consumer-redelivered",

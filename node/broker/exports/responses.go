@@ -45,6 +45,8 @@ type response struct {
 	withdrawn bool
 	// pulls says that the request is known to be a pull request.
 	pulls bool
+	// mutedSub is the subscription that tells other servers that the path passes nothing, or nil.
+	mutedSub *subs.Sub
 	// pullsByAck says that the request is +NXT, if it leads to an ack subject.
 	pullsByAck bool
 	// measured is the latency measurement until the first response; nil if the request is not sampled.
@@ -139,6 +141,7 @@ func (v *service) forget(r *response) {
 	if v.owner.pending[r.subject] == r {
 		v.open.Remove(r.element)
 		delete(v.owner.pending, r.subject)
+		r.announceMuted(false)
 	}
 }
 
@@ -209,8 +212,9 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		return false
 	}
 	ofConsumer := bytes.HasPrefix(m.Reply, ackPrefix)
-	r.pulls = r.pulls || ofConsumer // a mapping or a further import can hide that from EndWithdrawn
+	r.pulls = r.pulls || ofConsumer // an import beyond a leaf connection can hide that from notePull
 	if r.muted() {
+		r.announceMuted(true)
 		in.owner.mutedResponses++
 		v.renew(r) // the leader still serves the request, and the import may return
 		return false

@@ -106,7 +106,15 @@ func TestAWithdrawnPullIsMutedUntilItsImportReturns(t *testing.T) {
 			publish(s.asks, "ask.me", "inbox", "")
 			publish(leader, path, ack, "before")
 
-			// A leader beyond a link notices nothing, and goes on for longer than the response threshold.
+			announced := func() bool {
+				mark := path + subs.MutedSuffix
+				return slices.ContainsFunc(leader.AppendMatches(nil, []byte(mark)), func(s *subs.Sub) bool { return s.Pattern == mark })
+			}
+			if s.reimport(s.serves, "other.*", "ask.*"); !announced() {
+				t.Error("other servers are not told that the path is muted")
+			}
+
+			// A leader that runs nats-server notices nothing, and goes on for longer than the response threshold.
 			for range 10 {
 				s.reimport(s.serves, "other.*", "ask.*")
 				s.step.Mono++
@@ -116,6 +124,9 @@ func TestAWithdrawnPullIsMutedUntilItsImportReturns(t *testing.T) {
 			}
 
 			s.reimport(s.serves, c.prefix+"*", "ask.*")
+			if announced() {
+				t.Error("other servers still take the path for muted")
+			}
 			publish(leader, path, ack, "after")
 			if want := []string{"inbox before", "inbox after"}; !slices.Equal(client.got, want) {
 				t.Errorf("the importer has got %q, want %q", client.got, want)

@@ -20,6 +20,7 @@ type index struct {
 	depth   int
 	scratch []*Result
 	matched []*Sub
+	mark    []byte // scratch for muted
 	// searched counts the subscriptions and forks that lookups have visited, beside the cache.
 	searched uint64
 	stats    Stats

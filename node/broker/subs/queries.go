@@ -123,7 +123,8 @@ func (x *index) AnyOverlapping(pattern []byte, is func(*Sub) bool) bool {
 }
 
 // HasInterest reports whether any subscription matches the subject, here or at another server. It may err towards true for a subject that
-// very many patterns match in part. On a return path of this server, only the requester counts.
+// very many patterns match in part. On a return path of this server, only the requester counts. A return path that another server has
+// muted has no interest.
 func (x *index) HasInterest(to []byte) bool {
 	// Otherwise a subscriber to ">" would keep a pull request alive whose messages no longer reach the importer.
 	if bytes.HasPrefix(to, []byte(ReturnPrefix)) {
@@ -132,12 +133,21 @@ func (x *index) HasInterest(to []byte) bool {
 				return paths.Reaches(to)
 			}
 		}
+		if x.muted(to) {
+			return false
+		}
 	}
 
 	result := x.lookup(to, quickMax)
 	return result == nil || len(result.Groups)+len(result.Peers) > 0 || slices.ContainsFunc(result.Plain, func(s *Sub) bool {
 		return s.Through == nil || s.Through.Reaches(to)
 	})
+}
+
+// muted reports whether any server subscribes to the subject of a return path with MutedSuffix. Patterns that merely match do not count.
+func (x *index) muted(path []byte) bool {
+	x.mark = append(append(x.mark[:0], path...), MutedSuffix...)
+	return slices.ContainsFunc(x.matchSome(x.mark, math.MaxInt), func(s *Sub) bool { return !s.gone() && s.Pattern == string(x.mark) })
 }
 
 // HasGroupInterest reports whether a member of the queue group matches the subject.

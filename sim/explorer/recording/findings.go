@@ -103,6 +103,7 @@ var meanings = map[string]string{
 	"serves-by-old-catalog":       "A restarted server served a stream before its catalog had caught up.",
 	"settled-early":               "A move of replicas was reported as complete before the new members were sure to know of it.",
 	"solo-publish":                "A publish got an answer that differs from the specification.",
+	"stale-no-messages":           "A fetch was told that there are no messages, although a message had been acknowledged before it.",
 	"stale-read":                  "An answer does not show a change that had been acknowledged before the question.",
 	"stored-twice":                "One message was stored twice.",
 	"two-changes":                 "A second change of the membership began before the first one was applied. There can be two majorities that know nothing of each other.",

@@ -23,6 +23,10 @@ var applicationWorks = []work{
 	{name: "consume-max-bytes", about: "as consume, but with PullMaxBytes of 1 MiB", drive: driveConsumeMaxBytes},
 	{name: "worker-serial", about: "jobs of a worker with max_ack_pending 1", drive: driveSerialWorker, always: true},
 	{name: "worker-fetch-1", about: "jobs of a worker that fetches 1", drive: workers{count: 1, batch: 1}.drive, always: true},
+	{
+		name: "worker-max-deliver", about: "as worker-fetch-1, but with max_deliver 5", always: true,
+		drive: workers{count: 1, batch: 1, maxDeliver: 5}.drive,
+	},
 	{name: "worker-fetch-10", about: "jobs of a worker that fetches 10", drive: workers{count: 1, batch: 10}.drive, always: true},
 	{name: "workers-16", about: "jobs of 16 workers that fetch 1", drive: workers{count: clients, batch: 1}.drive, always: true},
 	{name: "burst-ids", about: "bursts of 500 publishes with message ids", drive: driveBurstsWithIDs, always: true},
@@ -216,15 +220,16 @@ func driveInfoBesideWriter(t *trial) (sample, error) {
 
 func (t *trial) fetchesPerWorker() int { return max(t.Stored/storedPerFetch, 1) }
 
-// jobs stores n messages and returns their consumer. A maxAckPending of 0 is the default.
-func (t *trial) jobs(n, maxAckPending int) (jetstream.Consumer, error) {
+// jobs stores n messages and returns their consumer. A limit of 0 is the default.
+func (t *trial) jobs(n, maxAckPending, maxDeliver int) (jetstream.Consumer, error) {
 	js, err := t.loaded(0)
 	if err != nil {
 		return nil, err
 	}
 
 	// It comes first, so that all servers of a cluster know where its pull requests go by the time that the messages are stored.
-	consumer, err := js.CreateConsumer(t.ctx, streamName, jetstream.ConsumerConfig{Durable: "bench", MaxAckPending: maxAckPending})
+	config := jetstream.ConsumerConfig{Durable: "bench", MaxAckPending: maxAckPending, MaxDeliver: maxDeliver}
+	consumer, err := js.CreateConsumer(t.ctx, streamName, config)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +245,7 @@ func (t *trial) jobs(n, maxAckPending int) (jetstream.Consumer, error) {
 
 func driveSerialWorker(t *trial) (sample, error) {
 	total := t.fetchesPerWorker()
-	consumer, err := t.jobs(total, 1)
+	consumer, err := t.jobs(total, 1, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -248,11 +253,11 @@ func driveSerialWorker(t *trial) (sample, error) {
 }
 
 // workers share a consumer. Each has its own connection, and fetches a batch when it has acknowledged the one before.
-type workers struct{ count, batch int }
+type workers struct{ count, batch, maxDeliver int }
 
 func (w workers) drive(t *trial) (sample, error) {
 	total := w.count * w.batch * t.fetchesPerWorker()
-	first, err := t.jobs(total, 0)
+	first, err := t.jobs(total, 0, w.maxDeliver)
 	if err != nil {
 		return nil, err
 	}

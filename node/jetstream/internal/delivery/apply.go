@@ -120,6 +120,9 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 		c.sentApplied(e)
 		return
 	}
+	if !p.local {
+		c.pull.barrier.pass(e.Token)
+	}
 	c.credit.pace.committed(c.now - p.proposedAt)
 	if c.step.Buggify.Now("ample-credit", 50) {
 		c.credit.pace.commit = pacePeriodMax

@@ -12,8 +12,8 @@ import (
 // message only after a sync, so a request with no_wait would get "No Messages", and a program that drains a queue would stop early.
 //
 // Such a request is therefore parked until the earlier writes of its own connection are applied, if they could give its consumer a
-// message. A parked request is not in the queue, and no Deliver counts on it. So it can still get "No Messages" at any moment, without
-// leaving a delivery behind that nobody takes.
+// message. A parked request has passed its read barrier (barrier.go). It is not in the queue, and no Deliver counts on it. So it can still
+// get "No Messages" at any moment, without leaving a delivery behind that nobody takes.
 //
 // If the writes bring messages, the request joins the queue. There it must not wait for anything but a Deliver, because its client would time
 // out where "No Messages" was a correct answer. So it gets that answer if the consumer is blocked, if its time is over, or if the leader changes.
@@ -162,7 +162,7 @@ func (p *puller) dismissParked(why status) {
 	p.parked = nil
 }
 
-// endParked answers a parked request. The request has no message in the outbox, so its status need not wait there.
+// endParked answers a parked or held request. The request has no message in the outbox, so its status need not wait there.
 func (p *puller) endParked(r *request, s status) {
 	p.sendStatus(r, s)
 	p.recycle(r)

@@ -204,3 +204,45 @@ func TestRemovalOfReservedJobsDoesNotRuleCreditOut(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoGetsCreditWithMaxDeliver(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		maxDeliver      int
+		version         rules.Version
+		limited, credit bool
+	}{
+		{name: "three attempts", maxDeliver: 3, version: rules.Latest, credit: true},
+		{name: "two attempts", maxDeliver: 2, version: rules.Latest},
+		{name: "a limit can remove the jobs", maxDeliver: 3, version: rules.Latest, limited: true},
+		{name: "version 15", maxDeliver: 3, version: 15},
+	} {
+		w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: c.maxDeliver})
+		w.credit, w.rules, w.limited = true, c.version, c.limited
+		w.fetch("a", 10)
+		w.fetch("a", 10)
+		if credit := w.states[0].Credit(); (credit > 0) != c.credit {
+			t.Errorf("%s: the credit is %d", c.name, credit)
+		}
+
+		// A replica must not depend on its leader for the rules of its version.
+		w.states[0].Sent(w.batch(), consumer.Sent{StreamSeq: 20, ConsumerSeq: 20, Credit: 5})
+		if credit := w.states[0].Credit(); (credit > 0) != (c.credit || c.limited) {
+			t.Errorf("%s: the state machine grants a credit of %d", c.name, credit)
+		}
+	}
+}
+
+func TestReservedJobsWithMaxDeliverWaitAlthoughALimitHasComeNear(t *testing.T) {
+	w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: 5})
+	w.credit, w.rules = true, rules.Latest
+	w.fetch("a", 10)
+	w.fetch("a", 10)
+	w.crash()
+	w.limited = true
+	w.answer(serverA, 0, false)
+	w.commit()
+	if s := w.states[0]; !s.Reserved(21) || s.NumQueued() > 0 {
+		t.Errorf("%d jobs are reserved, and %d come again at once", s.NumReserved(), s.NumQueued())
+	}
+}

@@ -115,7 +115,7 @@ type job struct {
 
 func (r *round) run() {
 	r.connect()
-	r.maxDeliver = keyed.Pick(r.rand, 1, -1, -1) // only a consumer without a limit delivers on credit
+	r.maxDeliver = keyed.Pick(r.rand, 1, -1, -1) // a consumer with one attempt gets no credit
 	r.clients[0].API("$JS.API.STREAM.CREATE."+r.stream, fmt.Sprintf(`{"name":%q,"num_replicas":3}`, r.stream), nil)
 	const consumer = `{"stream_name":%q,"config":{"durable_name":"W","ack_policy":"explicit","ack_wait":%d,"max_deliver":%d}}`
 	r.clients[0].API("$JS.API.CONSUMER.CREATE."+r.stream+".W", fmt.Sprintf(consumer, r.stream, ackWait, r.maxDeliver), nil)

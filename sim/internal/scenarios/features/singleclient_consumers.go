@@ -94,8 +94,8 @@ func (s *SingleClient) createConsumer(r *keyed.Rand) {
 		delete(c.config, "max_ack_pending")
 	}
 	if c.config["ack_policy"] == "explicit" && !s.plan.Undisturbed() {
-		// A new leader settles the credit of the former one, which the model cannot foresee. Any limit on deliveries rules credit out.
-		c.config["max_deliver"] = 1000
+		// A new leader settles the credit of the former one, which the model cannot foresee. So few attempts rule credit out.
+		c.config["max_deliver"] = 2
 	}
 	s.putConsumer(c, func(config *jsapi.ConsumerConfig, _ *singleClientAnswer) {
 		c.model = s.model.AddConsumer(c.name, config)

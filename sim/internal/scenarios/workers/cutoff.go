@@ -2,16 +2,19 @@ package workers
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"weir/node/engine"
+	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/sites"
 	"weir/sim/world"
 )
 
 // CutOffRow is a short run on servers of its own, in which a leader is cut off while it has credit, and its worker pulls once more.
-// Meanwhile another worker acknowledges an expired delivery through a follower, which has to repeat the ack to the next leader.
+// Meanwhile another worker acknowledges an expired delivery through a follower, which has to repeat the ack to the next leader. At last the
+// next leader stores a job, which the former leader must not deny with "No Messages".
 //
 // A leader returns unused credit long before an ordinary election ends. So these servers elect quickly, and the first of them is slow to
 // notice that it has lost its majority, as if its clock stood still.
@@ -45,6 +48,8 @@ func startCutOff(e *scenario.Env) scenario.Running {
 	}
 	const consumerConfig = `{"stream_name":%q,"config":{"durable_name":"solo","ack_policy":"explicit"}}`
 	worker.API("$JS.API.CONSUMER.CREATE."+stream+".solo", fmt.Sprintf(consumerConfig, stream), nil)
+	const idleConfig = `{"stream_name":%q,"config":{"durable_name":"idle","ack_policy":"explicit","deliver_policy":"new"}}`
+	worker.API("$JS.API.CONSUMER.CREATE."+stream+".idle", fmt.Sprintf(idleConfig, stream), nil)
 
 	slowWorker := p.Hub.Connect(follower)
 	expired := expiredDelivery(p, slowWorker)
@@ -82,7 +87,26 @@ func startCutOff(e *scenario.Env) scenario.Running {
 		p.Fail("leader-without-majority", "node %d has served a pull request that came after it was cut off", stranded)
 	}
 	p.Await(time.Second, func() bool { return answered }) // Package invariant compares the confirmation with the commits.
+	if answered {
+		pollAfterPublish(p, slowWorker, worker)
+	}
 	return p.Report()
+}
+
+// pollAfterPublish stores a job for the consumer "idle", and then lets a worker fetch with no_wait. The worker may get no answer.
+func pollAfterPublish(p *sites.Pair, publisher, worker *sites.Client) {
+	pubAck := publisher.Request(stream, []byte("late job"), time.Second).String()
+	if !strings.Contains(pubAck, `"seq"`) || strings.Contains(pubAck, `"error"`) {
+		return
+	}
+
+	const noMessages = 404
+	var answer *sites.Message
+	worker.Subscribe("_W.idle", "", func(m *sites.Message) { answer = m })
+	worker.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+".idle", "_W.idle", []byte(`{"batch":1,"no_wait":true}`))
+	if p.Await(200*time.Millisecond, func() bool { return answer != nil }) && response.Status(answer.Header) == noMessages {
+		p.Fail("stale-no-messages", "a fetch was told that there are no messages after a publish had been acknowledged with %s", pubAck)
+	}
 }
 
 // expiredDelivery lets a job of a new consumer come twice. It returns the ack subject of the first delivery, or "" if a delivery is missing.

@@ -96,7 +96,8 @@ func start(e *scenario.Env) scenario.Running {
 	// The first consumer has a single worker, at the leader.
 	r.consumers = []*consumer{
 		{name: "solo", ackPolicy: "explicit", maxAckPending: 1000, workers: 1},
-		{name: "shared", ackPolicy: "explicit", maxAckPending: r.rand.LogBetween(8, 200), workers: r.rand.Between(2, 4)},
+		{name: "shared", ackPolicy: "explicit", maxAckPending: r.rand.LogBetween(8, 200), workers: r.rand.Between(2, 4),
+			maxDeliver: int(r.Values["max_deliver"])},
 		{name: "once", ackPolicy: "explicit", maxAckPending: 1000, maxDeliver: 1, workers: 1},
 	}
 	if retention == "limits" {
