@@ -80,20 +80,26 @@ func startReplay(e *scenario.Env) scenario.Running {
 	if onlyStepDowns {
 		events = events[:1]
 	}
+	strikes := servers > 1 && !onlyStepDowns
 	for range r.rand.Between(2, 5) {
 		if r.awaitProgress() {
 			leader, _ := r.Hub.Invariants.StreamLeader(r.stream)
-			if servers > 1 && !onlyStepDowns && r.rand.Chance(500) {
-				r.strikeReader(leader)
+			if strikes && r.rand.Chance(150) {
+				r.strikeReader()
 			} else {
 				keyed.Pick(r.rand, events...)(leader)
 			}
 			r.publish()
 		}
 	}
-	// The ack of a last message covers whatever was sent to a reader that had not reconnected yet.
-	r.await(replayPatience, func() bool { return !slices.ContainsFunc(r.readers, (*reader).disconnected) })
-	r.publish()
+	r.publishToAll()
+	for i := 0; strikes && i < 3; i++ {
+		// The repetition that a strike causes must not make up for an earlier loss, so the readers first get the time to acknowledge.
+		r.await(replayPatience, func() bool { return r.Hub.Up() == r.Hub.Machines() })
+		r.await(time.Second, func() bool { return false })
+		r.strikeReader()
+		r.publishToAll()
+	}
 	r.awaitStored()
 
 	for _, reader := range r.readers {
@@ -151,6 +157,12 @@ func (r *replay) publish() {
 		r.connect(leader).RequestWithHeader(stream, id, []byte("job"), func(m *sites.Message) { acknowledged = acknowledged || m.Succeeded() })
 		r.await(time.Second, func() bool { return acknowledged })
 	}
+}
+
+// publishToAll stores a message once all readers are connected. Its ack covers whatever was sent to a reader that had not reconnected yet.
+func (r *replay) publishToAll() {
+	r.await(replayPatience, func() bool { return !slices.ContainsFunc(r.readers, (*reader).disconnected) })
+	r.publish()
 }
 
 // awaitStored waits until the stream of the readers has all messages.
@@ -258,11 +270,12 @@ func (r *replay) stallDisk(leader int) {
 }
 
 // strikeReader takes the server of a reader away, or its routes, whether or not that server leads.
-func (r *replay) strikeReader(leader int) {
+func (r *replay) strikeReader() {
 	const (
 		brief  = 300 * time.Millisecond
 		silent = 4 * time.Second
 	)
+	leader, _ := r.Hub.Invariants.StreamLeader(r.stream)
 	server := keyed.Pick(r.rand, r.readers...).server
 	inject := func(f plan.Fault) {
 		f.Nodes = 1 << server
@@ -276,12 +289,16 @@ func (r *replay) strikeReader(leader int) {
 		r.Hub.PowerOff(server, brief)
 	case 1:
 		r.Hub.PowerOffSilently(server, silent)
+		r.publish()
 	case 2:
 		inject(plan.Fault{Kind: plan.FaultStop, DurMillis: brief.Milliseconds()})
 		r.await(silent, func() bool { return r.Hub.Up() < r.Hub.Machines() })
 	default:
 		// Deliveries pile up on the route, and are lost when its session ends. The leader may hand the stream over before that.
 		inject(plan.Fault{Kind: plan.FaultPartition, DurMillis: brief.Milliseconds(), Hold: true})
+		if leader != server {
+			r.publish()
+		}
 		pass(brief / 3)
 		if leader != server && r.rand.Chance(500) {
 			r.connect(leader).RequestAsync("$JS.API.STREAM.LEADER.STEPDOWN."+r.stream, nil, func(*sites.Message) {})
