@@ -141,7 +141,7 @@ const (
 	// Forwarded names the servers that have forwarded the publishes before it in its batch: Payload (see Run). Replicas note their results.
 	Forwarded Kind = 67
 	// Expedite ends the ack wait of a message that a settlement of credit has made pending: Consumer, StreamSeq. Under the ack policy "all"
-	// it ends those of the pending messages from StreamSeq on; see consumer.RepeatMax.
+	// it ends those of the pending messages from StreamSeq on; see consumer.RepeatMax. Under "none" it undoes the unconfirmed deliveries.
 	Expedite Kind = 69
 	// SetOutlets names the processes that pass the deliveries of a consumer on to clients: Consumer, Token, Payload (see consumer.Outlet).
 	SetOutlets Kind = 72

@@ -28,8 +28,11 @@ func (s *State) Redelivered(d Delivery) bool {
 
 // Ack acknowledges a message, or with the ack policy "all" every message up to it. The message is not delivered again and is no longer
 // owed, even if it had reached max_deliver. A late acknowledgement of an earlier delivery counts too. Result.Confirm is set, also for a
-// repeated Ack, unless the message was never delivered.
+// repeated Ack, unless the message was never delivered. Under the ack policy "none", it confirms the deliveries up to d (unconfirmed.go).
 func (s *State) Ack(b *Batch, d Delivery) {
+	if s.policy.ack == jsapi.AckNone {
+		s.confirm(b, d.ConsumerSeq)
+	}
 	s.result(b, s.acknowledge(b, d, true))
 }
 
@@ -209,8 +212,14 @@ func (s *State) Progress(b *Batch, d Delivery) {
 
 // Release undoes the latest delivery of a message, which no client received. The message is redelivered with the same delivery count. It
 // has no effect if the message is not pending or has been redelivered since.
+//
+// Under the ack policy "none", it undoes the unconfirmed deliveries from d.ConsumerSeq on (unconfirmed.go).
 func (s *State) Release(b *Batch, d Delivery) {
 	s.result(b, false)
+	if s.policy.ack == jsapi.AckNone {
+		s.undoFrom(b, d.ConsumerSeq)
+		return
+	}
 	e := s.pending.find(d.StreamSeq)
 	if e == nil || e.phase.failed() || uint64(e.deliveries) != d.Deliveries || e.deliveries == 0 {
 		return

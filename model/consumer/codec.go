@@ -11,14 +11,15 @@ import (
 )
 
 // codecVersion is the first byte of an encoded state. Version 2 added the unsent and exhausted messages, and version 3 the paused flag.
-// Version 4 adds the credit, and version 5 the outlets. Only a state that needs one of these is written in it, so that earlier releases can
-// read all others.
+// Version 4 adds the credit, and version 5 the outlets. Version 6 has the unconfirmed deliveries in the place of the outlets, which a consumer
+// without acks never has. Only a state that needs one of these is written in it, so that earlier releases can read all others.
 const (
-	codecVersionOutlets  = 5
-	codecVersionCredit   = 4
-	codecVersion         = 3
-	codecVersionRetained = 2
-	codecVersionFirst    = 1
+	codecVersionUnconfirmed = 6
+	codecVersionOutlets     = 5
+	codecVersionCredit      = 4
+	codecVersion            = 3
+	codecVersionRetained    = 2
+	codecVersionFirst       = 1
 )
 
 // encodedQueuedByTime stands for the phase of a queued entry that has a time; see rules.RedeliveryInDueOrder.
@@ -36,8 +37,8 @@ var ErrMalformed = errors.New("malformed consumer state")
 // AppendState appends the canonical form of the state: equal states give equal bytes. It costs O(pending).
 //
 //	version, id, created, name, configuration (JSON), cursor, delivered, ack floor, count of messages to deliver,
-//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), credit, outlets, first unsent message,
-//	exhausted messages (a seqset)
+//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), credit, outlets or unconfirmed deliveries,
+//	first unsent message, exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
 // in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). After encodedWithReason comes a text.
@@ -52,6 +53,9 @@ func (s *State) AppendState(dst []byte) []byte {
 	}
 	if len(s.outlets.all) > 0 {
 		version = codecVersionOutlets
+	}
+	if !s.unconfirmed.isZero() {
+		version = codecVersionUnconfirmed
 	}
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -78,6 +82,9 @@ func (s *State) AppendState(dst []byte) []byte {
 	}
 	if version == codecVersionOutlets {
 		dst = s.outlets.append(dst)
+	}
+	if version == codecVersionUnconfirmed {
+		dst = s.unconfirmed.append(dst)
 	}
 	dst = binary.AppendUvarint(dst, s.unsent)
 	return s.exhausted.seqs.AppendBinary(dst)
@@ -148,7 +155,7 @@ func appendPosition(dst []byte, p Position) []byte {
 func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	r := fields.NewReader(data)
 	version := r.Byte()
-	if version < codecVersionFirst || version > codecVersionOutlets {
+	if version < codecVersionFirst || version > codecVersionUnconfirmed {
 		return nil, fmt.Errorf("%w: version of %d bytes", ErrMalformed, len(data))
 	}
 	s := &State{log: log, options: options}
@@ -165,6 +172,9 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	}
 	if version == codecVersionOutlets {
 		s.outlets.read(&r)
+	}
+	if version == codecVersionUnconfirmed {
+		s.unconfirmed.read(&r, s.delivered)
 	}
 	if version >= codecVersionRetained {
 		s.unsent = r.Uvarint()

@@ -148,6 +148,8 @@ type State struct {
 	// unsent is the first delivered message that may not have been sent to the client yet, or 0. It is tracked only with the ack policy
 	// "none" and interest retention.
 	unsent uint64
+	// unconfirmed holds the deliveries without acks that can still be undone.
+	unconfirmed unconfirmed
 	// paused suspends deliveries until a Tick reaches pause_until.
 	paused bool
 	// creditLimit is the highest consumer sequence that the leader may use ahead of the log. Only its excess over delivered matters.

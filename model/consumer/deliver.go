@@ -150,7 +150,7 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	if busy {
 		s.delivered.Consumer++ // the ack floor needs a consumer sequence for every pending message
 		d.held++
-	} else if !s.emitHandoff(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
+	} else if !s.emitHandoff(d, handoff{seq: seq, deliveries: s.unconfirmed.deliveries(seq), pending: s.numPending - 1}) {
 		return false
 	}
 	s.takeNew(d.batch, seq, busy)
@@ -173,6 +173,7 @@ func (s *State) takeNew(b *Batch, seq uint64, busy bool) {
 		s.floor.Consumer = s.delivered.Consumer
 		s.floor.Stream = seq
 		s.keepUnsent(b, seq)
+		s.noteUnconfirmed(b, seq)
 		return
 	}
 

@@ -23,7 +23,7 @@ func (s *State) Digest() uint64 {
 	if s.paused {
 		h = mix(h)
 	}
-	return s.outlets.digest(h)
+	return s.unconfirmed.digest(s.outlets.digest(h))
 }
 
 // mix spreads the bits of v over the result: a bijection, the finaliser of MurmurHash3.

@@ -127,12 +127,28 @@ func (s *State) ackSent(b *Batch, seq uint64) {
 		return
 	}
 	through := min(seq, s.delivered.Stream)
-	for at, ok := s.log.Next(s.policy.filters, s.unsent, ScanMax); ok && at <= through; at, ok = s.log.Next(s.policy.filters, at+1, ScanMax) {
-		b.acked(at)
-	}
+	s.ackRange(b, s.unsent, through)
 	s.unsent = through + 1
 	if through == s.delivered.Stream {
 		s.unsent = 0
+	}
+}
+
+// forgetUnsentFrom precedes the undoing of the deliveries from a message on. The stream may then remove the messages between them.
+func (s *State) forgetUnsentFrom(b *Batch, seq uint64) {
+	if s.unsent == 0 {
+		return
+	}
+	s.ackRange(b, max(s.unsent, seq), s.delivered.Stream)
+	if s.unsent >= seq {
+		s.unsent = 0
+	}
+}
+
+// ackRange has the stream check who still owes the messages in [first, last] that the filters select.
+func (s *State) ackRange(b *Batch, first, last uint64) {
+	for at, ok := s.log.Next(s.policy.filters, first, ScanMax); ok && at <= last; at, ok = s.log.Next(s.policy.filters, at+1, ScanMax) {
+		b.acked(at)
 	}
 }
 

@@ -17,6 +17,8 @@ type policy struct {
 	deadLetters   bool  // see deadletter.go
 	ordered       bool  // see order.go
 	nakBacksOff   bool  // a NAK without a delay follows the back-off
+
+	needsConfirmation bool // see unconfirmed.go
 }
 
 func policyOf(c *jsapi.ConsumerConfig) policy {
@@ -33,6 +35,7 @@ func policyOf(c *jsapi.ConsumerConfig) policy {
 	for _, d := range c.BackOff {
 		r.backoffNanos = append(r.backoffNanos, int64(d))
 	}
+	r.needsConfirmation = NeedsConfirmation(c)
 	r.overflow = c.PriorityPolicy == jsapi.PriorityOverflow
 	if c.PauseUntil != nil {
 		r.pauseUntil = int64(*c.PauseUntil)

@@ -141,7 +141,7 @@ func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 	if s.config.DeliverPolicy == jsapi.DeliverByStartSequence {
 		end = max(end, s.delivered.Stream) // a consumer may wait for a sequence beyond the end of the stream
 	}
-	s.skip, s.unsent = skipList{}, 0
+	s.skip, s.unsent, s.unconfirmed = skipList{}, 0, unconfirmed{}
 	s.delivered = Position{Consumer: min(p.Delivered.Consumer, SequenceMax), Stream: min(p.Delivered.Stream, end)}
 	s.delivered.Stream = max(s.delivered.Stream, s.log.First()-1)
 	s.cursor = s.delivered.Stream + 1

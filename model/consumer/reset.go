@@ -35,6 +35,7 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	s.pending.clear()
 	s.exhausted.dropRange(b, s.cursor, math.MaxUint64, s.remainders.exhausted()) // earlier ones are not redelivered, and stay owed
 	s.unsent, s.creditLimit = 0, 0
+	s.unconfirmed = unconfirmed{}
 	s.outlets.after, s.readerAt = 0, 0
 	s.delivered, s.floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
@@ -50,6 +51,7 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.pending.clear()
 	s.exhausted.clear()
 	s.cursor, s.skip, s.unsent, s.numPending = first, skipList{}, 0, 0
+	s.unconfirmed = unconfirmed{}
 	s.delivered.Stream = first - 1
 	s.delivered.Consumer += s.Credit() // what was sent on it is gone, and its record must not take the new messages for it
 	s.restarts++

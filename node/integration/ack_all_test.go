@@ -130,6 +130,7 @@ func TestHandoverSkipsNoMessageThatIsBeingRead(t *testing.T) {
 		name, stream, config string
 	}{
 		{name: "none", stream: "S", config: pushesNone},
+		{name: "none on a mirror", stream: "M", config: pushesNone},
 		{name: "all", stream: "S", config: pushesAll},
 		{name: "all on a mirror", stream: "M", config: pushesAll},
 	} {

@@ -19,9 +19,10 @@ func (r asyncRig) syncOnce() {
 }
 
 func TestWaitingConsumersShareTheSyncOfAMessage(t *testing.T) {
+	// The push consumers take no acks, so without max_deliver the power cut would repeat their delivery.
 	for name, config := range map[string]string{
-		"push":         `"deliver_subject":"answer"`,
-		"flow control": `"deliver_subject":"answer","flow_control":true,"idle_heartbeat":5000000000`,
+		"push":         `"deliver_subject":"answer","max_deliver":1`,
+		"flow control": `"deliver_subject":"answer","max_deliver":1,"flow_control":true,"idle_heartbeat":5000000000`,
 		"pull":         `"ack_policy":"explicit"`,
 		"filtered":     `"ack_policy":"explicit","filter_subjects":["other","S"]`,
 	} {

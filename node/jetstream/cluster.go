@@ -91,8 +91,11 @@ func (s *Service) Left() bool { return s.forwarder.Left() }
 // Relaying reports whether messages of clients are still on their way out to leaders.
 func (s *Service) Relaying() bool { return s.forwarder.Sending() }
 
-// AwaitsAnswers reports whether leaders on other servers still owe answers that reach their clients through this server.
-func (s *Service) AwaitsAnswers() bool { return s.forwarder.Relay.AwaitsAnswers() }
+// AwaitsAnswers reports whether leaders on other servers still owe answers that reach their clients through this server, or whether
+// other servers have yet to confirm deliveries without acks.
+func (s *Service) AwaitsAnswers() bool {
+	return s.forwarder.Relay.AwaitsAnswers() || s.deliveries.dispatcher.Confirming()
+}
 
 // forwarded implements forward.Handler. What has waited for a leader, or comes from another server, is dispatched like any input.
 type forwarded struct{ s *Service }

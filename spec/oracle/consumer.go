@@ -21,6 +21,8 @@ type Consumer struct {
 	Pending []Pending
 	// Exceeded are the stream sequences that reached max_deliver, in order of the events.
 	Exceeded []uint64
+	// Unconfirmed are the deliveries without acks that are not known to have left the leader, oldest first.
+	Unconfirmed []Position
 
 	stream *Stream
 	// cursor is the next stream sequence to look at for new messages.
@@ -31,6 +33,8 @@ type Consumer struct {
 	exhausted []uint64
 	// unsentFrom is the first message handed out with ack policy none and not yet sent, or 0. Only interest retention uses it.
 	unsentFrom uint64
+	// The messages up to doubtedThrough count as delivered doubts times before, because deliveries that may have left were undone.
+	doubtedThrough, doubts uint64
 	// paused says that nothing is delivered until a Tick reaches pause_until.
 	paused bool
 	// creditLimit is the consumer sequence up to which the leader may deliver ahead of the log.

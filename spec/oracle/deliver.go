@@ -74,7 +74,7 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 	if c.Config.AckPolicy != jsapi.AckNone && c.Config.MaxAckPending > 0 && c.inFlight() >= c.Config.MaxAckPending {
 		return h, effect.StopPending
 	}
-	h.Seq, h.Deliveries = candidates[first].Seq, 1
+	h.Seq, h.Deliveries = candidates[first].Seq, c.attempt(candidates[first].Seq)
 	return h, effect.StopCount
 }
 
@@ -101,6 +101,7 @@ func (c *Consumer) handOut(now int64, h Handoff) {
 		if c.unsentFrom == 0 && c.stream.Config.Retention == jsapi.InterestRetention {
 			c.unsentFrom = h.Seq
 		}
+		c.noteUnconfirmed(h)
 		return
 	}
 	c.Pending = append(c.Pending, Pending{Seq: h.Seq, First: h.ConsumerSeq, Deliveries: 1, Last: now, Due: c.dueAt(now, 1)})

@@ -51,17 +51,20 @@ func (r *machineRun) record(c *oracle.Consumer, last oracle.Position, credit uin
 }
 
 // expedite ends the ack wait of any pending message, which has an effect only if a settlement has reserved it, or under the ack
-// policy "all".
+// policy "all". Without acks it undoes the unconfirmed deliveries.
 func (r *machineRun) expedite() {
 	if len(r.oracle.Consumers) == 0 {
 		return
 	}
 	c := rapid.SampledFrom(r.oracle.Consumers).Draw(r.t, "consumer")
-	if len(c.Pending) == 0 {
+	if len(c.Pending)+len(c.Unconfirmed) == 0 {
 		return
 	}
 
-	seq := rapid.SampledFrom(c.Pending).Draw(r.t, "message").Seq
+	var seq uint64
+	if len(c.Pending) > 0 {
+		seq = rapid.SampledFrom(c.Pending).Draw(r.t, "message").Seq
+	}
 	c.Expedite(r.now, seq)
 	r.do(command.Command{Kind: command.Expedite, Consumer: r.ids[c.Name], StreamSeq: seq}, fmt.Sprintf("%s expedites %d", c.Name, seq), "")
 }

@@ -561,7 +561,7 @@ func (r *machineRun) answer(d delivered, kind string, delay time.Duration) {
 		want = fmt.Sprintf("answered %v", c.Term(d.seq, string(cmd.Reason)))
 	case "ack":
 		cmd.Kind = command.Ack
-		want = fmt.Sprintf("answered %v", c.Ack(d.seq))
+		want = fmt.Sprintf("answered %v", c.AckDelivery(d.seq, d.cseq))
 	case "nak":
 		cmd.Kind, cmd.Delay = command.Nak, int64(delay)
 		c.Nak(r.now, d.seq, d.cseq, cmd.Delay)
@@ -570,7 +570,7 @@ func (r *machineRun) answer(d delivered, kind string, delay time.Duration) {
 		c.Progress(r.now, d.seq)
 	case "release":
 		cmd.Kind = command.Release
-		c.Release(d.seq, d.deliveries)
+		c.ReleaseDelivery(d.seq, d.cseq, d.deliveries)
 	}
 	r.do(cmd, fmt.Sprintf("kind %d of %s %d/%d x%d delay %d", cmd.Kind, d.name, d.seq, d.cseq, d.deliveries, cmd.Delay), want)
 }

@@ -27,6 +27,7 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 		s.times.last, s.times.floor, s.times.setBack = age{}, 0, false
 		for _, c := range s.Consumers {
 			c.cursor, c.chosen, c.Pending, c.unsentFrom = after+1, nil, nil, 0
+			c.forgetUnconfirmed()
 			c.Delivered.Consumer += c.Credit()
 			if s.Version.Has(rules.RestartBreaksCopyConsumers) && (c.Config.Direct || c.Config.AckPolicy == jsapi.AckFlowControl) {
 				c.Delivered.Consumer++

@@ -40,6 +40,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *jsapi.Error) {
 	// What reached max_deliver before is not delivered again, and kept until it is acknowledged.
 	c.exhausted = slices.DeleteFunc(c.exhausted, func(seq uint64) bool { return seq >= c.cursor })
 	c.Pending, c.unsentFrom, c.creditLimit = nil, 0, 0
+	c.forgetUnconfirmed()
 	c.Delivered, c.Floor = Position{Stream: seq - 1}, Position{Stream: seq - 1}
 	c.stream.removeUnwanted()
 	return seq, nil

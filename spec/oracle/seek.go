@@ -18,6 +18,7 @@ func (c *Consumer) Seek(delivered Position, chosen []uint64, next uint64) {
 
 	c.Delivered, c.Floor = delivered, delivered
 	c.cursor, c.chosen, c.unsentFrom = delivered.Stream+1, nil, 0
+	c.forgetUnconfirmed()
 	if next <= c.cursor || next > s.Last+1 {
 		return
 	}

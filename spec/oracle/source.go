@@ -116,5 +116,6 @@ func (c *Consumer) AckDelivery(seq, consumerSeq uint64) (answered bool) {
 	if c.Config.AckPolicy == jsapi.AckFlowControl && consumerSeq <= c.Floor.Consumer {
 		return c.handedOut(seq)
 	}
+	c.confirmWhile(func(d Position) bool { return d.Consumer <= consumerSeq })
 	return c.Ack(seq)
 }

@@ -38,6 +38,9 @@ type flow struct {
 
 func (f *flow) underWay() uint64 { return f.sent - f.taken }
 
+// SentBytes returns how many bytes of messages the server has been sent in this session.
+func (p *Peer) SentBytes() uint64 { return p.flow.sent }
+
 // KeepsUp reports whether the server should get more messages: no more than WindowBytes are under way to it.
 func (p *Peer) KeepsUp() bool { return p.flow.underWay() <= WindowBytes }
 

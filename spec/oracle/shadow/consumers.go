@@ -142,7 +142,7 @@ func (s *Shadow) consumer(c *command.Command) (lost string) {
 	case command.Progress:
 		of.Progress(s.clock, c.StreamSeq)
 	case command.Release:
-		of.Release(c.StreamSeq, c.Deliveries)
+		of.ReleaseDelivery(c.StreamSeq, c.ConsumerSeq, c.Deliveries)
 	case command.Expedite:
 		of.Expedite(s.clock, c.StreamSeq)
 	case command.Reset:
@@ -160,7 +160,7 @@ type (
 	}
 	consumerSummary struct {
 		deliveredConsumer, deliveredStream, floorConsumer, floorStream uint64
-		ackPending, redelivered                                        int
+		ackPending, redelivered, unconfirmed                           int
 		pending                                                        uint64
 		deliverable                                                    bool
 		lowestOwed, credit                                             uint64
@@ -193,9 +193,10 @@ func (s *Shadow) compare(m *stream.Machine) string {
 			return "consumer " + c.Name + " is not there"
 		}
 		got := consumerSummary{has.Delivered().Consumer, has.Delivered().Stream, has.AckFloor().Consumer, has.AckFloor().Stream,
-			has.NumAckPending(), has.NumRedelivered(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed(), has.Credit()}
+			has.NumAckPending(), has.NumRedelivered(), has.NumUnconfirmed(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed(),
+			has.Credit()}
 		want := consumerSummary{c.Delivered.Consumer, c.Delivered.Stream, c.Floor.Consumer, c.Floor.Stream,
-			len(c.Pending), c.NumRedelivered(), c.NumPending(), c.Deliverable(), c.LowestOwed(), c.Credit()}
+			len(c.Pending), c.NumRedelivered(), len(c.Unconfirmed), c.NumPending(), c.Deliverable(), c.LowestOwed(), c.Credit()}
 		if got != want {
 			return differ("consumer "+c.Name+" has", got, want)
 		}

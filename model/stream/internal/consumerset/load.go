@@ -63,9 +63,12 @@ func (s *Set) DeliverLoad(id, count, coming uint64) cost.Work {
 	return cost.Of(1+min(count, m.state.NumPending()+uint64(m.state.NumQueued())+coming), cost.Send)
 }
 
-// ExpediteLoad estimates the load of an Expedite, which concerns many messages under the ack policy "all".
+// ExpediteLoad estimates the load of an Expedite, which concerns many messages under the ack policies "all" and "none".
 func (s *Set) ExpediteLoad(id uint64) cost.Work {
 	m := s.find(id)
+	if m != nil && m.state.NumUnconfirmed() > 0 {
+		return cost.Of(m.state.NumUnconfirmed()+m.state.NumSelected(), cost.Visit)
+	}
 	if m == nil || m.state.Config().AckPolicy != jsapi.AckAll {
 		return 0
 	}

@@ -56,7 +56,7 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 		c.out.skipped = 0 // the consumer was reset, or this is the first handoff here
 	}
 	c.out.handed = e.ConsumerSeq
-	if e.Deliveries == 1 {
+	if e.Deliveries == 1 || c.withoutAcks() {
 		if e.Seq <= c.out.confirmed {
 			c.out.confirmed = 0 // the consumer was rewound, or its stream started over
 		}
@@ -72,12 +72,12 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 	it.handedAt = c.now
 
 	p := c.proposed(e.Token)
+	if p != nil && p.recalled || c.undo.phase > undoHolding {
+		// Earlier deliveries were taken back while this one was being committed, and it must not overtake them (recall.go, undo.go).
+		c.out.recall(it)
+		return false
+	}
 	if p != nil {
-		if p.recalled {
-			// Earlier deliveries were taken back while this one was being committed, and it must not overtake them (recall.go).
-			c.out.recall(it)
-			return false
-		}
 		it.proposedAt = p.proposedAt
 		it.giveBackToken = p.giveBackToken
 	}

@@ -214,6 +214,7 @@ func (d *Dispatcher) resumeAfterTrips() {
 			c.carriers.waiting = false
 			if !c.closed {
 				c.out.drain()
+				c.mark()
 			}
 			d.env.ResumeTransfer(c.key.group)
 		}
@@ -230,6 +231,10 @@ func (d *Dispatcher) AwaitsDeliveries(now int64, group ident.Group) (awaits bool
 	}
 
 	for _, c := range g.consumers {
+		c.windUp()
+		awaits = awaits || c.confirmation.inTransit()
+	}
+	for _, c := range g.consumers {
 		pending := false
 		for _, s := range c.atRisk() {
 			pending = d.trips.ask(s, c.carriers.sentAt) == tripPending || pending
@@ -240,9 +245,7 @@ func (d *Dispatcher) AwaitsDeliveries(now int64, group ident.Group) (awaits bool
 		if c.needsRecall() {
 			c.out.recallAll() // each further delivery would need another round trip
 		}
-		if !awaits {
-			c.awaitTrips()
-		}
+		c.awaitTrips()
 		awaits = true
 	}
 	return awaits

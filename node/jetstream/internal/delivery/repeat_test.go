@@ -115,7 +115,7 @@ func TestRedeliveriesThatWereDueJoinTheOrderOfTheStream(t *testing.T) {
 func TestNewLeaderRepeatsNothingForOtherConsumers(t *testing.T) {
 	for name, config := range map[string]jsapi.ConsumerConfig{
 		"explicit":     {AckPolicy: jsapi.AckExplicit, DeliverSubject: "in"},
-		"none":         {AckPolicy: jsapi.AckNone, DeliverSubject: "in"},
+		"at most once": {AckPolicy: jsapi.AckNone, DeliverSubject: "in", MaxDeliver: 1},
 		"flow control": {AckPolicy: jsapi.AckFlowControl, DeliverSubject: "in"},
 		"queue group":  {AckPolicy: jsapi.AckAll, DeliverSubject: "in", DeliverGroup: "q"},
 	} {

@@ -5,10 +5,10 @@ import (
 	"weir/model/jsapi"
 )
 
-// confirmSent tells the stream which messages of a consumer without acks have left the server. A stream with interest
-// retention keeps them until then, since their bytes may have to be read from the disk first. The owner calls Flush when
-// all effects of an entry have been handed to the Dispatcher: what is not in the queue by then has been sent, or was handed out
-// by an earlier leader, whose clients are gone. It returns false if the stream refuses the command.
+// confirmSent tells the stream which messages of a consumer without acks have left the server, if their deliveries need no confirmation
+// (confirm.go). A stream with interest retention keeps them until then, since their bytes may have to be read from the disk first. The
+// owner calls Flush when all effects of an entry have been handed to the Dispatcher: what is not in the queue by then has been sent, or was
+// handed out by an earlier leader, whose clients are gone. It returns false if the stream refuses the command.
 func (o *outbox) confirmSent() bool {
 	state := o.consumer.state()
 	if state == nil {

@@ -93,6 +93,9 @@ func (s *SingleClient) createConsumer(r *keyed.Rand) {
 	if c.config["ack_policy"] == "none" {
 		delete(c.config, "max_ack_pending")
 	}
+	if c.config["ack_policy"] == "none" && !s.plan.Undisturbed() {
+		c.config["max_deliver"] = 1 // the model cannot foresee which deliveries a new leader would repeat
+	}
 	if c.config["ack_policy"] == "explicit" && !s.plan.Undisturbed() {
 		// A new leader settles the credit of the former one, which the model cannot foresee. So few attempts rule credit out.
 		c.config["max_deliver"] = 2

@@ -129,7 +129,7 @@ func (w *worker) take(delivery *scenario.Answer) {
 }
 
 // checkSequence finds a delivery that a leader has recorded and not sent. That need not stall the worker: the next leader releases the
-// message if it can, and a consumer without acks loses it.
+// message if it can, and the client of an ordered consumer starts over.
 func (w *worker) checkSequence(delivery *scenario.Answer) {
 	d, _ := response.ParseDelivery(delivery.Reply)
 	if d.ConsumerSeq != w.consumerSeq+1 && w.Values["case"] == stepDowns {

@@ -20,8 +20,8 @@ import (
 // routes break. A new message follows each of these events.
 //
 // Every message has to reach its reader. A connection breaks only together with its server here, so nothing excuses a message.
-// Until the first failure no message may come twice. If the leaders only step down, a consumer without acks
-// must get every message too.
+// Until the first failure no message may come twice. A third consumer takes no acks. Its reader may miss only what was on its own
+// connection when that broke, and the stop of a single server must repeat nothing for it.
 var CumulativeRow = scenario.Row{
 	Name: "cumulative-acks", PerMille: 150, Epilogue: true, OwnServers: true, AvoidsDamage: true,
 	Start: startReplay,
@@ -47,6 +47,8 @@ type replay struct {
 	stored int
 	// failures counts the servers and routes that have failed so far.
 	failures int
+	// stops counts the orderly stops of a single server among them.
+	stops int
 }
 
 func startReplay(e *scenario.Env) scenario.Running {
@@ -69,8 +71,8 @@ func startReplay(e *scenario.Env) scenario.Running {
 	r.slowDisks()
 	r.addReader("pushed", "all", true)
 	r.addReader("pulled", "all", false)
-	if onlyStepDowns && r.stream == stream { // a mirror cannot move such a consumer back
-		r.addReader("unacked", "none", false)
+	if !pinned || r.stream == stream { // at the previous version, a mirror cannot move such a consumer back
+		r.addReader("unacked", "none", r.rand.Chance(500))
 	}
 
 	events := []func(leader int){r.crash, r.crashSilently, r.stop}
@@ -252,6 +254,7 @@ func (r *replay) crashSilently(leader int) {
 }
 
 func (r *replay) stop(leader int) {
+	r.stops++
 	r.fail(func() { r.Hub.Inject(plan.Fault{Kind: plan.FaultStop, Nodes: 1 << leader, DurMillis: 300}) })
 }
 

@@ -32,11 +32,14 @@ type reader struct {
 
 	seen     consumers.History
 	received map[uint64]bool
+	// breaks has the last message that the reader got on each connection that has broken.
+	breaks []uint64
 }
 
 // recover connects if the reader has noticed that it has no connection, and replaces a pull request that has ended without its messages.
 func (r *reader) recover() {
 	if r.client != nil && r.disconnected() && r.noticesAt == 0 {
+		r.breaks = append(r.breaks, r.lastReceived())
 		r.noticesAt = r.Now() + keyed.Pick(r.rand, time.Millisecond, 3*time.Second)
 	}
 	if r.client == nil || r.noticesAt != 0 && r.Now() >= r.noticesAt {
@@ -57,6 +60,13 @@ func (r *reader) recover() {
 
 func (r *reader) disconnected() bool { return r.client == nil || r.client.Interrupted() }
 
+func (r *reader) lastReceived() uint64 {
+	if n := len(r.seen.Deliveries); n > 0 {
+		return r.seen.Deliveries[n-1].Seq
+	}
+	return 0
+}
+
 func (r *reader) pull() {
 	if r.batch == 0 {
 		return
@@ -75,6 +85,9 @@ func (r *reader) take(m *sites.Message) {
 	if r.failures == 0 && (d.Count > 1 || r.received[d.StreamSeq]) {
 		r.Fail("consumer-early", "%s: message %d has come again, and leaders have only stepped down", r.seen.Name, d.StreamSeq)
 	}
+	if !r.acks {
+		r.checkRepeat(d.StreamSeq, d.Count)
+	}
 	r.received[d.StreamSeq] = true
 	r.seen.Deliveries = append(r.seen.Deliveries, d.Seen(0, int64(r.Now())))
 
@@ -85,6 +98,17 @@ func (r *reader) take(m *sites.Message) {
 	r.owed--
 	if r.owed == 0 {
 		r.pull()
+	}
+}
+
+// checkRepeat judges a delivery without acks.
+func (r *reader) checkRepeat(seq, count uint64) {
+	switch {
+	case !r.received[seq]:
+	case r.failures == r.stops:
+		r.Fail("consumer-early", "%s: message %d has come again after an orderly stop", r.seen.Name, seq)
+	case count == 1:
+		r.Fail("consumer-count", "%s: message %d has come again with the delivery count 1", r.seen.Name, seq)
 	}
 }
 
@@ -114,8 +138,12 @@ func (r *reader) judge() {
 		r.CheckConsumer(&r.seen)
 		return
 	}
-	skipped := slices.IndexFunc(r.seen.Stream.Messages, func(m consumers.Message) bool { return !r.received[m.Seq] })
-	if skipped >= 0 {
-		r.Fail("consumer-lost", "%s: message %d never came, and leaders have only stepped down", r.seen.Name, skipped+1)
+	// A broken connection excuses the one gap that begins where the connection has ended.
+	for seq := uint64(1); seq <= uint64(r.stored); seq++ {
+		beginsGap := !r.received[seq] && (seq == 1 || r.received[seq-1])
+		if beginsGap && !slices.Contains(r.breaks, seq-1) {
+			r.Fail("consumer-lost", "%s: message %d never came, although the reader stayed connected", r.seen.Name, seq)
+			return
+		}
 	}
 }
