@@ -146,10 +146,11 @@ func (c *activeConsumer) noteCarriers(servers []Session) {
 	k := &c.carriers
 	k.latest = k.latest[:0]
 	for _, s := range servers {
-		if slices.Contains(k.dismissed, s) {
+		if at := slices.Index(k.dismissed, s); at >= 0 {
 			if p := c.env.Peer(s.Server); p.Leaving || p.Silent {
 				continue
 			}
+			k.dismissed = slices.Delete(k.dismissed, at, at+1) // it has recovered, so its next failure is a new one
 		}
 		k.latest = append(k.latest, s)
 		if !slices.Contains(k.recent, s) {

@@ -251,6 +251,32 @@ func TestLeavingServerLosesItsRequestsAndCausesOneRepetition(t *testing.T) {
 	}
 }
 
+func TestServerThatHasRecoveredIsACarrierAgain(t *testing.T) {
+	for name, fail := range map[string]func(*Peer){"leaves": leave, "falls silent": fallSilent} {
+		forBothKinds(t, name, func(w *routedWorld) {
+			w.change(serverA, fallSilent)
+			w.read(serverB, 3)
+			w.store()
+			w.decideAll()
+			w.expect("1/2 2/2 3/1")
+
+			w.change(serverA, func(p *Peer) { p.Silent = false })
+			w.read(serverA, 2)
+			w.store()
+			w.decideAll()
+			w.endTrips(true)
+			w.expect("4/1")
+
+			w.change(serverA, fail)
+			w.store()
+			w.expect("5/1")
+			w.endSession(serverA)
+			w.read(serverB, 10)
+			w.expect("1/3 2/3 3/2 4/2 5/2")
+		})
+	}
+}
+
 func TestNoMessageOvertakesOneThatHasFoundNoSubscriber(t *testing.T) {
 	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
 	gone := w.read(serverA, 1)
