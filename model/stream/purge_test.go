@@ -73,7 +73,7 @@ func TestPurgeSparesChunksWhileTheirObjectIsNewAndCurrent(t *testing.T) {
 		{name: "replaced", purged: 2, then: func(s *objectStore) { s.put("o", "v") }},
 		{name: "deleted", purged: 2, then: func(s *objectStore) { s.publish("M.o", `{"nuid":"u","chunks":2,"deleted":true}`) }},
 		{name: "without metadata", purged: 2, then: func(s *objectStore) { s.purgeSubject("M.o") }},
-		{name: "incomplete", purged: 2, then: func(s *objectStore) { s.publish("M.o", `{"nuid":"u","chunks":3}`) }},
+		{name: "incomplete metadata is refused", purged: 0, then: func(s *objectStore) { s.publish("M.o", `{"nuid":"u","chunks":3}`) }},
 		{name: "first chunk gone", purged: 1, then: func(s *objectStore) { s.apply(command.DeleteMsgArgs{Seq: 1}.Command()) }},
 	} {
 		s := newObjectStore(rules.Latest)

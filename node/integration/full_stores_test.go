@@ -168,7 +168,7 @@ func TestRefusalOfTheOnlyChunkRefusesTheMetadata(t *testing.T) {
 	s.expectOldObjectThenReplace()
 }
 
-func TestServerWithoutJetStreamCountsChunksToo(t *testing.T) {
+func TestRefusedChunkLeavesTheObjectAloneBehindAServerWithoutJetStream(t *testing.T) {
 	c := newClusterOf(t, 2, func(config *engine.Config) { config.JetStream.Enabled = config.ServerName == "n1" })
 	c.storeClient(0).create("OBJ_b", objectStoreOptions+`,"max_msg_size":3500`)
 	c.run(20)
@@ -178,7 +178,7 @@ func TestServerWithoutJetStreamCountsChunksToo(t *testing.T) {
 	s.expectOldObjectThenReplace()
 }
 
-func TestObjectThatHasLostChunksCanBeUpdatedRenamedAndCopied(t *testing.T) {
+func TestObjectThatHasLostChunksCannotBeUpdatedRenamedOrCopied(t *testing.T) {
 	s, _ := singleStoreClient(t, func(*jsapi.Limits) {})
 	s.create("OBJ_b", objectStoreOptions)
 	named := func(name, upload string) string {
@@ -190,13 +190,12 @@ func TestObjectThatHasLostChunksCanBeUpdatedRenamedAndCopied(t *testing.T) {
 	s.expect(publishText("$JS.API.DIRECT.GET.OBJ_b.$O.b.M.o", "", ""), 0, "Weir-Chunks-Sent")
 	for _, purge := range []string{`{"filter":"$O.b.C.old","keep":1}`, `{"filter":"$O.b.C.old"}`} {
 		s.succeed(publishText("$JS.API.STREAM.PURGE.OBJ_b", "", purge))
-		s.succeed(named("o", "old") + named("renamed", "old"))
+		s.expect(named("o", "old")+named("renamed", "old"), 2, jsapi.ChunksMissing)
 	}
 
-	// A program that copies a store finds what max_age has left of the oldest objects, and may not keep the order of the messages.
-	s.succeed(named("expired", "a"))
-	s.succeed(chunksText("b", 10) + named("expiring", "b"))
-	s.succeed(named("early", "c") + chunksText("c", 10, 10))
+	s.expect(named("expired", "a"), 1, jsapi.ChunksMissing)
+	s.expect(chunksText("b", 10)+named("expiring", "b"), 1, jsapi.ChunksMissing)
+	s.succeed(chunksText("c", 10, 10) + named("whole", "c"))
 }
 
 func TestChunkThatAFullDiskRefusesLeavesTheObjectAlone(t *testing.T) {

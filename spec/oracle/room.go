@@ -89,7 +89,7 @@ func (s *Stream) objectOf(m Message) (o object) {
 	return o
 }
 
-// checkChunks refuses the metadata of an upload that has lost chunks.
+// checkChunks refuses metadata that names more chunks than the store holds.
 func (s *Stream) checkChunks(m Message, fields map[string]string) *jsapi.Error {
 	o := s.objectOf(m)
 	plain := s.Config.Retention == jsapi.LimitsRetention && s.Config.SubjectTransform == nil
@@ -109,7 +109,7 @@ func (s *Stream) checkChunks(m Message, fields map[string]string) *jsapi.Error {
 		}
 	}
 	sent, _ := strconv.ParseUint(fields["Weir-Chunks-Sent"], 10, 64)
-	if held < o.Chunks && (replaced || sent > 0 && held != sent) {
+	if held < o.Chunks && (s.Version.Has(rules.AllMetadataNeedsChunks) || replaced || sent > 0 && held != sent) {
 		return jsapi.CodeStreamStoreFailed.With(jsapi.ChunksMissing)
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 // Each client library writes the chunks, the metadata and the purges of an object in an order of its own. These scripts draw any order,
 // and check after every call that both servers hold the same messages. There are two exceptions, which docs/differences.md names:
 //
-//   - Weir refuses metadata whose upload has lost chunks. That call fails, so the script ends there.
+//   - Weir refuses metadata that names missing chunks. That call fails, so the script ends there.
 //   - Weir postpones a purge of chunks while current metadata names them, because the purge may be the cleanup after a lost PubAck.
 
 func TestObjectStoresHoldTheSameData(t *testing.T) {
@@ -176,7 +176,19 @@ func (s *objectScript) publishChunk(upload string) {
 }
 
 // metadata ends an upload, or updates, renames or deletes an object.
-func (s *objectScript) metadata() { s.publishMetadata(s.drawUpload(), s.random.IntN(5) == 0) }
+func (s *objectScript) metadata() {
+	upload := s.drawUpload()
+	// Metadata without chunks ends the script, so it has to be rare.
+	if chunks := "$O.O.C." + upload; s.count(chunks) == 0 && !s.isPostponed(chunks) && s.random.IntN(10) > 0 {
+		s.publishChunk(upload)
+	}
+	s.publishMetadata(upload, s.random.IntN(5) == 0)
+}
+
+// isPostponed reports whether only Weir holds messages on a subject.
+func (s *objectScript) isPostponed(chunks string) bool {
+	return slices.ContainsFunc(s.postponed, func(seq uint64) bool { return s.stored[seq].subject == chunks })
+}
 
 func (s *objectScript) publishMetadata(upload string, deleted bool) {
 	chunks := "$O.O.C." + upload

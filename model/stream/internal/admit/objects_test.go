@@ -32,9 +32,14 @@ func TestMetadataNeedsItsChunks(t *testing.T) {
 		{name: "one refused", metadata: incomplete, sent: "3", version: rules.Latest, refused: true},
 		{name: "all refused", metadata: `{"nuid":"v","chunks":1}`, sent: "1", version: rules.Latest, refused: true},
 		{name: "one lost when the link moved", metadata: incomplete, sent: "1", version: rules.Latest, refused: true},
-		{name: "copy after one has expired", metadata: incomplete, sent: "2", version: rules.Latest},
-		{name: "update after one has expired", metadata: incomplete, version: rules.Latest},
-		{name: "update after all have expired", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest},
+		{name: "copy after one has expired", metadata: incomplete, sent: "2", version: rules.Latest, refused: true},
+		{name: "copy after one has expired, by the count", metadata: incomplete, sent: "2", version: rules.V15},
+		{name: "update after one has expired", metadata: incomplete, version: rules.Latest, refused: true},
+		{name: "update after one has expired, by the count", metadata: incomplete, version: rules.V15},
+		{name: "update after all have expired", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest, refused: true},
+		{name: "update after all have expired, by the count", metadata: `{"nuid":"v","chunks":1}`, version: rules.V15},
+		{name: "all refused, by the count", metadata: `{"nuid":"v","chunks":1}`, sent: "1", version: rules.V15, refused: true},
+		{name: "an uncounted empty chunk", metadata: `{"nuid":"u","chunks":1}`, version: rules.Latest},
 		{name: "empty, or a link", metadata: `{"nuid":"v","chunks":0}`, sent: "1", version: rules.Latest},
 		{name: "deleted", metadata: `{"nuid":"v","chunks":1,"deleted":true}`, sent: "1", version: rules.Latest},
 		{name: "malformed", metadata: `{"nuid":"v","chunks":-1}`, sent: "1", version: rules.Latest},
@@ -55,14 +60,14 @@ func TestMetadataNeedsItsChunks(t *testing.T) {
 	}
 }
 
-func TestUncountedUploadMustBeCompleteToReplaceAnObject(t *testing.T) {
+func TestUncountedUploadMustBeCompleteToReplaceAnObjectInVersion15(t *testing.T) {
 	c := objectStore(t, "")
 	c.index.Add(c.index.Last()+1, []byte("$O.b.C.v"), index.Attrs{})
 	const incomplete = `{"nuid":"v","chunks":2}`
-	if c.Admit(message(rules.Latest, "$O.b.M.o", "Nats-Rollup: sub", incomplete)) == nil {
+	if c.Admit(message(rules.V15, "$O.b.M.o", "Nats-Rollup: sub", incomplete)) == nil {
 		t.Error("an upload with one of two chunks has replaced the object")
 	}
-	if err := c.Admit(message(rules.Latest, "$O.b.M.other", "Nats-Rollup: sub", incomplete)); err != nil {
+	if err := c.Admit(message(rules.V15, "$O.b.M.other", "Nats-Rollup: sub", incomplete)); err != nil {
 		t.Errorf("under a new name: %v", err)
 	}
 }

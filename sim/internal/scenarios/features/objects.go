@@ -36,6 +36,7 @@ const (
 // consumer. The scenario checks that a get returns the last put, and that the sealed bucket finally holds the current objects and nothing
 // of earlier ones. It also purges the chunks of current objects, as a library does that has missed the PubAck of the metadata. These chunks
 // must stay through updates and renames, and must go without another purge when the object is replaced.
+// Neither an upload that has lost chunks nor an update that arrives after the next put may take the place of a readable object.
 //
 // Unlike the libraries it publishes metadata with an expected sequence, and never returns to a former name. So a delayed attempt cannot
 // overwrite or remove later metadata.
@@ -138,11 +139,36 @@ func (o *Objects) step(r *keyed.Rand) {
 		return
 	}
 
+	if !o.mixesVersions && r.Chance(250) {
+		partial := o.upload(r.Below(2))
+		partial.chunks++
+		o.offerUnreadable(i, partial)
+		o.purge(partial)
+	}
+
 	if r.Chance(500) {
 		o.purge(v)
 		o.notePurged(v)
 	}
 	o.replace(i, o.upload(r.Between(0, chunksMax)))
+
+	if !o.mixesVersions && v.chunks > 0 && r.Chance(500) {
+		v.description = o.nextID()
+		o.offerUnreadable(i, v)
+	}
+}
+
+// offerUnreadable publishes metadata for object i that names missing chunks, and checks that the object stays as it is.
+func (o *Objects) offerUnreadable(i int, unreadable version) {
+	const storeFailed = 10077
+	subject, v := metadataSubject(o.names[i]), o.current[i]
+	o.client.Ensure(scenario.Request{Subject: subject, Header: scenario.Header("Nats-Rollup: sub"), Body: unreadable.metadata()}, storeFailed)
+
+	stored := o.lastOn(subject).Message.Data
+	o.expect(bytes.Equal(stored, v.metadata()), "object-destroyed", "%s, which lacks chunks, has replaced %q", stored, v.metadata())
+	if v.chunks > 0 {
+		o.download(v)
+	}
 }
 
 func (o *Objects) lastOn(filter string) *reply {
