@@ -11,7 +11,7 @@ func (m *Machine) deleteMsg(c command.DeleteMsgArgs) {
 	m.remover.Delete(c, m.config)
 
 	deleted := m.index.Len() < before
-	if deleted {
+	if deleted && !m.entry.Rules.Has(rules.PurgeWaitsForEveryName) {
 		m.writer.purgeOrphans()
 	}
 

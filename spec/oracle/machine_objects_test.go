@@ -18,11 +18,14 @@ func TestObjectStoresAgreeWithOracle(t *testing.T) {
 		r := newMachineRun(t, &jsapi.StreamConfig{
 			Name: "OBJ_b", Subjects: []string{"$O.b.>"}, AllowRollup: true, MaxMsgs: oneOf[int64](t, "max_msgs", -1, 5),
 		})
-		r.raiseTo(oneOf(t, "version", rules.Latest, rules.Latest, rules.V14, rules.V13))
+		r.raiseTo(oneOf(t, "version", rules.Latest, rules.Latest, rules.V15, rules.V14, rules.V13))
 		// Few random steps would lead to a spared purge, so most runs begin with one.
 		if oneOf(t, "spared", true, true, false) {
 			r.publishToStore("$O.b.C.u", "", "x")
 			r.publishToStore("$O.b.M.a", "", `{"nuid":"u","chunks":1}`)
+			if oneOf(t, "second name", false, true) {
+				r.publishToStore("$O.b.M.b", "", `{"nuid":"u","chunks":1}`)
+			}
 			r.purgeStore(command.PurgeArgs{Filter: "$O.b.C.u"})
 			r.flush()
 		}

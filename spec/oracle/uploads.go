@@ -48,16 +48,28 @@ func (s *Stream) purgeBeforeChunk(m Message) {
 	s.carryOutPurges(func(p postponedPurge) bool { return p.chunks == m.Subject && stored() })
 }
 
-// purgeReplaced carries out the purge that has waited for the predecessor of a message that was just stored.
+// purgeReplaced carries out the purge that has waited for the predecessor of a message that was just stored. If the object has another
+// name, the purge waits for that instead.
 func (s *Stream) purgeReplaced(m Message) {
-	s.carryOutPurges(func(p postponedPurge) bool {
+	replaced := func(p postponedPurge) bool {
 		return p.metadata.Subject == m.Subject && p.metadata.Seq != m.Seq && s.at(p.metadata.Seq) != nil
-	})
+	}
+	for _, p := range slices.Clone(s.postponed) {
+		if !replaced(p) || !s.Version.Has(rules.PurgeWaitsForEveryName) {
+			continue
+		}
+		if other := s.currentMetadata(p.chunks); other != nil {
+			s.postpone(p.chunks, *other)
+		}
+	}
+	s.carryOutPurges(replaced)
 }
 
-// purgeOrphans carries out the purges whose metadata is gone. It follows each request that has removed a message.
+// purgeOrphans follows each request that has removed a message. Under the old rule, it carries out the purges whose metadata is gone.
 func (s *Stream) purgeOrphans() {
-	s.carryOutPurges(func(p postponedPurge) bool { return s.at(p.metadata.Seq) == nil })
+	if !s.Version.Has(rules.PurgeWaitsForEveryName) {
+		s.carryOutPurges(func(p postponedPurge) bool { return s.at(p.metadata.Seq) == nil })
+	}
 }
 
 func (s *Stream) carryOutPurges(due func(postponedPurge) bool) {
@@ -75,25 +87,34 @@ func (s *Stream) carryOutPurges(due func(postponedPurge) bool) {
 // SparedObject returns the sequence of the metadata for whose sake Purge removes nothing yet with these arguments, or 0. That takes a purge of
 // exactly the chunks of a current object, which is among the last 16,384 and less than a day old.
 func (s *Stream) SparedObject(filter string, seq, keep uint64) uint64 {
-	chunks := s.seqsOn(filter)
 	wildcard := slices.Contains(split(filter), "*") || slices.Contains(split(filter), ">")
 	refused := s.Config.Sealed || s.Config.DenyPurge
 	tooLong := len(filter) > 512 && s.Version.Has(rules.SparedPurgePostponed)
-	if len(chunks) == 0 || wildcard || refused || tooLong || seq > 0 || keep > 0 {
+	if wildcard || refused || tooLong || seq > 0 || keep > 0 {
 		return 0
 	}
 
-	var metadata *Message
-	for _, u := range s.uploads[max(len(s.uploads)-16384, 0):] {
-		if u.firstChunk == chunks[0] {
-			metadata = s.at(u.metadata)
-		}
-	}
-	current := metadata != nil && metadata.Seq == slices.Max(s.seqsOn(metadata.Subject))
-	if !current || s.Clock-metadata.Time >= int64(24*time.Hour) {
+	metadata := s.currentMetadata(filter)
+	if metadata == nil || s.Clock-metadata.Time >= int64(24*time.Hour) {
 		return 0
 	}
 	return metadata.Seq
+}
+
+// currentMetadata returns the newest of the last 16,384 uploads that names the chunks on a subject and is the last message under its name.
+func (s *Stream) currentMetadata(subject string) (current *Message) {
+	chunks := s.seqsOn(subject)
+	for _, u := range s.uploads[max(len(s.uploads)-16384, 0):] {
+		if len(chunks) == 0 || u.firstChunk != chunks[0] {
+			continue
+		}
+		if m := s.at(u.metadata); m != nil && m.Seq == slices.Max(s.seqsOn(m.Subject)) {
+			current = m
+		} else if !s.Version.Has(rules.PurgeWaitsForEveryName) {
+			current = nil
+		}
+	}
+	return current
 }
 
 // seqsOn returns the sequences of the messages with exactly this subject.

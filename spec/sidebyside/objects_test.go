@@ -19,6 +19,7 @@ import (
 //
 //   - Weir refuses metadata that names missing chunks. That call fails, so the script ends there.
 //   - Weir postpones a purge of chunks while current metadata names them, because the purge may be the cleanup after a lost PubAck.
+//     The purge goes on waiting if a request removes that metadata, because a rename may begin with that.
 
 func TestObjectStoresHoldTheSameData(t *testing.T) {
 	for _, servers := range []int{1, 3} {
@@ -49,6 +50,8 @@ type objectScript struct {
 	stored map[uint64]objectMessage
 	// held are the sequences of the messages that the reference server holds, and postponed those that only Weir holds.
 	held, postponed []uint64
+	// renaming has the subjects of postponed chunks whose metadata a request has removed, until newer metadata names them.
+	renaming map[string]bool
 	// carriedOut counts the calls after which Weir no longer held a message that it had kept.
 	carriedOut int
 	refused    bool
@@ -58,7 +61,7 @@ type objectScript struct {
 type objectMessage struct{ subject, names string }
 
 func (s *objectScript) run() {
-	s.stored = map[uint64]objectMessage{}
+	s.stored, s.renaming = map[uint64]objectMessage{}, map[string]bool{}
 	s.createReplicated("OBJ_O", `"subjects":["$O.O.C.>","$O.O.M.>"],"discard":"new","allow_rollup_hdrs":true,"storage":"memory"`)
 	for range 30 {
 		pick(s.sequence, s.chunk, s.chunk, s.metadata, s.metadata, s.purgeChunks, s.purgeChunks, s.put, s.removeOtherwise)()
@@ -102,13 +105,20 @@ func (s *objectScript) call(subject, header, body string, m objectMessage) {
 	}
 	if m.subject != "" {
 		s.stored[uint64(len(s.stored))+1] = m
+		delete(s.renaming, m.names)
 	}
-	s.compareMessages()
+	s.compareMessages(m.subject == "")
 }
 
-func (s *objectScript) compareMessages() {
+func (s *objectScript) compareMessages(afterRemoval bool) {
 	want, got := s.ask("$JS.API.STREAM.INFO.OBJ_O", "", `{"deleted_details":true}`)
+	before := s.held
 	s.held = s.sequencesIn(want)
+	for _, seq := range before {
+		if chunks := s.stored[seq].names; afterRemoval && !slices.Contains(s.held, seq) && s.isPostponed(chunks) {
+			s.renaming[chunks] = true
+		}
+	}
 	weir := s.sequencesIn(got)
 	if slices.ContainsFunc(s.held, func(seq uint64) bool { return !slices.Contains(weir, seq) }) {
 		s.fail("Weir holds the messages %v, and lacks some of %v", weir, s.held)
@@ -118,9 +128,10 @@ func (s *objectScript) compareMessages() {
 		s.carriedOut++
 	}
 	s.postponed = slices.DeleteFunc(weir, func(seq uint64) bool { return slices.Contains(s.held, seq) })
+	maps.DeleteFunc(s.renaming, func(chunks string, _ bool) bool { return !s.isPostponed(chunks) })
 	for _, seq := range s.postponed {
 		subject := s.stored[seq].subject
-		if !s.isNamed(subject) {
+		if !s.isNamed(subject) && !s.renaming[subject] {
 			s.fail("only Weir holds message %d on %s, which no current metadata names", seq, subject)
 		}
 		if s.count(subject) > 0 {

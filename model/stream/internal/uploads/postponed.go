@@ -15,7 +15,7 @@ import (
 // A store cannot tell the cleanup after a lost PubAck from a library that purges the old chunks before it uploads a new version, as that of
 // Elixir does. Nobody repeats the second kind of purge. So every spared purge waits for as long as the metadata that names its chunks is
 // current, however long that is. Newer metadata that names the same chunks inherits the purge, because an update or a rename after a lost
-// PubAck must not destroy the object.
+// PubAck must not destroy the object. Removing the metadata does not end the wait, because the Rust library begins a rename with that.
 
 // These bound the postponed purges, which share one section of the checkpoint. Changing either needs a new cluster version.
 const (

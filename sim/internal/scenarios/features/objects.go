@@ -55,6 +55,9 @@ type Objects struct {
 	sparesObjects bool
 	// mixesVersions is set if some of the run may go by the rules of the previous release.
 	mixesVersions bool
+	// mayArriveLate is set once metadata or the purge of a current object had to be repeated. The first attempt could then take effect
+	// while a rename has left the object without a name.
+	mayArriveLate bool
 	// purged has the IDs of the versions whose purge the servers have accepted and must not forget.
 	purged map[int]bool
 }
@@ -129,11 +132,13 @@ func (o *Objects) step(r *keyed.Rand) {
 
 	if v.chunks > 0 && r.Chance(500) {
 		o.purgeCurrent(v)
-		switch r.Below(3) {
+		switch r.Below(4) {
 		case 0:
 			o.update(i)
 		case 1:
-			o.rename(i)
+			o.rename(i, false)
+		case 2:
+			o.rename(i, !o.mixesVersions && !o.mayArriveLate)
 		}
 		o.download(v)
 		return
@@ -214,12 +219,17 @@ func (o *Objects) update(i int) {
 	o.writeMetadata(i)
 }
 
-// rename writes the metadata under a new name, and then purges the old name.
-func (o *Objects) rename(i int) {
-	former := metadataSubject(o.names[i])
+// rename writes the metadata under a new name, and purges the old name. The library for Rust purges first.
+func (o *Objects) rename(i int, purgesFirst bool) {
+	purge := apiRequest("STREAM.PURGE."+objectStream, object{"filter": metadataSubject(o.names[i])})
 	o.names[i] = o.nextID()
-	o.writeMetadata(i)
-	o.client.Ensure(apiRequest("STREAM.PURGE."+objectStream, object{"filter": former}))
+	if purgesFirst {
+		o.client.Ensure(purge)
+		o.writeMetadata(i)
+	} else {
+		o.writeMetadata(i)
+		o.client.Ensure(purge)
+	}
 }
 
 func (o *Objects) writeMetadata(i int) {
@@ -227,7 +237,11 @@ func (o *Objects) writeMetadata(i int) {
 	const allMetadata = "$O.files.M.>"
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Rollup: sub\r\nNats-Expected-Last-Subject-Sequence: %d\r\n"+
 		"Nats-Expected-Last-Subject-Sequence-Subject: %s\r\n\r\n", o.lastOn(allMetadata).Message.Seq, allMetadata)
-	o.client.Ensure(scenario.Request{Subject: metadataSubject(o.names[i]), Header: header, Body: o.current[i].metadata()}, wrongLastSequence)
+	write := scenario.Request{Subject: metadataSubject(o.names[i]), Header: header, Body: o.current[i].metadata()}
+	if answer := o.client.Request(write); !answer.Succeeded() {
+		o.mayArriveLate = true
+		o.client.Ensure(write, wrongLastSequence)
+	}
 }
 
 func (o *Objects) purge(v version) {
@@ -243,8 +257,12 @@ func (o *Objects) purgeCurrent(v version) {
 		return
 	}
 	purge := apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()})
-	purged := scenario.Query[struct{ Purged int }](o.client, purge).Purged
-	o.expect(purged == 0, "object-destroyed", "a purge has removed %d chunks of the current object %s", purged, v.metadata())
+	var result struct{ Purged int }
+	if answer := o.client.Request(purge); !answer.Succeeded() || !answer.Decode(&result) {
+		o.mayArriveLate = true
+		result.Purged = scenario.Query[struct{ Purged int }](o.client, purge).Purged
+	}
+	o.expect(result.Purged == 0, "object-destroyed", "a purge has removed %d chunks of the current object %s", result.Purged, v.metadata())
 	o.notePurged(v)
 }
 
