@@ -31,7 +31,7 @@ func (c *StreamConfig) keepTTLProblem() string {
 	case !c.AllowMsgTTL:
 		return "requires allow_msg_ttl; for a bucket, set a marker TTL"
 	case c.MaxMsgsPerSubject != 1:
-		// With a history, an older value could become the current one again when the newest expires.
+		// With a history, an older value could become the current one again when the newest expires, unless the stream is a bucket.
 		return "requires a history of 1 (max_msgs_per_subject)"
 	}
 	return ""

@@ -29,6 +29,9 @@ func lifeOf(text string) (seconds int64, valid bool) {
 // give sets the TTL of a message about to be stored. A TTL shorter than the stream's marker TTL is raised to it.
 func (s *Stream) give(m *Message, fields map[string]string) {
 	seconds, valid := lifeOf(fields["Nats-TTL"])
+	if d, _ := time.ParseDuration(fields["Nats-TTL"]); valid && d%time.Second > 0 && s.Version.Has(rules.TTLsRoundUp) {
+		seconds = int64(d/time.Second) + 1
+	}
 	if !s.Config.AllowMsgTTL {
 		if valid && seconds > 0 && s.Version.Has(rules.DormantTTLs) {
 			m.Life = seconds // counts once the stream allows it
@@ -120,7 +123,13 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 			span--
 		}
 	}
-	over := func(m Message) bool { return m.Seq <= upTo && expired(m) }
+	endedKeys := map[string]bool{} // in a bucket, the last message of a key takes the older ones along
+	if strings.HasPrefix(s.Config.Name, "KV_") && s.Config.MaxMsgsPerSubject != 1 && s.Version.Has(rules.ExpiredKeysLoseHistory) {
+		for _, m := range s.Messages {
+			endedKeys[m.Subject] = m.Seq <= upTo && expired(m)
+		}
+	}
+	over := func(m Message) bool { return m.Seq <= upTo && expired(m) || endedKeys[m.Subject] }
 	var marked []Message
 	for _, m := range s.Messages {
 		lasting := func(other Message) bool { return other.Subject == m.Subject && (other.Seq > m.Seq || !over(other)) }

@@ -137,7 +137,7 @@ func totalIn(payload []byte) string {
 	return counter.Val
 }
 
-// ttlOf returns the history.Record.TTL of a message. Servers count whole seconds.
+// ttlOf returns the history.Record.TTL of a message. Servers count whole seconds, and rounded down before rules.TTLsRoundUp.
 func ttlOf(header []byte) int64 {
 	text := response.Field(header, "Nats-TTL")
 	if text == "" {

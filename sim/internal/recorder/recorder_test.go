@@ -106,6 +106,15 @@ func TestAWrongAnswerReachesTheSearch(t *testing.T) {
 			s.now += time.Second
 			s.publish("Nats-Expected-Last-Subject-Sequence: 0", `"seq":2`)
 		},
+		"a history that ends before its key": func(s *script, off int) {
+			s.name = "KV_b"
+			s.publish("", `"seq":1`)
+			s.publish(fmt.Sprint("Nats-TTL: ", 1+off), `"seq":2`)
+			s.now += time.Second
+			s.site.noteRemoved(s.group, &effect.Effect{Kind: effect.Forget, Seq: 1, LastSeq: 1})
+			s.publish("", `"seq":3`)
+			s.info(2, 3)
+		},
 		"a broken condition beside a malformed one": func(s *script, off int) {
 			s.publish("", `"seq":1`)
 			s.publish(fmt.Sprint("Nats-Expected-Last-Sequence: x\r\nNats-Expected-Last-Subject-Sequence: ", 1-off), `"seq":2`)

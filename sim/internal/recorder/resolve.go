@@ -127,6 +127,7 @@ func (st *Stream) resolve(wrongClocks bool) {
 			st.addRelease(seq, writer)
 		}
 	}
+	x.shortenReplacedValues()
 
 	for i := range st.Records {
 		st.Records[i].Stream, st.Records[i].Value = st.Name, x.valueOf(i)

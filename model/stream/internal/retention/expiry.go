@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"math"
+	"strings"
 	"time"
 
 	"weir/model/consumer"
@@ -193,6 +194,14 @@ func (e *Expiry) ageDeadline(now int64) (earliest int64) {
 func (e *Expiry) removeExpired() {
 	defer e.remover.setEvicting(e.remover.setEvicting(true))
 
+	if e.keysLoseHistory() {
+		for seq, ok := e.expired.First(); ok; seq, ok = e.expired.Next(seq + 1) {
+			e.expireReplaced(seq)
+		}
+		for _, seq := range e.marked {
+			e.expireReplaced(seq)
+		}
+	}
 	e.remover.removeAll(&e.expired, consumer.Limited)
 	// Subjects that keep older messages with longer TTLs get no marker. Their expired messages go before any marker is stored, or
 	// limits would evict a live message in their place.
@@ -209,6 +218,23 @@ func (e *Expiry) removeExpired() {
 		default: // the marker's rollup removes the message
 			e.markers.StoreMarker([]byte(e.index.Subject(seq)), e.markerHeader())
 		}
+	}
+}
+
+// keysLoseHistory reports whether the stream is a bucket in which the expiry of a value could uncover the value that it has replaced.
+func (e *Expiry) keysLoseHistory() bool {
+	return e.config.MaxMsgsPerSubject != 1 && strings.HasPrefix(e.config.Name, jsapi.KeyValuePrefix) &&
+		e.remover.entry.Rules.Has(rules.ExpiredKeysLoseHistory)
+}
+
+// expireReplaced adds the older messages of a key to e.expired, if the expired message at seq is the key's last.
+func (e *Expiry) expireReplaced(seq uint64) {
+	history := e.sameSubject(seq)
+	if last, _ := history.Last(); last != seq {
+		return
+	}
+	for older, _ := history.First(); older < seq; older, _ = history.Next(older + 1) {
+		e.expired.Add(older)
 	}
 }
 
