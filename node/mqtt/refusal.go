@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/node/internal/limits"
@@ -12,13 +14,18 @@ import (
 
 const statusBadRequest = 400
 
+// finalStoreFailures are the descriptions of error 10077 that no free room would end.
+var finalStoreFailures = []string{"message too large", "maximum sequence exceeded", jsapi.ChunksMissing}
+
 // final reports whether the stream of an answer would refuse the message again whenever it came.
 func (a *answer) final(refusal *jsapi.Error) bool {
 	switch refusal.ErrCode {
 	case jsapi.CodeAccountResourcesExceeded, jsapi.CodeNoLimits, jsapi.CodeStreamWrongLastSequenceConstant:
 		return false // these have the status of a bad request, but concern the state of the account or stream
+	case jsapi.CodeStreamRollupFailed, jsapi.CodeRequiredApiLevel:
+		return true // these have another status, but concern the message
 	case jsapi.CodeStreamStoreFailed:
-		return a.oversized || refusal.Description == "message too large"
+		return a.oversized || slices.Contains(finalStoreFailures, refusal.Description)
 	default:
 		return refusal.Code == statusBadRequest
 	}
