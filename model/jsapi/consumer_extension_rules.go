@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -27,8 +28,8 @@ func (c *ConsumerConfig) checkExtensions(stream *StreamConfig, _ *Limits) *Error
 
 // extensionProblem says what is wrong with one option, or returns "".
 func extensionProblem(c *ConsumerConfig, stream *StreamConfig, key string) string {
-	i := slices.IndexFunc(ConsumerExtensions, func(e ConsumerExtension) bool { return e.Key == key })
-	if i < 0 {
+	extension := consumerExtension(key)
+	if extension == nil {
 		var known []string
 		for _, e := range ConsumerExtensions {
 			known = append(known, e.Key)
@@ -36,16 +37,35 @@ func extensionProblem(c *ConsumerConfig, stream *StreamConfig, key string) strin
 		return "is unknown; the options are " + strings.Join(known, ", ")
 	}
 
-	extension, value := &ConsumerExtensions[i], c.Metadata[key]
-	switch {
-	case extension.Switch && value == "false":
+	switch value := c.Metadata[key]; {
+	case value == extension.off():
 		return ""
 	case c.AckPolicy != AckExplicit:
 		return "requires ack policy explicit"
 	case extension.Switch && value != "true":
 		return `must be "true" or "false"`
 	}
-	return extension.Problem(c, stream)
+	if problem := extension.Problem(c, stream); problem != "" {
+		return fmt.Sprintf("%s; the value %q turns the option off", problem, extension.off())
+	}
+	return ""
+}
+
+// consumerExtension returns the option with a key, or nil.
+func consumerExtension(key string) *ConsumerExtension {
+	i := slices.IndexFunc(ConsumerExtensions, func(e ConsumerExtension) bool { return e.Key == key })
+	if i < 0 {
+		return nil
+	}
+	return &ConsumerExtensions[i]
+}
+
+// off returns the value that turns the option off.
+func (e *ConsumerExtension) off() string {
+	if e.Switch {
+		return "false"
+	}
+	return ""
 }
 
 // RequireExtensions calls require for each option in the metadata, and returns the first error. A switch counts even if it is off, because
@@ -58,6 +78,9 @@ func (c *ConsumerConfig) RequireExtensions(require func(change rules.Change, wha
 		if err := require(e.Since, "the metadata "+e.Key); err != nil {
 			return err
 		}
+	}
+	if to, named := c.Metadata[MetadataDeadLetter]; named && to == "" {
+		return require(rules.UpdatesKeepExtensions, "an empty "+MetadataDeadLetter)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ const (
 	// ExtensionPrefix begins all of the keys. Unknown keys with this prefix are rejected.
 	ExtensionPrefix = "weir."
 	// MetadataDeadLetter names the subject under which the stream stores messages that reached max_deliver or were terminated.
+	// The empty string turns that off.
 	MetadataDeadLetter = ExtensionPrefix + "dead_letter_subject"
 	// MetadataSubjectOrder, if "true", limits the consumer to one message in flight per subject.
 	MetadataSubjectOrder = ExtensionPrefix + "order_per_subject"

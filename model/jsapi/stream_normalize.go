@@ -56,7 +56,13 @@ func (c *StreamConfig) checkNames(*Limits, bool) *Error {
 		return invalidStream("stream name is too long, maximum allowed is %d", NameBytesMax)
 	case len(c.Description) > DescriptionBytesMax:
 		return invalidStream("stream description is too long, maximum allowed is %d", DescriptionBytesMax)
-	case metadataBytes(c.Metadata) > MetadataBytesMax:
+	}
+	return c.CheckMetadataSize()
+}
+
+// CheckMetadataSize refuses metadata of more than MetadataBytesMax.
+func (c *StreamConfig) CheckMetadataSize() *Error {
+	if metadataBytes(c.Metadata) > MetadataBytesMax {
 		return invalidStream("stream metadata exceeds maximum size of %d bytes", MetadataBytesMax)
 	}
 	return nil

@@ -38,7 +38,7 @@ var complaints = []complaint{
 	{[]string{
 		" - cid:", " reached for ", " reached (", "MQTT client ", "MQTT session ", "storage is used up", "Memory is running out",
 		"Restore of stream", "Backup of stream", "This server was removed", "Rescuing ", "Giving up the move", "has not recorded the choice",
-		"has turned leases off", "Ignored a purge of", "Postponed a purge of",
+		"Ignored a purge of", "Postponed a purge of",
 	}, func(*machine) bool { return true }},
 
 	{[]string{
