@@ -134,27 +134,28 @@ func TestTTLIsRoundedUpFromVersion16(t *testing.T) {
 
 func TestExpiredKeyTakesItsHistoryAlong(t *testing.T) {
 	for _, c := range []struct {
-		name, stream, first, second string
-		markerTTL                   time.Duration
-		version                     rules.Version
+		name, stream, key, first, second string
+		markerTTL                        time.Duration
+		version                          rules.Version
 		// last is the last sequence of the key after the expiry. A marker has 3.
 		last uint64
 	}{
-		{"marker", "KV_b", "A: b", "Nats-TTL: 2", time.Second, rules.Latest, 3},
-		{"no markers", "KV_b", "A: b", "Nats-TTL: 2", 0, rules.Latest, 0},
-		{"expired delete", "KV_b", "Nats-TTL: never", "Nats-TTL: 2,KV-Operation: DEL", 0, rules.Latest, 0},
-		{"older value expires", "KV_b", "Nats-TTL: 2", "A: b", time.Second, rules.Latest, 2},
-		{"no bucket", "S", "A: b", "Nats-TTL: 2", time.Second, rules.Latest, 1},
-		{"old entry", "KV_b", "A: b", "Nats-TTL: 2", time.Second, rules.V15, 1},
+		{"marker", "KV_b", "$KV.b.a", "A: b", "Nats-TTL: 2", time.Second, rules.Latest, 3},
+		{"no markers", "KV_b", "$KV.b.a", "A: b", "Nats-TTL: 2", 0, rules.Latest, 0},
+		{"expired delete", "KV_b", "$KV.b.a", "Nats-TTL: never", "Nats-TTL: 2,KV-Operation: DEL", 0, rules.Latest, 0},
+		{"older value expires", "KV_b", "$KV.b.a", "Nats-TTL: 2", "A: b", time.Second, rules.Latest, 2},
+		{"no bucket", "S", "$KV.b.a", "A: b", "Nats-TTL: 2", time.Second, rules.Latest, 1},
+		{"only named like a bucket", "KV_b", "S.a", "A: b", "Nats-TTL: 2", time.Second, rules.Latest, 1},
+		{"old entry", "KV_b", "$KV.b.a", "A: b", "Nats-TTL: 2", time.Second, rules.V15, 1},
 	} {
 		m := leaseBucket(func(o *Options) {
 			o.Name, o.Config.Name, o.Version = c.stream, c.stream, c.version
 			o.Config.MaxMsgsPerSubject, o.Config.AllowRollup, o.Config.SubjectDeleteMarkerTTL = 5, true, c.markerTTL
 		})
-		storedTTL(m, time.Second, keyWrite("S.a", c.first, 0))
-		storedTTL(m, time.Second, keyWrite("S.a", c.second, 0))
+		storedTTL(m, time.Second, keyWrite(c.key, c.first, 0))
+		storedTTL(m, time.Second, keyWrite(c.key, c.second, 0))
 		tickAt(m, 3*time.Second)
-		if last := m.index.Subjects.Last([]byte("S.a")); last != c.last || m.index.Len() > 1 {
+		if last := m.index.Subjects.Last([]byte(c.key)); last != c.last || m.index.Len() > 1 {
 			t.Errorf("%s: the key ends with %d, want %d, and %d messages are left", c.name, last, c.last, m.index.Len())
 		}
 	}

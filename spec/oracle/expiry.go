@@ -126,7 +126,7 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 	endedKeys := map[string]bool{} // in a bucket, the last message of a key takes the older ones along
 	if strings.HasPrefix(s.Config.Name, "KV_") && s.Config.MaxMsgsPerSubject != 1 && s.Version.Has(rules.ExpiredKeysLoseHistory) {
 		for _, m := range s.Messages {
-			endedKeys[m.Subject] = m.Seq <= upTo && expired(m)
+			endedKeys[m.Subject] = strings.HasPrefix(m.Subject, "$KV.") && m.Seq <= upTo && expired(m)
 		}
 	}
 	over := func(m Message) bool { return m.Seq <= upTo && expired(m) || endedKeys[m.Subject] }

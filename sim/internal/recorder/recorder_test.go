@@ -18,6 +18,8 @@ type script struct {
 	*Stream
 	run Run
 	now time.Duration
+	// subject is that of the messages that are published.
+	subject string
 }
 
 func (s *script) Now() int64 {
@@ -29,7 +31,7 @@ func (*script) Boots() int                     { return 1 }
 func (*script) Damaged(func(string) bool) bool { return false }
 
 func newScript() *script {
-	s := &script{}
+	s := &script{subject: "a"}
 	s.Stream = s.run.Add("main", s, &invariant.Checker{}).streamNamed("$G", "S")
 	s.group = 1
 	return s
@@ -38,12 +40,12 @@ func newScript() *script {
 func headerOf(fields string) []byte { return []byte("NATS/1.0\r\n" + fields + "\r\n\r\n") }
 
 func (s *script) store(fields string) {
-	s.site.noteStored(s.group, &effect.Effect{Seq: s.stored().last + 1, Subject: []byte("a"), Header: headerOf(fields)})
+	s.site.noteStored(s.group, &effect.Effect{Seq: s.stored().last + 1, Subject: []byte(s.subject), Header: headerOf(fields)})
 }
 
 // publish sends and stores a message. answer has the fields of the answer, and is "" if there is none.
 func (s *script) publish(fields, answer string) {
-	q := &request{Message: Message{Subject: "a", Header: headerOf(fields)}}
+	q := &request{Message: Message{Subject: s.subject, Header: headerOf(fields)}}
 	call := s.begin(s.decodePublish(&q.Message), q)
 	s.store(fields)
 	if answer != "" {
@@ -107,7 +109,7 @@ func TestAWrongAnswerReachesTheSearch(t *testing.T) {
 			s.publish("Nats-Expected-Last-Subject-Sequence: 0", `"seq":2`)
 		},
 		"a history that ends before its key": func(s *script, off int) {
-			s.name = "KV_b"
+			s.name, s.subject = "KV_b", "$KV.b.a"
 			s.publish("", `"seq":1`)
 			s.publish(fmt.Sprint("Nats-TTL: ", 1+off), `"seq":2`)
 			s.now += time.Second

@@ -18,7 +18,7 @@ func (x *resolver) shortenReplacedValues() {
 	var all []uint64
 	byKey := map[string][]uint64{}
 	for seq := uint64(1); seq <= x.last; seq++ {
-		if writer, found := x.writers[seq]; found {
+		if writer, found := x.writers[seq]; found && strings.HasPrefix(x.Records[writer].Subject, "$KV.") {
 			key := x.Records[writer].Subject
 			all, byKey[key] = append(all, seq), append(byKey[key], seq)
 		}

@@ -229,8 +229,10 @@ func (e *Expiry) keysLoseHistory() bool {
 
 // expireReplaced adds the older messages of a key to e.expired, if the expired message at seq is the key's last.
 func (e *Expiry) expireReplaced(seq uint64) {
+	// An ordinary stream can have the name of a bucket, but it does not have the subjects of keys too.
+	isKey := strings.HasPrefix(e.index.Subject(seq), "$KV.")
 	history := e.sameSubject(seq)
-	if last, _ := history.Last(); last != seq {
+	if last, _ := history.Last(); last != seq || !isKey {
 		return
 	}
 	for older, _ := history.First(); older < seq; older, _ = history.Next(older + 1) {
