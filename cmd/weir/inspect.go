@@ -7,12 +7,12 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/datadir"
 	"weir/cmd/internal/inspect"
 	"weir/cmd/internal/terminal"
+	"weir/node/config/syntax"
 	"weir/spec/ident"
 )
 
@@ -52,8 +52,9 @@ func inspectCommand() *cobra.Command {
 // keyFromEnvironment returns the key that a server gets from "key: $JS_KEY", which removes quotes, for example. A value that the server
 // would reject is taken literally.
 func keyFromEnvironment() string {
-	if tree, err := conf.Parse("key: $" + datadir.KeyVariable); err == nil {
-		if key, ok := tree["key"].(string); ok {
+	if tree, err := syntax.Parse("", "key: $"+datadir.KeyVariable, syntax.Host{LookupEnv: os.LookupEnv}); err == nil {
+		value := tree["key"].(*syntax.Value)
+		if key, ok := value.Data.(string); ok && value.Cut == nil {
 			return key
 		}
 	}

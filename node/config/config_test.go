@@ -3,30 +3,25 @@ package config_test
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
-	"github.com/nats-io/nats-server/v2/conf"
 
 	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // TestFiles reads the configurations under testdata and prints what differs from the defaults, or what is wrong.
 func TestFiles(t *testing.T) {
-	t.Chdir(t.TempDir())
 	datadriven.Walk(t, testdata, func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd != "config" {
 				d.Fatalf(t, "unknown command %q", d.Cmd)
 			}
-			if err := os.WriteFile("a.conf", []byte(d.Input), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			tree, err := conf.ParseFileWithChecks("a.conf")
+			tree, err := syntax.Parse("a.conf", d.Input, syntax.Host{})
 			if err != nil {
 				return "grammar: " + err.Error() + "\n"
 			}
@@ -126,7 +121,7 @@ func FuzzApply(f *testing.F) {
 		if strings.Contains(strings.ToLower(text), "include") {
 			return // would read files
 		}
-		tree, err := conf.ParseWithChecks(text)
+		tree, err := syntax.Parse("", text, syntax.Host{})
 		if err != nil {
 			return
 		}

@@ -7,15 +7,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/conf"
-
 	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // applied returns the configuration of a text without errors, and its warnings.
 func applied(t *testing.T, text string) (config.Config, config.Problems) {
 	t.Helper()
-	tree, err := conf.ParseWithChecks(text + "\n")
+	tree, err := syntax.Parse("", text+"\n", syntax.Host{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,26 +5,20 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"weir/node/config/spelling"
+	"weir/node/config/syntax"
 )
-
-// token is a parsed value with its position in the file.
-type token interface {
-	Value() any
-	Line() int
-	Position() int
-	SourceFile() string
-	IsUsedVariable() bool
-}
 
 // value is a node of the tree with its key and position.
 type value struct {
 	d            *decoder
+	node         *syntax.Value // nil for the configuration as a whole
 	key          string
 	raw          any // bool, int64, float64, string, []any, map[string]any, or a time
 	file         string
@@ -43,15 +37,15 @@ type decoder struct {
 	accountsOfUser map[string][]int
 	// shared are the exports, imports and mappings of accounts.
 	shared []sharedItem
+	// repeatsChecked holds the entries whose repetitions have been judged.
+	repeatsChecked map[*syntax.Value]bool
 }
 
-// value unwraps a node of the tree. A node without a position inherits its parent's.
-func (d *decoder) value(key string, node any, parent value) value {
-	v := value{d: d, key: key, raw: node, file: parent.file, line: parent.line, column: parent.column}
-	if t, ok := node.(token); ok {
-		v.raw, v.variable = t.Value(), t.IsUsedVariable()
-		v.file, v.line, v.column = t.SourceFile(), t.Line(), t.Position()
-	}
+// value unwraps a node of the tree.
+func (d *decoder) value(key string, node any) value {
+	n := node.(*syntax.Value)
+	v := value{d: d, node: n, key: key, raw: n.Data, file: n.File, line: n.Line, column: n.Column, variable: n.Variable}
+	v.checkWhole()
 	return v
 }
 
@@ -113,7 +107,7 @@ func (v value) text(dst *string) {
 // secret reads a password or a token. It rejects an empty one, which usually comes from an unset variable and would admit anyone.
 func (v value) secret(dst *string) {
 	before := len(v.d.problems)
-	if v.text(dst); *dst == "" && len(v.d.problems) == before {
+	if v.credential(dst); *dst == "" && len(v.d.problems) == before {
 		v.unprotected()
 	}
 }
@@ -139,9 +133,20 @@ func (v value) boolean(dst *bool) {
 	v.wrongType("true or false")
 }
 
-// number reads a whole number within [lo, hi].
+// looksLikeSize matches a number with a unit that is ambiguous or misspelled.
+var looksLikeSize = regexp.MustCompile(`(?i)^[\d.,_]+\s*(b|bytes|[kmgt]i?b?)$`)
+
+// number reads a whole number within [lo, hi], which may be a size in quotes.
 func (v value) number(lo, hi int64) (int64, bool) {
 	n, ok := v.raw.(int64)
+	text, isText := v.raw.(string)
+	if isText {
+		n, ok = syntax.Size(text)
+	}
+	if !ok && looksLikeSize.MatchString(text) {
+		v.problem("%q takes a number, not text; write it without quotes, and a size in the form 512KB, 64MB or 1.5GB", v.key)
+		return 0, false
+	}
 	if !ok {
 		v.wrongType("a number")
 		return 0, false
@@ -165,10 +170,10 @@ func (v value) integer64(dst *int64, lo, hi int64) {
 	}
 }
 
-// size reads a size: a number, or text that ends in K, M, G or T, in powers of 1024.
+// size reads a size: what number reads, or text that ends in K, M, G or T, in powers of 1024.
 func (v value) size(dst *int64) {
 	s, ok := v.raw.(string)
-	if !ok {
+	if _, hasUnit := syntax.Size(s); !ok || hasUnit {
 		v.integer64(dst, Dynamic, math.MaxInt64)
 		return
 	}
@@ -180,7 +185,7 @@ func (v value) size(dst *int64) {
 	n, err := strconv.ParseInt(s[:len(s)-1], 10, 64)
 	bits := 10 * (shift + 1)
 	if shift < 0 || err != nil || n < 0 || n > math.MaxInt64>>bits {
-		v.problem("%q is %q; a size in quotes is a number followed by K, M, G or T", v.key, s)
+		v.problem("%q is %q; write a size without quotes, in the form 1048576, 64MB or 1.5GB", v.key, s)
 		return
 	}
 	*dst = n << bits
@@ -278,13 +283,24 @@ func (v value) items(want string) ([]value, bool) {
 	}
 	out := make([]value, len(list))
 	for i, node := range list {
-		out[i] = v.d.value(v.key, node, v)
+		out[i] = v.d.value(v.key, node)
 	}
 	return out, true
 }
 
-// entries returns the pairs of a block in the order of the file.
+// entries returns the pairs of a block whose keys the user chooses, such as the names of accounts, in the order of the file.
 func (v value) entries(want string) ([]value, bool) {
+	pairs, ok := v.pairs(want)
+	for _, pair := range pairs {
+		if !pair.variable {
+			pair.checkRepeats("")
+		}
+	}
+	return pairs, ok
+}
+
+// pairs returns the entries of a block in the order of the file.
+func (v value) pairs(want string) ([]value, bool) {
 	block, ok := v.raw.(map[string]any)
 	if !ok {
 		v.wrongType(want)
@@ -292,7 +308,7 @@ func (v value) entries(want string) ([]value, bool) {
 	}
 	out := make([]value, 0, len(block))
 	for _, key := range slices.Sorted(maps.Keys(block)) {
-		out = append(out, v.d.value(key, block[key], v))
+		out = append(out, v.d.value(key, block[key]))
 	}
 	slices.SortStableFunc(out, func(a, b value) int {
 		return cmp.Or(strings.Compare(a.file, b.file), a.line-b.line, a.column-b.column)
@@ -308,12 +324,21 @@ type field struct {
 
 // block passes each entry of a block to the field of that name.
 func (v value) block(fields []field) {
-	pairs, ok := v.entries("a block")
+	pairs, ok := v.pairs("a block")
 	if !ok {
 		return
 	}
-	for _, pair := range pairs {
-		f := find(fields, strings.ToLower(pair.key))
+	latest := map[*field]int{} // indexes pairs
+	for i, pair := range pairs {
+		option := strings.ToLower(pair.key)
+		f := find(fields, option)
+		if f != nil {
+			pair.checkRepeats(option)
+			if earlier, ok := latest[f]; ok {
+				pair.checkSynonym(f, pairs[earlier], v.node == nil)
+			}
+			latest[f] = i
+		}
 		switch {
 		case f != nil && f.take != nil:
 			f.take(pair)

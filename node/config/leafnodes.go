@@ -250,7 +250,7 @@ func takeRemote(item value) (r LeafRemote) {
 		{"account local", func(v value) { v.text(&r.Account) }},
 		{"creds credentials", func(v value) { v.text(&r.Credentials) }},
 		{"nkey seed", func(v value) {
-			v.text(&r.Seed)
+			v.credential(&r.Seed)
 			if _, err := nkeys.FromSeed([]byte(r.Seed)); err != nil {
 				v.problem("%q is not the seed of a key", v.key)
 			}

@@ -5,13 +5,14 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"weir/node/config/syntax"
 )
 
-// Apply reads the options of a parsed file. The tree's values are bool, int64, float64, string, []any and map[string]any, each optionally
-// wrapped in a token with its position. Options that the file omits keep their values. Apply returns the warnings, and all problems as one
-// error of type Problems; after an error, c is partly modified.
+// Apply reads the options of a tree from [syntax.Parse]. Options that the file omits keep their values. Apply returns the warnings, and all
+// problems as one error of type Problems; after an error, c is partly modified.
 func (c *Config) Apply(tree map[string]any) (Problems, error) {
-	d := &decoder{}
+	d := &decoder{repeatsChecked: map[*syntax.Value]bool{}}
 	root := value{d: d, key: "configuration", raw: tree}
 	root.block(c.options())
 	if c.Port == 0 {
@@ -81,7 +82,7 @@ func (c *Config) listenOptions() []field {
 			}
 		}},
 		{"pid_file pidfile", func(v value) { v.text(&c.PidFile) }},
-		{"ports_file_dir", func(v value) { v.text(&c.PortsFileDir) }},
+		{"ports_file_dir", func(v value) { v.directory(&c.PortsFileDir) }},
 	}
 }
 

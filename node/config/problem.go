@@ -17,6 +17,8 @@ type Problem struct {
 	Text string
 	// Advice marks a warning about a valid configuration.
 	Advice bool
+	// Directory is a relative path that was probably meant to be expanded. See [Problems.Locate].
+	Directory string
 }
 
 // Error implements error.

@@ -1,24 +1,19 @@
 package config_test
 
 import (
-	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/conf"
-
 	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // read is the complete configuration of a text.
 func read(t *testing.T, text string) *config.Config {
 	t.Helper()
-	if err := os.WriteFile("a.conf", []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	tree, err := conf.ParseFileWithChecks("a.conf")
+	tree, err := syntax.Parse("a.conf", text, syntax.Host{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +31,6 @@ func read(t *testing.T, text string) *config.Config {
 // TestReloadTakesWhatCanBeChanged reloads from one configuration to another. The result is either the error or the lines reported to the
 // operator, prefixed with + if the users differ.
 func TestReloadTakesWhatCanBeChanged(t *testing.T) {
-	t.Chdir(t.TempDir())
 	tls := func(cluster, cert string) string {
 		return strings.Replace(cluster, "name: c", "name: c, tls { cert_file: "+cert+", key_file: k }", 1)
 	}

@@ -87,7 +87,7 @@ func (t *Trust) takeDirectory(v value) {
 	kind := ""
 	v.block([]field{
 		{"type", func(v value) { v.text(&kind) }},
-		{"dir", func(v value) { v.text(&t.Dir) }},
+		{"dir", func(v value) { v.directory(&t.Dir) }},
 		{"allow_delete", func(v value) { v.boolean(&t.AllowDelete) }},
 		{"hard_delete", func(v value) { v.boolean(&t.HardDelete) }},
 		{"limit", func(v value) { v.integer(&t.Limit, 0, math.MaxInt32) }},

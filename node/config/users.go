@@ -93,7 +93,7 @@ func takeUsers(v value) []User {
 					empty = &v
 					return
 				}
-				v.text(&u.Password)
+				v.credential(&u.Password)
 			}},
 			{"permission permissions authorization", func(v value) { u.Permissions = takePermissions(v) }},
 			{"allowed_connection_types connection_types clients", func(v value) { u.ConnectionTypes = takeTypes(v) }},
@@ -241,7 +241,7 @@ func (c *Config) takeAccounts(v value) {
 	}()
 	if names, ok := v.raw.([]any); ok {
 		for _, name := range names {
-			item := v.d.value("accounts", name, v)
+			item := v.d.value("accounts", name)
 			var a Account
 			item.text(&a.Name)
 			c.addAccount(item, a)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/conf"
+	"weir/node/config/syntax"
 )
 
 // TestDuplicateUsersAreThoseOfAPairwiseComparison checks which users are reported, how often and in which order.
@@ -38,7 +38,7 @@ func TestDuplicateUsersAreThoseOfAPairwiseComparison(t *testing.T) {
 			text += fmt.Sprintf("a%d { users: [%s] }\n", a, strings.Join(entries, ", "))
 		}
 
-		tree, err := conf.Parse(text + "}\n")
+		tree, err := syntax.Parse("", text+"}\n", syntax.Host{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -5,10 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/conf"
-
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/config/syntax"
 	"weir/transport/wire"
 )
 
@@ -26,7 +25,7 @@ func TestAccessWithoutCredentials(t *testing.T) {
 		"cluster { name: C, listen: \"127.0.0.1:6222\" }":                                         {true, "The cluster has neither authorization nor tls"},
 		"cluster { name: C, listen: \"127.0.0.1:6222\", authorization { user: r, password: r } }": {true, ""},
 	} {
-		tree, err := conf.ParseWithChecks(text)
+		tree, err := syntax.Parse("", text, syntax.Host{})
 		if err != nil {
 			t.Fatal(err)
 		}

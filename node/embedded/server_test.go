@@ -284,7 +284,7 @@ func TestWrongOptionsAreErrors(t *testing.T) {
 	notDirectory := syscall.ENOTDIR.Error() // each system has its own words
 	for want, o := range map[string]Options{
 		`Options.Config:1:0: unknown field "prot"`: {Config: "prot: 1"},
-		"Options.Config: ":                         {Config: "jetstream { key: 123456789012345678901234567890 }"},
+		"Options.Config:1:12: ":                    {Config: "jetstream { key: 123456789012345678901234567890 }"},
 		"includes itself":                          {Config: "include loop.conf"},
 		"use one of them":                          {Config: "port: -1", ConfigFile: "loop.conf"},
 		"Options.Flags: ":                          {Flags: []string{"-x"}},

@@ -10,10 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/conf"
-
 	"weir/node/broker/exports"
 	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // target is a system under test with the clients of a scenario.
@@ -163,7 +162,7 @@ func TestReferenceAgrees(t *testing.T) {
 }
 
 func parseAccounts(t *testing.T, text string) []exports.Account {
-	tree, err := conf.ParseWithChecks(text)
+	tree, err := syntax.Parse("", text, syntax.Host{})
 	must(t, err)
 	c := config.Default()
 	_, err = c.Apply(tree)

@@ -5,15 +5,15 @@ package cluster
 import (
 	"fmt"
 	"log"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/conf"
-
 	"weir/cmd/internal/servertest/testbed"
 	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // TestConfigurationsAreValid reads what the servers of a local cluster are given.
@@ -24,7 +24,7 @@ func TestConfigurationsAreValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, s := range cluster.Servers {
-		tree, err := conf.ParseFileWithChecks(s.ConfigFile())
+		tree, err := parseFile(s.ConfigFile())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,7 +57,7 @@ func TestSingleServerHasNoCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tree, err := conf.ParseFileWithChecks(cluster.Servers[0].ConfigFile())
+	tree, err := parseFile(cluster.Servers[0].ConfigFile())
 	if err != nil || tree["cluster"] != nil {
 		t.Errorf("the configuration is %v: %v", tree, err)
 	}
@@ -81,4 +81,12 @@ func TestOnlyTheRoutineLinesOfAStartAreLeftOut(t *testing.T) {
 	if want := "n1 | 2 [WRN] No TLS\nn1 | 3 [INF] Server is ready\nn1 | 4 [INF] New leader\n"; out.String() != want {
 		t.Errorf("got %q, want %q", &out, want)
 	}
+}
+
+func parseFile(file string) (map[string]any, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	return syntax.Parse(file, string(text), syntax.Host{})
 }

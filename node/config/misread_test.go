@@ -1,0 +1,92 @@
+package config_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"weir/node/config"
+	"weir/node/config/syntax"
+)
+
+// applyWithHost reads a text that may include b.conf, and may use the variable CUT.
+func applyWithHost(t *testing.T, text string) (config.Config, error) {
+	t.Helper()
+	tree, err := syntax.Parse("a.conf", text, syntax.Host{
+		LookupEnv: func(name string) (string, bool) { return "hunter2}x", name == "CUT" },
+		Include: func(_, name string) (string, string, error) {
+			return name, "port: 1\njetstream { store_dir: /d, key: hunter2 }", nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := config.Default()
+	_, err = c.Apply(tree)
+	var problems config.Problems
+	errors.As(err, &problems)
+	problems.Locate(func(path string) string { return "/cwd/" + path })
+	return c, err
+}
+
+func TestMisreadFilesAreRefused(t *testing.T) {
+	const login = "authorization { user: a, password: hunter2 }\n"
+	rights := func(text string) string {
+		return "accounts { A { users: [{ user: a, permissions { " + text + " } }] } }"
+	}
+	for text, want := range map[string]string{
+		login + "authorization { timeout: 5 }":                           `a.conf:2:1: "authorization" is already set at a.conf:1, and setting it again would drop`,
+		login + "authorization { user: a, password: b }":                 `replace a login, a key or a restriction in "password"`,
+		login + "Authorization { password: b }":                          "replace a login",
+		"authorization { user: a, pass: hunter2, password: b }":          "replace a login",
+		"include b.conf\njetstream { max_file: 1GB }":                    `already set at b.conf:2, and setting it again would drop "key"`,
+		"jetstream { max_file: 1GB }\ninclude b.conf":                    `b.conf:2:1: "jetstream" is already set at a.conf:1`,
+		"include b.conf\njetstream: enabled":                             `drop "key"`,
+		"accounts { A { users: [{user: a}] }, A {} }":                    `drop "users"`,
+		"authorization { users: [{user: a}], users: [{user: b}] }":       "drop an item",
+		rights("publish: a, pub: '>'"):                                   "restriction",
+		rights("publish: [a], publish: [a, b]"):                          "restriction",
+		rights("publish { deny: a, deny: b }"):                           "drop an item",
+		"tls { verify: true, verify: false }":                            "lift a restriction",
+		"V: $CUT\njetstream { key: $V }":                                 `"key" would get only the first 7 characters of the environment variable CUT`,
+		`jetstream { key: "$KEY" }`:                                      "single quotes",
+		`V: "${PW}", authorization { users: [{user: a, password: $V}] }`: "single quotes",
+		`store_dir: "~/weir"`:                                            "has its data in /cwd/~/weir;",
+		`resolver { type: full, dir: "${HOME}/jwt" }`:                    "has its data in /cwd/${HOME}/jwt;",
+		`jetstream { max_file: 1.5G }`:                                   "1.5GB",
+		`max_payload: "1M"`:                                              "64MB",
+		login + "authorization {}\nstore_dir: '$D'":                      "one block\na.conf:3:1: \"store_dir\"",
+	} {
+		if _, err := applyWithHost(t, text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestHarmlessRepeatsAndDollarsAreAccepted(t *testing.T) {
+	for _, text := range []string{
+		"include b.conf\nport: 2",
+		"include b.conf\ninclude b.conf",
+		"include b.conf\njetstream: disabled",
+		"include b.conf\njetstream { store_dir: /e, key: hunter2, max_file: 1GB }",
+		"jetstream: enabled\ninclude b.conf",
+		"P { publish: a }\nP { subscribe: b }\nauthorization { users: [{user: a, permissions: $P}] }",
+		"authorization { PASS: a, PASS: b, users: [{user: a, password: $PASS}] }",
+		"authorization { user: a, password: b }\nAuthorization { timeout: 5 }",
+		"server_tags: [a]\nserver_tags: [a, b]",
+		`system_account: "$SYS", accounts { "$SYS" { users: [{user: a, password: "$ecret", permissions { publish: "$JS.API.>" }}] } }`,
+		`jetstream { key: '$KEY', prev_key: "$KEY!", store_dir: "./~/weir" }`,
+	} {
+		if _, err := applyWithHost(t, text); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+func TestSizesInQuotes(t *testing.T) {
+	for size, want := range map[string]int64{`"1GB"`: 1 << 30, `"1Gi"`: 1 << 30, `"1.5 GiB"`: 3 << 29, `"1G"`: 1 << 30, "1G": 1e9} {
+		if c, err := applyWithHost(t, "jetstream { max_file: "+size+" }"); err != nil || c.JetStream.MaxFileBytes != want {
+			t.Errorf("%s is %d, %v; want %d", size, c.JetStream.MaxFileBytes, err, want)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"weir/node/config/syntax"
+)
+
+// A key that is repeated replaces its earlier value. That is how a file overrides a port after an include, but it also lets a second block
+// drop a password. Merging the blocks instead would change what such a file has meant, and move a running server's store directory.
+
+// guardedKeys hold a login or a restriction, which a repetition must leave as it is.
+var guardedKeys = strings.Fields(`user username password pass token nkey seed creds credentials account acc local no_auth_user default_sentinel
+	key ek encryption_key prev_key prev_ek prev_encryption_key xkey issuer auth_users allowed_accounts accounts ca_file pinned_certs
+	operator operators roots root root_operators root_operator trusted trusted_keys resolver_pinned_accounts
+	publish pub import subscribe sub export allow allow_responses allow_response publish_allow_responses
+	allowed_connection_types connection_types clients allowed_origins allowed_origin allow_origins allow_origin origins origin`)
+
+// listKeys take either a list or one item, and may only gain items.
+var listKeys = strings.Fields("deny deny_imports deny_import deny_exports deny_export")
+
+// strictValues gives the value with which a switch restricts. A repetition may turn the restriction on, but not off.
+var strictValues = map[string]bool{
+	"verify": true, "verify_and_map": true, "verify_cert_and_check_known_urls": true, "same_origin": true, "check_reads": true,
+	"allow_non_tls": false, "no_tls": false, "insecure": false,
+}
+
+// mergingBlocks are the top-level blocks that add to each other if their keys are spelled differently, as "ws" and "websocket" are.
+var mergingBlocks = strings.Fields("authorization accounts jetstream cluster websocket leafnodes mqtt")
+
+// addingOptions add their items to those under another spelling of the key.
+var addingOptions = strings.Fields("routes remotes url urls certs exports imports resolver_preload")
+
+// checkRepeats refuses each repetition of v's key that loses something. option is the key in lower case, or "" if the user chose the key.
+func (v value) checkRepeats(option string) {
+	if len(v.node.Replaced) == 0 || v.d.repeatsChecked[v.node] { // a block in a variable is read once for each use
+		return
+	}
+	v.d.repeatsChecked[v.node] = true
+	history := append(slices.Clone(v.node.Replaced), v.node)
+	for i, later := range history[1:] {
+		v.refuseLoss(history[i], later, loss(option, history[i], later))
+	}
+}
+
+// checkSynonym refuses an entry that sets the same option as an earlier one under another spelling, if that loses something.
+func (v value) checkSynonym(f *field, earlier value, topLevel bool) {
+	option, _, _ := strings.Cut(f.names, " ")
+	if v.variable || earlier.variable || slices.Contains(addingOptions, option) {
+		return
+	}
+	if !topLevel || !slices.Contains(mergingBlocks, option) {
+		v.refuseLoss(earlier.node, v.node, loss(option, earlier.node, v.node))
+		return
+	}
+	was, _ := earlier.raw.(map[string]any)
+	now, _ := v.raw.(map[string]any)
+	v.refuseLoss(earlier.node, v.node, blockLoss(was, now, true))
+}
+
+func (v value) refuseLoss(earlier, later *syntax.Value, lost string) {
+	if lost == "" {
+		return
+	}
+	correction := "keep only one of the two"
+	switch earlier.Data.(type) {
+	case map[string]any:
+		correction = "join the two into one block"
+	case []any:
+		correction = "join the two into one list, or keep only one"
+	}
+	v.file, v.line, v.column = later.File, later.Line, later.Column
+	v.problem("%q is already set at %s:%d, and setting it again would %s; %s", v.key, earlier.File, earlier.Line, lost, correction)
+}
+
+// loss says what is lost if the later value of an option replaces the earlier one, or returns "". It names keys, but no values.
+func loss(option string, earlier, later *syntax.Value) string {
+	if was, ok := earlier.Data.(map[string]any); ok {
+		now, _ := later.Data.(map[string]any)
+		word, _ := later.Data.(string)
+		if option == "jetstream" && (later.Data == false || strings.HasPrefix(strings.ToLower(word), "disable")) {
+			return "" // switching it off is meant to end all its settings
+		}
+		return blockLoss(was, now, false)
+	}
+
+	_, isList := earlier.Data.([]any)
+	strict, isSwitch := strictValues[option]
+	switch {
+	case slices.Contains(guardedKeys, option):
+		if !later.Variable && syntax.Digest(earlier) != syntax.Digest(later) {
+			return "replace a login, a key or a restriction"
+		}
+	case isSwitch:
+		if earlier.Data == strict && later.Data != strict {
+			return "lift a restriction"
+		}
+	case isList, slices.Contains(listKeys, option):
+		kept := map[string]bool{}
+		for _, item := range asList(later) {
+			kept[syntax.Digest(item)] = true
+		}
+		if slices.ContainsFunc(asList(earlier), func(item any) bool { return !kept[syntax.Digest(item)] }) {
+			return "drop an item of the list"
+		}
+	}
+	return ""
+}
+
+// blockLoss is loss for the entries of two blocks. If the blocks merge, an entry that the later one lacks is not lost.
+func blockLoss(was, now map[string]any, merge bool) string {
+	for _, key := range slices.Sorted(maps.Keys(was)) {
+		earlier := was[key].(*syntax.Value)
+		later, kept := now[key].(*syntax.Value)
+		if !kept && !merge && !earlier.Variable {
+			return fmt.Sprintf("drop %q", key)
+		}
+		if !kept {
+			continue
+		}
+		if lost := loss(strings.ToLower(key), earlier, later); lost != "" {
+			return fmt.Sprintf("%s in %q", lost, key)
+		}
+	}
+	return ""
+}
+
+func asList(v *syntax.Value) []any {
+	if list, ok := v.Data.([]any); ok {
+		return list
+	}
+	return []any{v}
+}
