@@ -72,6 +72,9 @@ func (v value) refuseLoss(earlier, later *syntax.Value, lost string) {
 	case []any:
 		correction = "join the two into one list, or keep only one"
 	}
+	if strings.EqualFold(v.key, "jetstream") {
+		correction += ", but keep the store_dir and key of the later one if a server has stored data with this file"
+	}
 	v.file, v.line, v.column = later.File, later.Line, later.Column
 	v.problem("%q is already set at %s:%d, and setting it again would %s; %s", v.key, earlier.File, earlier.Line, lost, correction)
 }

@@ -19,11 +19,11 @@ func TestDuplicateUsersAreThoseOfAPairwiseComparison(t *testing.T) {
 		var want []string
 		text := "accounts {\n"
 		for a := range 3 {
-			var users, entries []string
+			var users, entries, within []string
 			for range 1 + random.IntN(3) {
 				name := fmt.Sprint("u", random.IntN(8))
 				if slices.Contains(users, name) {
-					want = append(want, name)
+					within = append(within, name)
 				}
 				users, entries = append(users, name), append(entries, fmt.Sprintf("{user: %s, password: p}", name))
 			}
@@ -34,6 +34,7 @@ func TestDuplicateUsersAreThoseOfAPairwiseComparison(t *testing.T) {
 					}
 				}
 			}
+			want = append(want, within...) // the entries stand after the name of their account
 			accounts = append(accounts, users)
 			text += fmt.Sprintf("a%d { users: [%s] }\n", a, strings.Join(entries, ", "))
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 // plain strips the positions from a tree of either parser. It notes which entries are variables, and whether a value was cut.
@@ -67,24 +69,25 @@ var misreadings = []struct {
 	form *regexp.Regexp
 }{
 	{errZeroByte, regexp.MustCompile(`\x00`)},
-	{errRange, regexp.MustCompile(`(?i)\d[kmgtpe]`)},           // the product overflows
-	{errUnit, regexp.MustCompile(`(?i)\d[kmgtpe][bi]{2}`)},     // the value is dropped
-	{errOpenQuote, regexp.MustCompile(`["']$`)},                // every open block is dropped
-	{errNoValue, regexp.MustCompile(`[\s\x85\pZ:="']}`)},       // the enclosing block gets this key
-	{errNoValue, regexp.MustCompile(`["']}["'][\s\x85\pZ]*$`)}, // the key is taken for a final brace
-	{errNoKey, regexp.MustCompile(`/`)},                        // the slash is dropped
-	{errGoesOn, regexp.MustCompile(`/`)},                       // a single slash separates values
+	{errRange, regexp.MustCompile(`(?i)\d[kmgtpe]`)},             // the product overflows
+	{errUnit, regexp.MustCompile(`(?i)\d[kmgtpe][bi]{2}`)},       // the value is dropped
+	{errOpenQuote, regexp.MustCompile(`["']$`)},                  // every open block is dropped
+	{errNoValue, regexp.MustCompile(`[\s\v\x85\pZ:="']}`)},       // the enclosing block gets this key
+	{errNoValue, regexp.MustCompile(`["']}["'][\s\v\x85\pZ]*$`)}, // the key is taken for a final brace
+	{errOddSpace, regexp.MustCompile(`[:=][ \t]*[\v\f\x85\pZ]`)}, // the space is kept
+	{errNoKey, regexp.MustCompile(`/`)},                          // the slash is dropped
+	{errGoesOn, regexp.MustCompile(`/`)},                         // a single slash separates values
 }
 
 // splitDifferently matches two forms in which the library ends a number wrongly: it reads "1]" in a list as text, and 10.0.0.0/8 as two values.
-var splitDifferently = regexp.MustCompile(`(?s)\[(.*[\s\x85\pZ,])?\d+\]|(\.[\d.:-]*\d[.:-]*|-\d+|\dZ)/([^/]|$)`)
+var splitDifferently = regexp.MustCompile(`(?s)\[(.*[\s\v\x85\pZ,])?\d+\]|(\.[\d.:-]*\d[.:-]*|-\d+|\dZ)/([^/]|$)`)
 
 // FuzzParse demands the library's values for every text that the library accepts, apart from the forms above.
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"a: 1\nb = 'x'; c \"y\\t\\x41\" # z\n", `{"a": {"b": [1.5, -2, true ]}, "c": 1kb}`, "V: [x, {y: 2M}]\na { b: $V, c: $E }",
 		"a: 2020-01-02T03:04:05Z // b\nc: 127.0.0.1:4222\nd: (\n x\n)\ne: $2a$11$x\n}", "a: 1.5GB, b: 1 Gi, c: 12ab",
-		"a: ߂'", "{ {a: 1}, b: 2 }",
+		"a: ߂'", "{ {a: 1}, b: 2 }", "a {b\v}",
 	} {
 		f.Add(text, "word")
 		f.Add(text, `[ "a", {b: 1} ] `)

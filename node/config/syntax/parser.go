@@ -28,7 +28,9 @@ var (
 	errNoValue  = errors.New("this key has no value; text with a comma, a semicolon or a space needs quotes")
 	errNoItem   = errors.New("an item of the list is missing before this comma")
 	errUnclosed = errors.New("this block or list is never closed")
-	errGoesOn   = errors.New("the line goes on after a value; separate values with a comma or a line break, put a space between a key " +
+	errOddSpace = errors.New("a non-breaking or other unusual space would become a part of this value; replace it with an ordinary " +
+		"space, or put the value in quotes if the space is meant")
+	errGoesOn = errors.New("the line goes on after a value; separate values with a comma or a line break, put a space between a key " +
 		"and its {, and put text with spaces or punctuation in quotes")
 )
 
@@ -164,6 +166,9 @@ func (p *parser) entry(block map[string]any, top bool) error {
 	}
 	if c := p.peek(); c == '\n' || c == '\r' || c == end && !assigned || !top && (c == ',' || c == '}') {
 		return &Error{at, errNoValue}
+	}
+	if c, _ := utf8.DecodeRuneInString(p.rest()); unicode.IsSpace(c) { // outside blocks, nats-server keeps it in the value
+		return p.fail(errOddSpace)
 	}
 	v, err := p.value(at, false)
 	if err != nil {

@@ -56,6 +56,7 @@ func TestErrorsGiveThePositionAndNoValue(t *testing.T) {
 		{"a: 'hunter2", "", "never closed"},
 		{"a {\nb: hunter2", "", "f:1:2: this block or list is never closed"},
 		{"a: x hunter2", "", "f:1:5: the line goes on"},
+		{"a:\u00a0hunter2", "", "f:1:2: a non-breaking"},
 		{"a: 9000PB", "", "out of range"},
 		{"a\x00:\x00", "", "UTF-16"},
 	} {
