@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -110,7 +111,8 @@ func TestFilesMayBeginWithAByteOrderMark(t *testing.T) {
 	s, r, mark := newTestServer(t, true), newRealm(), "\uFEFF"
 	writeFile(t, filepath.Join(s.dir, "operator.jwt"), mark+r.operator.signs(r.claims))
 	writeFile(t, filepath.Join(s.dir, "part.conf"), mark+"# a comment\nmax_payload: 77\ntls { "+newAuthority(t).issue("marked").options+" }")
-	file := s.write(r.config(memoryResolver) + "operator: \"@DIR@/operator.jwt\"\ninclude part.conf")
+	inFile := regexp.MustCompile(`(?m)^\s*operator\b.*`).ReplaceAllLiteralString(r.config(memoryResolver), `operator: "@DIR@/operator.jwt"`)
+	file := s.write(inFile + "include part.conf")
 	if loaded, err := load(&Options{ConfigFile: file}, nil); err != nil || loaded.MaxPayloadBytes != 77 {
 		t.Fatal(err)
 	}
