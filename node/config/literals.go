@@ -21,8 +21,9 @@ func (v value) checkWhole() {
 		return
 	}
 	v.problem(`%q would get only the first %d characters of the environment variable %s, because punctuation or a space ends a value; `+
-		`put quotes inside the variable, as in %[3]s="'...'". If data has been encrypted with the shortened value, set the key to those `+
-		`%[2]d characters instead, or give them as prev_key beside a new key`, v.key, cut.Characters, cut.Name)
+		`if the rest belongs to the value, put quotes inside the variable, as in %[3]s="'...'", and if it is a comment, remove it. `+
+		`If data has been encrypted with the shortened value, set the key to those %[2]d characters instead, or give them as prev_key `+
+		`beside a new key`, v.key, cut.Characters, cut.Name)
 }
 
 // credential reads a password, a token or a key, which may be empty.

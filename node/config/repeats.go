@@ -32,7 +32,7 @@ var strictValues = map[string]bool{
 var mergingBlocks = strings.Fields("authorization accounts jetstream cluster websocket leafnodes mqtt")
 
 // addingOptions add their items to those under another spelling of the key.
-var addingOptions = strings.Fields("routes remotes url urls certs exports imports resolver_preload")
+var addingOptions = strings.Fields("remotes url urls exports imports")
 
 // checkRepeats refuses each repetition of v's key that loses something. option is the key in lower case, or "" if the user chose the key.
 func (v value) checkRepeats(option string) {
@@ -121,10 +121,11 @@ func blockLoss(was, now map[string]any, merge bool) string {
 		if !kept && !merge && !earlier.Variable {
 			return fmt.Sprintf("drop %q", key)
 		}
-		if !kept {
+		option := strings.ToLower(key)
+		if !kept || merge && slices.Contains(addingOptions, option) {
 			continue
 		}
-		if lost := loss(strings.ToLower(key), earlier, later); lost != "" {
+		if lost := loss(option, earlier, later); lost != "" {
 			return fmt.Sprintf("%s in %q", lost, key)
 		}
 	}
