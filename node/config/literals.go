@@ -3,13 +3,15 @@ package config
 import (
 	"fmt"
 	"regexp"
+
+	"weir/node/config/syntax"
 )
 
 // The checks in this file refuse values that a shell would expand or pass on whole, but that the grammar takes literally or cuts. Reading
 // them as they were meant would change the key or the directory of a server that has run with them.
 
-// shellVariable matches $NAME or ${NAME} at the start of a text, with the name in capitals.
-var shellVariable = regexp.MustCompile(`^\$(?:([A-Z_][A-Z0-9_]*)\b|\{([A-Z_][A-Z0-9_]*)\})`)
+// shellVariable matches $NAME, ${NAME} or ${NAME:-default} at the start of a text, with the name in capitals.
+var shellVariable = regexp.MustCompile(`^\$(?:([A-Z_][A-Z0-9_]*)\b|\{([A-Z_][A-Z0-9_]*)(?::?[-=?+][^}]*)?\})`)
 
 // homeDirectory matches a path that begins with a tilde for the home directory.
 var homeDirectory = regexp.MustCompile(`^~($|[/\\])`)
@@ -20,10 +22,32 @@ func (v value) checkWhole() {
 	if cut == nil || v.variable { // a variable is reported where it is used
 		return
 	}
-	v.problem(`%q would get only the first %d characters of the environment variable %s, because punctuation or a space ends a value; `+
-		`if the rest belongs to the value, put quotes inside the variable, as in %[3]s="'...'", and if it is a comment, remove it. `+
-		`If data has been encrypted with the shortened value, set the key to those %[2]d characters instead, or give them as prev_key `+
-		`beside a new key`, v.key, cut.Characters, cut.Name)
+	part := fmt.Sprintf("the first %d characters", cut.Characters)
+	if cut.Characters == 1 {
+		part = "the first character"
+	}
+	cause := ", because punctuation or a space ends a value; if the rest is a comment, remove it"
+	if cut.Quoted {
+		cause = ", not counting its quotes, because text follows the closing quote; if that text is not meant, remove it"
+	}
+	stored := v.keyAdvice("the shortened value")
+	if isOneOf(v.key, storeDirNames+" dir") {
+		stored = fmt.Sprintf(". A server that has run with the shortened value has its data in %q; name that path, or move the data first",
+			fmt.Sprint(v.raw))
+	}
+	v.problem("%q would get only %s of the environment variable %s%s. If the rest belongs to the value, %s%s",
+		v.key, part, cut.Name, cause, syntax.QuotingAdvice(cut.Name), stored)
+}
+
+// keyAdvice returns a sentence on how to open the data that was encrypted with a misread key, or "" if v is no encryption key.
+func (v value) keyAdvice(misread string) string {
+	switch {
+	case isOneOf(v.key, keyNames):
+		return ". If data has been encrypted with " + misread + ", set the key to exactly that, or give it as prev_key beside a new key"
+	case isOneOf(v.key, previousKeyNames):
+		return ". If data has been encrypted with " + misread + ", set prev_key to exactly that"
+	}
+	return ""
 }
 
 // credential reads a password, a token or a key, which may be empty.
@@ -33,27 +57,35 @@ func (v value) credential(dst *string) {
 		return
 	}
 	if m := shellVariable.FindStringSubmatch(*dst); m != nil && m[0] == *dst {
-		v.problem("%q is the name of a variable in double quotes, so that name itself would be the secret; write $NAME without quotes "+
-			"or braces to use the variable. If the text is meant, or data has been encrypted with it, put it in single quotes, "+
-			"as the key or as prev_key beside a new key", v.key)
+		v.problem("%q is the name of a variable in double quotes, so that text itself would be the secret; write $NAME without quotes, "+
+			"braces or a default to use the variable. If the text is meant, put it in single quotes%s",
+			v.key, v.keyAdvice("the quoted text"))
 	}
 }
 
 // directory reads the path of a directory.
 func (v value) directory(dst *string) {
 	v.text(dst)
-	if shellVariable.MatchString(*dst) || homeDirectory.MatchString(*dst) {
-		p := v.report("%q is %q, but neither ~ nor a variable in a path is expanded; write an absolute path", v.key, *dst)
-		p.Directory = *dst
+	for _, p := range CheckDirectory(v.key, *dst) {
+		p.File, p.Line, p.Column = v.file, v.line, v.column
 		v.d.problems = append(v.d.problems, p)
 	}
+}
+
+// CheckDirectory returns a problem if the path that an option or a flag gives begins with something that only a shell expands.
+func CheckDirectory(option, path string) Problems {
+	if !shellVariable.MatchString(path) && !homeDirectory.MatchString(path) {
+		return nil
+	}
+	text := fmt.Sprintf("%q is %q, but neither ~ nor a variable in a path is expanded; write an absolute path", option, path)
+	return Problems{{Text: text, Directory: path}}
 }
 
 // Locate adds to each problem with a Directory where that directory lies. The function absolute resolves a relative path.
 func (p Problems) Locate(absolute func(path string) string) {
 	for i := range p {
 		if p[i].Directory != "" {
-			p[i].Text += fmt.Sprintf(". A server that was started with this line in the current working directory has its data in %s; "+
+			p[i].Text += fmt.Sprintf(". A server that was started with this value in the current working directory has its data in %s; "+
 				"name that path, or move the data first, because the server starts empty in any other directory", absolute(p[i].Directory))
 		}
 	}

@@ -64,6 +64,42 @@ func TestMisreadFilesAreRefused(t *testing.T) {
 	}
 }
 
+func TestRefusalsGiveAdviceThatFits(t *testing.T) {
+	const stored = "jetstream { store_dir: d, key: hunter2 }\n"
+	for _, c := range []struct{ text, variable, want, not string }{
+		{stored + "jetstream { max_file: 1GB }", "", `drop "key", "store_dir"; only the later block has been in effect`, "but keep"},
+		{stored + "jetstream { max_file: 1GB }", "", "has its data in the default store directory", "hunter2"},
+		{stored + "jetstream { max_file: 1GB }", "", "delete the earlier block to go on as before, or stop the server, move", "hunter2"},
+		{stored + "jetstream { store: e }", "", "in the store_dir at a.conf:2, without encryption", "default"},
+		{stored + "jetstream { key: hunter2 }", "", "default store directory", "without encryption"},
+		{stored + "JetStream { key: other }", "", "but keep the store_dir and key", "in effect"},
+		{"jetstream { key: $E }", "'abc';", "first 3 characters of the environment variable E, not counting its quotes", "abc"},
+		{"jetstream { key: $E }", "k}7", "the first character of", "characters"},
+		{"jetstream { key: $E }", "k}7", "prev_key beside a new key", "k}7"},
+		{"jetstream { store_dir: $E }", "/my data", `has its data in "/my"`, "encrypted"},
+		{"authorization { user: a, password: $E }", "it's", `apostrophe, as in E="\"...\""`, "encrypted"},
+		{`authorization { user: a, password: "${PW:-hunter2}" }`, "", "without quotes, braces or a default", "hunter2"},
+		{`authorization { user: a, password: "$PW" }`, "", "single quotes", "encrypted"},
+	} {
+		tree, err := syntax.Parse("a.conf", c.text, syntax.Host{LookupEnv: func(string) (string, bool) { return c.variable, true }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cfg := config.Default()
+		if _, err := cfg.Apply(tree); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), c.not) {
+			t.Errorf("%s with %q: got %v, want %q and not %q", c.text, c.variable, err, c.want, c.not)
+		}
+	}
+}
+
+func TestDirectoryOfAFlagIsChecked(t *testing.T) {
+	for path, refused := range map[string]bool{"~/weir": true, "${DATA:-/d}/weir": true, "./~/weir": false, "/d": false, "": false} {
+		if problems := config.CheckDirectory("-sd", path); (problems != nil) != refused {
+			t.Errorf("%q: got %v", path, problems)
+		}
+	}
+}
+
 func TestHarmlessRepeatsAndDollarsAreAccepted(t *testing.T) {
 	for _, text := range []string{
 		"include b.conf\nport: 2",

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"weir/node/config/syntax"
@@ -73,7 +74,7 @@ func (v value) refuseLoss(earlier, later *syntax.Value, lost string) {
 		correction = "join the two into one list, or keep only one"
 	}
 	if strings.EqualFold(v.key, "jetstream") {
-		correction += ", but keep the store_dir and key of the later one if a server has stored data with this file"
+		correction = v.storeCorrection(earlier, later, correction)
 	}
 	v.file, v.line, v.column = later.File, later.Line, later.Column
 	v.problem("%q is already set at %s:%d, and setting it again would %s; %s", v.key, earlier.File, earlier.Line, lost, correction)
@@ -115,21 +116,78 @@ func loss(option string, earlier, later *syntax.Value) string {
 
 // blockLoss is loss for the entries of two blocks. If the blocks merge, an entry that the later one lacks is not lost.
 func blockLoss(was, now map[string]any, merge bool) string {
+	var dropped, losses []string
 	for _, key := range slices.Sorted(maps.Keys(was)) {
 		earlier := was[key].(*syntax.Value)
 		later, kept := now[key].(*syntax.Value)
 		if !kept && !merge && !earlier.Variable {
-			return fmt.Sprintf("drop %q", key)
+			dropped = append(dropped, strconv.Quote(key))
 		}
 		option := strings.ToLower(key)
 		if !kept || merge && slices.Contains(addingOptions, option) {
 			continue
 		}
 		if lost := loss(option, earlier, later); lost != "" {
-			return fmt.Sprintf("%s in %q", lost, key)
+			losses = append(losses, fmt.Sprintf("%s in %q", lost, key))
 		}
 	}
-	return ""
+	if len(dropped) > 0 {
+		losses = slices.Insert(losses, 0, "drop "+enumerate(dropped, ", "))
+	}
+	return enumerate(losses, ", and ")
+}
+
+// namedMax bounds a list in a message. It is above the number of options of a block, but a block of accounts may have thousands of entries.
+const namedMax = 100
+
+func enumerate(items []string, separator string) string {
+	if len(items) > namedMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:namedMax], separator), len(items)-namedMax)
+	}
+	return strings.Join(items, separator)
+}
+
+// storeCorrection extends the usual correction of a repeated jetstream block, because joining the blocks may start an empty server.
+func (v value) storeCorrection(earlier, later *syntax.Value, usual string) string {
+	dir, key := setting(v.node, storeDirNames), setting(v.node, keyNames)
+	dropsDir, dropsKey := dir == nil && setting(earlier, storeDirNames) != nil, key == nil && setting(earlier, keyNames) != nil
+	if merged := !slices.Contains(v.node.Replaced, earlier); merged || !dropsDir && !dropsKey {
+		return usual + ", but keep the store_dir and key of the later one if a server has stored data with this file"
+	}
+
+	which, where := "later", "in the default store directory (unless -sd or a store_dir outside the block names another)"
+	if later != v.node {
+		which = "last"
+	}
+	if dir != nil {
+		where = fmt.Sprintf("in the store_dir at %s:%d", dir.File, dir.Line)
+	}
+	if key == nil {
+		where += ", without encryption"
+	}
+	join := "join the two into one block, with the store_dir that holds the data"
+	if dropsDir {
+		join = "stop the server, move the data to the earlier store_dir, and join the two into one block; without the move, " +
+			"the server starts empty"
+	}
+	return fmt.Sprintf("only the %s block has been in effect, so a server that has run with this file has its data %s. "+
+		"Either delete the earlier block to go on as before, or %s", which, where, join)
+}
+
+// setting returns the entry of a block that has one of the names, or nil.
+func setting(block *syntax.Value, names string) *syntax.Value {
+	entries, _ := block.Data.(map[string]any)
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		if isOneOf(key, names) {
+			return entries[key].(*syntax.Value)
+		}
+	}
+	return nil
+}
+
+// isOneOf reports whether a key, in any case, is among names that are separated by spaces.
+func isOneOf(key, names string) bool {
+	return slices.Contains(strings.Fields(names), strings.ToLower(key))
 }
 
 func asList(v *syntax.Value) []any {

@@ -27,7 +27,8 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 func TestCutVariablesAreMarked(t *testing.T) {
 	const whole = -1
 	for value, want := range map[string]int{
-		"k}7v": 1, "Zp,L=7": 2, "Wq;#L": 2, "ab;": 2, "ab'": 2, "ab'c": 2, "two words": 3, "ab #c": 2, "ab\ncd: 1": 2, "'a'b": 3,
+		"k}7v": 1, "Zp,L=7": 2, "Wq;#L": 2, "ab;": 2, "ab'": 2, "ab'c": 2, "two words": 3, "ab #c": 2, "ab\ncd: 1": 2, "'a'b": 1,
+		"'abc';": 3, `"a\tc";`: 3, `"it's"`: whole,
 		"ab\r\n": whole, " ab ": whole, "'k}7, v'": whole, `"a'"`: whole, "a#b": whole, "1'": whole, "": whole, "[a, b]": whole,
 	} {
 		tree, err := Parse("", "V: $E\na: $V", withVariable(value))
@@ -49,6 +50,9 @@ func TestErrorsGiveThePositionAndNoValue(t *testing.T) {
 		{"a: 1\nb: $hunter2", "", "f:2:1: this variable (not shown)"},
 		{"a: $A\nb: $B", "", "environment\nf:2:1: the variable B is set neither"},
 		{"a: $E", "$hunter2", "f:1:0: the environment variable E"},
+		{"a: $HOME/hunter2", "", "cannot be a part of a path"},
+		{"a: ${HOME}/hunter2", "", "cannot be a part of a path"},
+		{`include "/etc/b.conf"`, "", "relative to the including file"},
 		{"a: $E", "$E", "to itself"},
 		{"a: $E", `hunter2\q`, "backslash"},
 		{"a: $E", "{include hunter2}", "the environment variable E"},

@@ -16,6 +16,15 @@ var errNoFile = errors.New("include needs the name of a file")
 // usualName matches the names of variables that an error may show. Any other may be a password that lacks its quotes.
 var usualName = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*$`)
 
+// startOfPath matches what follows the $ in a path such as $HOME/weir.
+var startOfPath = regexp.MustCompile(`^[A-Z_][A-Z0-9_]*/`)
+
+// QuotingAdvice says how to have an environment variable read whole. It names both quotes, so that it tells nothing about a secret.
+func QuotingAdvice(name string) string {
+	return fmt.Sprintf(`put single quotes inside the variable, as in %s="'...'", or double quotes if the value has an apostrophe, `+
+		`as in %[1]s="\"...\""`, name)
+}
+
 func sortedKeys(block map[string]any) []string { return slices.Sorted(maps.Keys(block)) }
 
 // include reads the name of a file, and puts the entries of that file into the block. The file does not see the variables around it.
@@ -47,6 +56,9 @@ func (p *parser) include(block map[string]any, at Position) (err error) {
 	}
 	if err != nil && p.pinned { // the name is a part of an environment variable
 		return &Error{at, errors.New("a file that it includes cannot be read")}
+	}
+	if err != nil && strings.HasPrefix(name, "/") {
+		err = fmt.Errorf("%w; the path of an include is relative to the including file, even if it begins with a slash", err)
 	}
 	if err != nil {
 		return &Error{at, fmt.Errorf("cannot include %q: %w", name, err)}
@@ -87,12 +99,15 @@ func (p *parser) resolve(v *Value, name string) error {
 		if err = p.environment(v, name, text); err == nil || p.pinned || errors.Is(err, errExpanded) {
 			return err
 		}
-		err = fmt.Errorf("the environment variable %s is read like a value in this file, and %w; to have it taken as it is, "+
-			"put single quotes inside the value, as in %[1]s=\"'...'\"", name, errors.Unwrap(err))
+		err = fmt.Errorf("the environment variable %s is read like a value in this file, and %w; to have it taken as it is, %s",
+			name, errors.Unwrap(err), QuotingAdvice(name))
 	case p.pinned:
 		return &Error{v.Position, errors.New("it refers with $ to itself, or to a variable that is not set")}
 	case usualName.MatchString(name):
 		err = fmt.Errorf("the variable %s is set neither earlier in this file nor in the environment", name)
+	case startOfPath.MatchString(name), strings.HasPrefix(name, "{") && strings.HasPrefix(p.rest(), "}/"):
+		err = errors.New("a variable cannot be a part of a path; write the absolute path, or put the whole path into one variable. " +
+			"A secret that begins with $ needs single quotes")
 	default:
 		err = errors.New("this variable (not shown) is not set; a reference is a whole value of the form $NAME, and other text that " +
 			"begins with $ needs single quotes")
@@ -129,7 +144,10 @@ func (p *parser) environment(v *Value, name, text string) error {
 		read = strings.TrimSuffix(read, "'") // it has ended a word, and is not a part of the word
 	}
 	if strings.TrimSpace(text[len(read):]) != "" {
-		v.Cut = &Cut{Name: name, Characters: utf8.RuneCountInString(read)}
+		if data, isText := v.Data.(string); isText {
+			read = data
+		}
+		v.Cut = &Cut{Name: name, Characters: utf8.RuneCountInString(read), Quoted: text[0] == '\'' || text[0] == '"'}
 	}
 	return nil
 }

@@ -43,8 +43,10 @@ type Value struct {
 type Cut struct {
 	// Name is the name of the variable.
 	Name string
-	// Characters is how many of its characters were read, apart from leading white space.
+	// Characters is how many of its characters were read, apart from leading white space and quotes. An escape counts as what it stands for.
 	Characters int
+	// Quoted says that the value which was read stands in quotes.
+	Quoted bool
 }
 
 // Error is a mistake in the grammar, or a variable or file that is missing.
