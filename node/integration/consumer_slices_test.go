@@ -467,8 +467,9 @@ func TestExtensionsAreSwitchedOnlyWithFewPendingMessages(t *testing.T) {
 		refused             bool
 	}{
 		{"order on", "", ordered, true},
-		{"order off", ordered, "", true},
-		{"dead letters off", deadLetters, "", true},
+		{"order off", ordered, strings.Replace(ordered, "true", "false", 1), true},
+		{"dead letters off", deadLetters, strings.Replace(deadLetters, "s.dead", "", 1), true},
+		{"neither named", ordered + "," + deadLetters, "", false},
 		{"dead letters on", ordered, ordered + "," + deadLetters, false},
 		{"another dead-letter subject", deadLetters, strings.Replace(deadLetters, "s.dead", "s.other", 1), false},
 	} {
