@@ -137,6 +137,10 @@ func (p *pull) checkDeadlines() (ended bool) {
 	if c.excused(p.sentAt) {
 		expiryBegan = servedAt
 	}
+	// A leader that outlasts a pause reads the request only afterwards, and cannot tell how long the request has lain in its socket.
+	if p.delayed {
+		expiryBegan = max(expiryBegan, c.ofStream.pausedUntil)
+	}
 	if c.excused(p.sentAt) || p.delayed {
 		heartbeatsBegan = servedAt
 	}

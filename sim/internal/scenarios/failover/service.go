@@ -37,6 +37,8 @@ type service struct {
 	servers []access
 	// successorLost says that the leader is in a transfer of its leadership, and has lacked a route to the successor during it.
 	successorLost bool
+	// pausedUntil is the last time at which the leader was paused without losing its leadership, or 0.
+	pausedUntil time.Duration
 }
 
 // access is what one server has of a service.
@@ -105,6 +107,12 @@ func (s *service) look() {
 	r, now := s.round, s.round.Now()
 	leader := r.Hub.Invariants.Leader(s.group)
 	leads := leader >= 0 && leader == s.leader && s.reachesMajority(leader) && !s.successorLost
+	switch {
+	case leader != s.leader:
+		s.pausedUntil = 0
+	case leader >= 0 && !r.Hub.Responds(leader):
+		s.pausedUntil = now
+	}
 	s.leader = leader
 
 	for server := range s.servers {
