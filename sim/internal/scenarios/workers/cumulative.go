@@ -321,7 +321,7 @@ func (r *replay) failWhile(lasts time.Duration, fault func()) {
 
 // addReader creates a consumer and its reader. Half of the readers begin at the leader.
 func (r *replay) addReader(name, ackPolicy string, pushed bool) {
-	reader := &reader{replay: r, name: name, acks: ackPolicy != "none", received: map[uint64]bool{}}
+	reader := &reader{replay: r, name: name, acks: ackPolicy != "none", received: map[uint64]bool{}, receivedFirst: map[uint64]bool{}}
 	reader.seen = consumers.History{Name: r.stream + " > " + name, Config: consumers.Config{Cumulative: true, Drained: true}}
 
 	options := ""

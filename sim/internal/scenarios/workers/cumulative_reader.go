@@ -32,6 +32,8 @@ type reader struct {
 
 	seen     consumers.History
 	received map[uint64]bool
+	// receivedFirst has the messages that have come with the delivery count 1.
+	receivedFirst map[uint64]bool
 	// breaks has the last message that the reader got on each connection that has broken.
 	breaks []uint64
 }
@@ -101,14 +103,17 @@ func (r *reader) take(m *sites.Message) {
 	}
 }
 
-// checkRepeat judges a delivery without acks.
+// checkRepeat judges a delivery without acks. A route that a partition has held can bring a first delivery after the next leader's repeat.
 func (r *reader) checkRepeat(seq, count uint64) {
 	switch {
 	case !r.received[seq]:
 	case r.failures == r.stops:
 		r.Fail("consumer-early", "%s: message %d has come again after an orderly stop", r.seen.Name, seq)
-	case count == 1:
+	case count == 1 && r.receivedFirst[seq]:
 		r.Fail("consumer-count", "%s: message %d has come again with the delivery count 1", r.seen.Name, seq)
+	}
+	if count == 1 {
+		r.receivedFirst[seq] = true
 	}
 }
 
