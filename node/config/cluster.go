@@ -27,6 +27,8 @@ type Cluster struct {
 	Routes []Route
 	// User and Password authenticate incoming routes. The password may be a bcrypt hash.
 	User, Password string
+	// TrustedNetwork says that something else, such as a firewall, keeps strangers from the port, which then needs no login.
+	TrustedNetwork bool `json:",omitempty"`
 	// TimeoutNanos bounds the handshake of a route.
 	TimeoutNanos int64
 	// ConnectRetries bounds the consecutive attempts to dial a discovered server; 0 means no limit.
@@ -54,6 +56,7 @@ func (c *Cluster) take(v value) {
 		{"host net", func(v value) { v.text(&c.Host) }},
 		{"port", func(v value) { v.integer(&c.Port, -1, PortMax) }},
 		{"authorization", func(v value) { c.takeAuthorization(v) }},
+		{"trusted_network", func(v value) { v.boolean(&c.TrustedNetwork) }},
 		{"routes", func(v value) { c.takeRoutes(v) }},
 		{"tls", func(v value) { c.TLS = takePeerTLS(v) }},
 		{"cluster_advertise advertise", func(v value) { v.text(&c.Advertise) }},

@@ -103,7 +103,7 @@ func (s *settings) hasRemote(account string) bool {
 // operators or accounts have changed, or the global account has been opened or closed.
 func admissionDiffers(was, next *settings) bool {
 	if was.trust == nil || next.trust == nil {
-		return onlySystem(&was.Config) != onlySystem(&next.Config)
+		return was.OnlySystemHasUsers() != next.OnlySystemHasUsers()
 	}
 	return !slices.Equal(was.trust.Keys, next.trust.Keys) || !slices.Equal(was.trust.StrictKeys, next.trust.StrictKeys) ||
 		!slices.Equal(was.admittingTrust().Texts, next.admittingTrust().Texts)

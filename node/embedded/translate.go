@@ -168,12 +168,6 @@ func accounts(s *settings) []engine.Account {
 	return all
 }
 
-// onlySystem reports whether only the system account has users. All other clients then join the global account, as if there were no users.
-func onlySystem(c *config.Config) bool {
-	return !c.Authorization.Given && c.Authorization.User == "" && c.Authorization.Token == "" && c.NoAuthUser == "" &&
-		len(c.Accounts) == 1 && c.Accounts[0].Name == c.SystemAccount && len(c.Accounts[0].Users) > 0
-}
-
 // systemLogin returns the user of the system account that the environment defines, or nil. A user in the configuration would make the
 // server refuse the made-up credentials that it has ignored so far. An option would keep an earlier release from starting with the same
 // file, as pods do during a rollout.
@@ -192,7 +186,7 @@ func authConfig(s *settings) auth.Config {
 		return auth.Config{Trust: s.admittingTrust()}
 	}
 	a := auth.Config{
-		Token: c.Authorization.Token, NoAuthUser: c.NoAuthUser, Open: onlySystem(c), MapCertificates: c.TLS != nil && c.TLS.VerifyAndMap,
+		Token: c.Authorization.Token, NoAuthUser: c.NoAuthUser, Open: c.OnlySystemHasUsers(), MapCertificates: c.TLS != nil && c.TLS.VerifyAndMap,
 		SystemLogin: systemLogin(c),
 	}
 	if c.Authorization.User != "" || c.Authorization.Password != "" {
