@@ -47,13 +47,13 @@ func takeCallout(v value) *Callout {
 }
 
 // checkCallout verifies that the callout's account and one of its users exist: a service that cannot connect would lock out all clients.
-func (c *Config) checkCallout(add func(string, ...any)) {
+func (c *Config) checkCallout(r *refusals) {
 	o := c.Authorization.Callout
 	if o == nil {
 		return
 	}
 	if c.Trust.Enabled() {
-		add("auth_callout is for servers without operators; with them accounts say who decides about their users")
+		r.add("authorization.auth_callout", "auth_callout is for servers without operators; with them accounts say who decides about their users")
 		return
 	}
 	there := func(name string) bool {
@@ -66,11 +66,11 @@ func (c *Config) checkCallout(add func(string, ...any)) {
 	}
 	for _, name := range append([]string{o.Account}, o.Allowed...) {
 		if !there(name) {
-			add("auth_callout account %q not found in configured accounts", name)
+			r.add("authorization.auth_callout", "auth_callout account %q not found in configured accounts", name)
 		}
 	}
 	if missing := c.missingCalloutUsers(); len(missing) == len(o.Users) {
-		add(calloutUsersMissing, strings.Join(missing, ", "))
+		r.add("authorization.auth_callout.auth_users", calloutUsersMissing, strings.Join(missing, ", "))
 	}
 }
 

@@ -210,32 +210,33 @@ func ParseRoutes(text string) ([]Route, error) {
 }
 
 // checkCluster validates the cluster block.
-func (c *Config) checkCluster(add func(string, ...any)) {
+func (c *Config) checkCluster(r *refusals) {
 	k := &c.Cluster
 	if strings.ContainsAny(k.Name, " \t") {
-		add("cluster name cannot contain spaces")
+		r.add("cluster.name", "cluster name cannot contain spaces")
 	}
 	if k.Port < -1 || k.Port > PortMax {
-		add("cluster port %d is not within -1 and %d", k.Port, PortMax)
+		r.add("", "cluster port %d is not within -1 and %d", k.Port, PortMax)
 	}
 	if k.Port != 0 {
-		k.TLS.checkCertificate("cluster", add)
+		k.TLS.checkCertificate("cluster", r)
 	}
 	if k.Port != 0 && k.TLS != nil && k.TLS.VerifyAndMap && !k.TLS.CheckKnownURLs && k.User == "" {
-		add("cluster: verify_and_map needs the user of the cluster's authorization, which certificates have to name")
+		r.add("cluster.tls.verify_and_map", "cluster: verify_and_map needs the user of the cluster's authorization, which certificates have to name")
 	}
 	// Each server would keep streams of its own under the same names, and clients would see those of whichever server they reach.
 	if k.Port == 0 && len(k.Routes) > 0 && c.JetStream.Enabled {
-		add("the cluster block has routes but no port; to join the cluster, set \"listen\" in that block, and to run alone, remove the routes")
+		r.add("cluster.routes", "the cluster block has routes but no port; to join the cluster, set \"listen\" in that block, "+
+			"and to run alone, remove the routes")
 	}
 	if k.Port == 0 || !c.JetStream.Enabled {
 		return
 	}
 	if c.ServerName == "" {
-		add("jetstream cluster requires `server_name` to be set")
+		r.add("cluster", "jetstream cluster requires `server_name` to be set")
 	}
 	if k.Name == "" {
-		add("jetstream cluster requires `cluster.name` to be set")
+		r.add("cluster", "jetstream cluster requires `cluster.name` to be set")
 	}
 }
 

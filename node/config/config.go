@@ -120,6 +120,9 @@ type Config struct {
 	MQTT MQTT
 	// LeafNodes is the leafnodes block.
 	LeafNodes LeafNodes
+
+	// positions gives refusals their lines.
+	positions positions
 }
 
 // WriteTimeout is the option write_timeout, the policy for a connection that reads slowly.

@@ -42,10 +42,8 @@ func describe(tree map[string]any) string {
 	var out strings.Builder
 	c := config.Default()
 	warnings, err := c.Apply(tree)
-	if err == nil {
-		c.Complete()
-		err = c.Check()
-	}
+	c.Complete()
+	err = config.Join(err, c.Check())
 	for _, w := range warnings {
 		fmt.Fprintf(&out, "warning: %v\n", w)
 	}
@@ -126,8 +124,8 @@ func FuzzApply(f *testing.F) {
 			return
 		}
 		c := config.Default()
-		if _, err := c.Apply(tree); err == nil {
-			_ = c.Check()
-		}
+		_, _ = c.Apply(tree)
+		c.Complete()
+		_ = c.Check()
 	})
 }

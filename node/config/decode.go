@@ -20,7 +20,8 @@ type value struct {
 	d            *decoder
 	node         *syntax.Value // nil for the configuration as a whole
 	key          string
-	raw          any // bool, int64, float64, string, []any, map[string]any, or a time
+	path         string // see positions
+	raw          any    // bool, int64, float64, string, []any, map[string]any, or a time
 	file         string
 	line, column int
 	variable     bool // the key was used as a variable elsewhere
@@ -28,8 +29,9 @@ type value struct {
 
 // decoder collects the problems and warnings of one file.
 type decoder struct {
-	problems Problems
-	warnings Problems
+	problems  Problems
+	warnings  Problems
+	positions positions
 	// emptyPasswords holds the empty passwords by user name. They are errors unless the user is a no_auth_user.
 	emptyPasswords map[string]value
 	// accounts holds the names of the accounts so far. accountsOfUser numbers those that have a user, in the order of the file.
@@ -291,7 +293,8 @@ func (v value) items(want string) ([]value, bool) {
 // entries returns the pairs of a block whose keys the user chooses, such as the names of accounts, in the order of the file.
 func (v value) entries(want string) ([]value, bool) {
 	pairs, ok := v.pairs(want)
-	for _, pair := range pairs {
+	for i, pair := range pairs {
+		pairs[i].path = v.pathOf(pair, pair.key)
 		if !pair.variable {
 			pair.checkRepeats("")
 		}
@@ -333,6 +336,8 @@ func (v value) block(fields []field) {
 		option := strings.ToLower(pair.key)
 		f := find(fields, option)
 		if f != nil {
+			name, _, _ := strings.Cut(f.names, " ")
+			pair.path = v.pathOf(pair, name)
 			pair.checkRepeats(option)
 			if earlier, ok := latest[f]; ok {
 				pair.checkSynonym(f, pairs[earlier], v.node == nil)
@@ -341,7 +346,7 @@ func (v value) block(fields []field) {
 		}
 		switch {
 		case f != nil && f.take != nil:
-			f.take(pair)
+			pair.read(f.take)
 		case f != nil:
 			pair.refuse()
 		case !pair.variable:

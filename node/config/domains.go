@@ -30,18 +30,18 @@ func (j *JetStream) takeDefaultDomains(v value) {
 	}
 }
 
-func (c *Config) checkDefaultDomains(add func(string, ...any)) {
+func (c *Config) checkDefaultDomains(r *refusals) {
 	for _, name := range slices.Sorted(maps.Keys(c.JetStream.DefaultDomains)) {
 		at := slices.IndexFunc(c.Accounts, func(a Account) bool { return a.Name == name })
 		switch {
 		case name == c.SystemAccount:
-			add("default_js_domain: %q is the system account, which has no JetStream", name)
+			r.add("default_js_domain."+name, "default_js_domain: %q is the system account, which has no JetStream", name)
 		case c.Trust.Enabled() && !nkeys.IsValidPublicAccountKey(name):
-			add("default_js_domain: %q is not the public key of an account", name)
+			r.add("default_js_domain."+name, "default_js_domain: %q is not the public key of an account", name)
 		case !c.Trust.Enabled() && at < 0 && name != GlobalAccount:
-			add("default_js_domain: account %q is not defined", name)
+			r.add("default_js_domain."+name, "default_js_domain: account %q is not defined", name)
 		case at >= 0 && c.Accounts[at].JetStream != nil && c.JetStream.DefaultDomains[name] != "":
-			add("default_js_domain: account %q has JetStream enabled on this server", name)
+			r.add("default_js_domain."+name, "default_js_domain: account %q has JetStream enabled on this server", name)
 		}
 	}
 }

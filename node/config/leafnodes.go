@@ -351,13 +351,13 @@ func takeProxy(v value) *LeafProxy {
 }
 
 // checkLeafNodes reports conflicts between the leafnodes block and the rest of the configuration.
-func (c *Config) checkLeafNodes(add func(string, ...any)) {
+func (c *Config) checkLeafNodes(r *refusals) {
 	l := &c.LeafNodes
 	if c.Trust.Enabled() && (l.User != "" || l.Nkey != "" || l.Account != "" || len(l.Users) > 0) {
-		add("leafnodes: operators do not allow users to be configured directly")
+		r.add("leafnodes.authorization", "leafnodes: operators do not allow users to be configured directly")
 	}
 	if l.Port != 0 {
-		l.TLS.checkCertificate("leafnodes", add)
+		l.TLS.checkCertificate("leafnodes", r)
 	}
 	known := func(name string) bool {
 		return c.Trust.Enabled() || name == "" || name == GlobalAccount || name == c.SystemAccount ||
@@ -365,21 +365,21 @@ func (c *Config) checkLeafNodes(add func(string, ...any)) {
 	}
 	for _, u := range append([]LeafUser{{Account: l.Account}}, l.Users...) {
 		if !known(u.Account) {
-			add("leafnodes: account %q is not defined", u.Account)
+			r.add("leafnodes.authorization", "leafnodes: account %q is not defined", u.Account)
 		}
 	}
-	for i, r := range l.Remotes {
-		if !known(r.Account) {
-			add("leafnodes: account %q of a remote is not defined", r.Account)
+	for i, remote := range l.Remotes {
+		if !known(remote.Account) {
+			r.add("leafnodes.remotes", "leafnodes: account %q of a remote is not defined", remote.Account)
 		}
 		if slices.ContainsFunc(l.Remotes[:i], func(o LeafRemote) bool {
-			return o.Account == r.Account && o.Credentials == r.Credentials && o.Seed == r.Seed && slices.Equal(o.URLs, r.URLs)
+			return o.Account == remote.Account && o.Credentials == remote.Credentials && o.Seed == remote.Seed && slices.Equal(o.URLs, remote.URLs)
 		}) {
-			add("leafnodes: remote %d duplicates an earlier one", i+1)
+			r.add("leafnodes.remotes", "leafnodes: remote %d duplicates an earlier one", i+1)
 		}
 	}
 	if len(l.Remotes) > 0 && c.Cluster.Port != 0 && c.Cluster.Name == "" {
-		add("leafnodes: a cluster with remotes needs a name, by which the hub recognizes its servers; set cluster.name")
+		r.add("cluster", "leafnodes: a cluster with remotes needs a name, by which the hub recognizes its servers; set cluster.name")
 	}
 }
 

@@ -93,20 +93,21 @@ func (m *MQTT) take(v value) {
 }
 
 // checkMQTT validates the mqtt block.
-func (c *Config) checkMQTT(add func(string, ...any)) {
+func (c *Config) checkMQTT(r *refusals) {
 	m := &c.MQTT
 	if m.Port == 0 {
 		return
 	}
-	m.TLS.checkCertificate("mqtt", add)
-	c.checkOverride("mqtt", m.User, m.Token, m.NoAuthUser, add)
+	m.TLS.checkCertificate("mqtt", r)
+	c.checkOverride("mqtt", m.User, m.Token, m.NoAuthUser, r)
 	// A whole window is sent at once. If it did not fit, the client would be closed as a slow consumer after each reconnect.
 	if most := min(int64(c.MaxPendingBytes)/2, mqtt.WindowBytesCeiling); m.MaxAckPendingBytes < 0 || m.MaxAckPendingBytes > max(most, 0) {
-		add("mqtt max_ack_pending_bytes (%d) must be within 0 and %d, which is half of the server's max_pending or at most 1 GiB",
+		r.add("mqtt.max_ack_pending_bytes",
+			"mqtt max_ack_pending_bytes (%d) must be within 0 and %d, which is half of the server's max_pending or at most 1 GiB",
 			m.MaxAckPendingBytes, most)
 	}
 	if !c.JetStream.Enabled && c.Cluster.Port == 0 && c.LeafNodes.Port == 0 && len(c.LeafNodes.Remotes) == 0 {
-		add("mqtt requires JetStream to be enabled if running in standalone mode")
+		r.add("mqtt", "mqtt requires JetStream to be enabled if running in standalone mode")
 	}
 }
 

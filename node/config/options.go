@@ -12,7 +12,8 @@ import (
 // Apply reads the options of a tree from [syntax.Parse]. Options that the file omits keep their values. Apply returns the warnings, and all
 // problems as one error of type Problems; after an error, c is partly modified.
 func (c *Config) Apply(tree map[string]any) (Problems, error) {
-	d := &decoder{repeatsChecked: map[*syntax.Value]bool{}}
+	c.positions = positions{}
+	d := &decoder{positions: c.positions, repeatsChecked: map[*syntax.Value]bool{}}
 	root := value{d: d, key: "configuration", raw: tree}
 	root.block(c.options())
 	if c.Port == 0 {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -67,6 +68,20 @@ func (p Problems) WithoutAdvice() Problems {
 // Advice returns the problems that are advice only.
 func (p Problems) Advice() Problems {
 	return slices.DeleteFunc(slices.Clone(p), func(one Problem) bool { return !one.Advice })
+}
+
+// Join returns the problems of all errors as one error, in file order. An error of another type is a problem without a line.
+func Join(errs ...error) error {
+	var all Problems
+	for _, err := range errs {
+		var more Problems
+		if err != nil && !errors.As(err, &more) {
+			more = Problems{{Text: err.Error()}}
+		}
+		all = append(all, more...)
+	}
+	all.sort()
+	return all.err()
 }
 
 // err returns the problems as an error, nil for none.

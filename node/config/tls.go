@@ -244,21 +244,21 @@ func (t *TLS) takeFirst(v value) {
 }
 
 // checkTLS validates the TLS options of clients.
-func (c *Config) checkTLS(add func(string, ...any)) {
+func (c *Config) checkTLS(r *refusals) {
 	switch t := c.TLS; {
 	case t == nil, t.Provided:
 	case t.CertFile == "" && t.KeyFile == "" && c.AllowNonTLS:
 		// A proxy in front ends TLS, and the block only announces to clients that they may use it.
 	case t.CertFile == "":
-		add("TLS Server certificate must be present and valid: set cert_file and key_file, or allow_non_tls behind a proxy that ends TLS")
+		r.add("tls", "TLS Server certificate must be present and valid: set cert_file and key_file, or allow_non_tls behind a proxy that ends TLS")
 	case t.KeyFile == "":
-		add("TLS Server private key must be present and valid")
+		r.add("tls", "TLS Server private key must be present and valid")
 	}
 }
 
 // checkCertificate reports the tls block, which may be nil, of an open port if it has no certificate.
-func (t *TLS) checkCertificate(block string, add func(string, ...any)) {
+func (t *TLS) checkCertificate(block string, r *refusals) {
 	if t != nil && t.CertFile == "" {
-		add("%s: missing 'cert_file' and 'key_file' in TLS configuration", block)
+		r.add(block+".tls", "%s: missing 'cert_file' and 'key_file' in TLS configuration", block)
 	}
 }

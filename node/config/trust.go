@@ -133,38 +133,53 @@ func (t *Trust) takePreload(v value) {
 }
 
 // checkTrust validates operator mode against the other options.
-func (c *Config) checkTrust(add func(string, ...any)) {
+func (c *Config) checkTrust(r *refusals) {
 	t := &c.Trust
 	for _, key := range t.Pinned {
 		if !nkeys.IsValidPublicAccountKey(key) {
-			add("pinned account key %q is not a valid public account nkey", key)
+			r.add("resolver_pinned_accounts", "pinned account key %q is not a valid public account nkey", key)
 		}
 	}
 	if !t.Enabled() {
 		if c.WebSocket.JWTCookie != "" && c.WebSocket.Port != 0 {
-			add("trusted operators or trusted keys configuration is required for JWT authentication via cookie %q", c.WebSocket.JWTCookie)
+			r.add("websocket.jwt_cookie",
+				"trusted operators or trusted keys configuration is required for JWT authentication via cookie %q", c.WebSocket.JWTCookie)
 		}
 		return
 	}
 	a := &c.Authorization
-	switch {
-	case t.URL != "" && len(t.Preload) > 0:
-		add("resolver_preload is only for resolvers that accounts can be added to, not for URL")
-	case !t.Resolver:
-		add("operators require an account resolver to be configured")
-	case len(c.Accounts) > 0:
-		add("operators do not allow Accounts to be configured directly")
-	case len(a.Users) > 0 || a.User != "" || a.Token != "":
-		add("operators do not allow users to be configured directly")
-	case len(t.Operators) > 0 && len(t.Keys) > 0:
-		add("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
-	case c.NoAuthUser != "" || c.WebSocket.Overrides():
-		add("no_auth_user, and authorization of websocket, are not compatible with Trusted Operator")
-	case c.MQTT.Overrides():
-		add("no_auth_user and authorization of mqtt are not compatible with Trusted Operator")
-	case c.TLS != nil && c.TLS.VerifyAndMap || c.WebSocket.TLS != nil && c.WebSocket.TLS.VerifyAndMap || c.MQTT.MapsCertificates():
-		add("verify_and_map is not compatible with Trusted Operator")
+	if t.URL != "" && len(t.Preload) > 0 {
+		r.add("resolver_preload", "resolver_preload is only for resolvers that accounts can be added to, not for URL")
 	}
+	if !t.Resolver {
+		r.add(c.Trust.option(), "operators require an account resolver to be configured")
+	}
+	if len(c.Accounts) > 0 {
+		r.add("accounts", "operators do not allow Accounts to be configured directly")
+	}
+	if len(a.Users) > 0 || a.User != "" || a.Token != "" {
+		r.add("authorization", "operators do not allow users to be configured directly")
+	}
+	if len(t.Operators) > 0 && len(t.Keys) > 0 {
+		r.add("trusted", "conflicting options for 'TrustedKeys' and 'TrustedOperators'")
+	}
+	if c.NoAuthUser != "" || c.WebSocket.Overrides() {
+		r.add(c.Trust.option(), "no_auth_user, and authorization of websocket, are not compatible with Trusted Operator")
+	}
+	if c.MQTT.Overrides() {
+		r.add("mqtt", "no_auth_user and authorization of mqtt are not compatible with Trusted Operator")
+	}
+	if c.TLS != nil && c.TLS.VerifyAndMap || c.WebSocket.TLS != nil && c.WebSocket.TLS.VerifyAndMap || c.MQTT.MapsCertificates() {
+		r.add(c.Trust.option(), "verify_and_map is not compatible with Trusted Operator")
+	}
+}
+
+// option returns the path of the option that turns operator mode on.
+func (t *Trust) option() string {
+	if len(t.Operators) > 0 {
+		return "operator"
+	}
+	return "trusted"
 }
 
 // unusedOptions returns the names of the options that are set and have no effect, because there is no operator.

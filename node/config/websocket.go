@@ -120,31 +120,32 @@ func (w *WebSocket) takeHeaders(v value) {
 }
 
 // checkWebSocket validates the websocket block.
-func (c *Config) checkWebSocket(add func(string, ...any)) {
+func (c *Config) checkWebSocket(r *refusals) {
 	w := &c.WebSocket
 	if w.Port == 0 {
 		return
 	}
 	if w.TLS == nil && !w.NoTLS {
-		add("websocket requires TLS configuration, or no_tls: true")
+		r.add("websocket", "websocket requires TLS configuration, or no_tls: true")
 	}
-	w.TLS.checkCertificate("websocket", add)
-	c.checkOverride("websocket", w.User, w.Token, w.NoAuthUser, add)
+	w.TLS.checkCertificate("websocket", r)
+	c.checkOverride("websocket", w.User, w.Token, w.NoAuthUser, r)
 }
 
 // checkOverride validates the authentication that the block of a listener has in place of the server's.
-func (c *Config) checkOverride(block, user, token, noAuthUser string, add func(string, ...any)) {
+func (c *Config) checkOverride(block, user, token, noAuthUser string, r *refusals) {
 	if noAuthUser != "" && c.AccountOf(noAuthUser) == "" {
-		add("%s no_auth_user: %q not present as user or nkey in authorization block or account configuration", block, noAuthUser)
+		r.add(block+".no_auth_user",
+			"%s no_auth_user: %q not present as user or nkey in authorization block or account configuration", block, noAuthUser)
 	}
 	users := len(c.Authorization.Users) > 0
 	for _, a := range c.Accounts {
 		users = users || len(a.Users) > 0
 	}
 	if users && user != "" {
-		add("%s authentication username not compatible with presence of users/nkeys", block)
+		r.add(block+".authorization", "%s authentication username not compatible with presence of users/nkeys", block)
 	}
 	if users && token != "" {
-		add("%s authentication token not compatible with presence of users/nkeys", block)
+		r.add(block+".authorization", "%s authentication token not compatible with presence of users/nkeys", block)
 	}
 }
