@@ -51,6 +51,10 @@ type PutConsumerArgs struct {
 	Gradual bool
 	// Tier, unless it is 0, makes AccountMax count only the consumers with so many replicas.
 	Tier uint64
+	// Keeps makes the command fail unless Config has the consumer's present values for the weir.* keys that the request has not named.
+	// Kept lists the keys that the proposer has added to Config for that. Both need rules.UpdatesKeepExtensions.
+	Keeps bool
+	Kept  []string
 }
 
 // Command implements Args.
@@ -61,12 +65,33 @@ func (a PutConsumerArgs) append(b []byte) []byte {
 	b = fields.AppendText(b, a.Name)
 	b = fields.AppendBytes(b, a.Config)
 	switch {
+	case a.Keeps:
+		b = fields.AppendBool(binary.AppendUvarint(b, a.AccountMax), a.Gradual)
+		b = appendUvarints(b, a.Tier, uint64(len(a.Kept)))
+		for _, key := range a.Kept {
+			b = fields.AppendText(b, key)
+		}
+		return b
 	case a.Gradual:
 		return appendOptional(appendUvarints(b, a.AccountMax, 1), a.Tier)
 	case a.Tier != 0:
 		return appendUvarints(b, a.AccountMax, 0, a.Tier)
 	}
 	return appendOptional(b, a.AccountMax)
+}
+
+func readPutConsumer(r *fields.Reader) PutConsumerArgs {
+	a := PutConsumerArgs{
+		Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r), Gradual: readOptional(r) != 0,
+		Tier: readOptional(r),
+	}
+	a.Keeps = r.Len() > 0
+	if a.Keeps {
+		for range r.Count() {
+			a.Kept = append(a.Kept, string(r.Bytes()))
+		}
+	}
+	return a
 }
 
 // DeleteConsumerArgs are the arguments of DeleteConsumer.
@@ -436,10 +461,7 @@ func (a RaiseVersionArgs) append(b []byte) []byte { return append(b, byte(a.To))
 func readArgs(kind Kind, r *fields.Reader) Args {
 	switch kind {
 	case PutConsumer:
-		return PutConsumerArgs{
-			Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r), Gradual: readOptional(r) != 0,
-			Tier: readOptional(r),
-		}
+		return readPutConsumer(r)
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
 	case SeekConsumer:

@@ -69,7 +69,9 @@ func drawCommand(t *rapid.T) Command {
 			c.Fast.IdleNanos = rapid.Int64().Draw(t, "idle")
 		}
 	case PutConsumer:
-		c.Args = rapid.Make[PutConsumerArgs]().Draw(t, "args")
+		args := rapid.Make[PutConsumerArgs]().Draw(t, "args")
+		args.Keeps = args.Keeps || len(args.Kept) > 0
+		c.Args = args
 	case DeleteConsumer:
 		c.Args = rapid.Make[DeleteConsumerArgs]().Draw(t, "args")
 	case SeekConsumer:

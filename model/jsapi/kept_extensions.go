@@ -49,3 +49,46 @@ func keepKeys(requested, stored map[string]string, keeps func(key string) bool) 
 	maps.Copy(merged, requested)
 	return merged
 }
+
+// The proposer of an update adds the kept keys, because the checks of a request need the whole configuration. But another update can be
+// applied first. So the command says which keys were kept, and the state machine refuses it if they are out of date. The proposer then
+// checks the request again. Logs are replayed with StillKeeps, so a change to which keys are kept needs a cluster version.
+
+// ExtensionsChanged returns the error for an update whose kept keys are out of date.
+func ExtensionsChanged() *Error {
+	return CodeStreamGeneralError.With("other requests have changed the weir.* keys of the metadata meanwhile; send the request again")
+}
+
+// KeptKeys returns the keys that KeepingExtensions has added to the metadata of a request, in order.
+func KeptKeys(requested, merged map[string]string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(merged)), func(key string) bool {
+		_, named := requested[key]
+		return named
+	})
+}
+
+// StillKeeps reports whether c, which has got the kept keys from an earlier configuration, would get the same from the stored one.
+func (c *StreamConfig) StillKeeps(kept []string, stored *StreamConfig) bool {
+	requested := *c
+	requested.Metadata = withoutKeys(c.Metadata, kept)
+	return maps.Equal(requested.KeepingExtensions(stored).Metadata, c.Metadata)
+}
+
+// StillKeeps reports whether c, which has got the kept keys from an earlier configuration, would get the same from the stored one.
+// stored is nil if the consumer does not exist.
+func (c *ConsumerConfig) StillKeeps(kept []string, stored *ConsumerConfig) bool {
+	if stored == nil {
+		return len(kept) == 0
+	}
+	requested := *c
+	requested.Metadata = withoutKeys(c.Metadata, kept)
+	return maps.Equal(requested.KeepingExtensions(stored).Metadata, c.Metadata)
+}
+
+func withoutKeys(metadata map[string]string, keys []string) map[string]string {
+	rest := maps.Clone(metadata)
+	for _, key := range keys {
+		delete(rest, key)
+	}
+	return rest
+}

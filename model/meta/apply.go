@@ -53,6 +53,9 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
+	if p.Keeps && !p.Config.StillKeeps(p.Kept, old.Config) {
+		return 0, jsapi.ExtensionsChanged()
+	}
 	if refused := m.CheckOrigin(old.Account, p.Config, false); refused != nil {
 		return 0, refused
 	}

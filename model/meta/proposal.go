@@ -52,6 +52,9 @@ type proposal struct {
 	Shelve     ident.Group `json:"shelve,omitempty"`      // PlaceStream: the group of the stranded stream to shelve
 	ForRestore bool        `json:"for_restore,omitempty"` // PlaceStream: see Shelved.ForRestore
 
+	Keeps bool     `json:"keeps,omitempty"` // UpdateStream: see View.UpdateKeeping
+	Kept  []string `json:"kept,omitempty"`
+
 	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
 	taken *bool
 	// json, if not nil, is the canonical form of encoded, a shallow copy of Config.
@@ -85,8 +88,17 @@ func (v *View) Create(account string, config *jsapi.StreamConfig, limits *jsapi.
 // Update returns the command that changes a stream to a normalized configuration. v.Leader should be set, so that scaling down keeps the
 // leader, and v should have the size of the stream; see WithSizes.
 func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
-	p := proposal{Config: config, Limits: *limits, View: *v}
-	return command.UpdateStreamArgs{Account: account, Name: config.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
+	return updateCommand(account, &proposal{Config: config, Limits: *limits, View: *v})
+}
+
+// UpdateKeeping is Update for a request that keeps the weir.* keys that it does not name. kept lists those that the proposer has added to
+// config. The command fails with jsapi.ExtensionsChanged if they are out of date. It needs rules.UpdatesKeepExtensions.
+func (v *View) UpdateKeeping(account string, config *jsapi.StreamConfig, kept []string, limits *jsapi.Limits) command.Command {
+	return updateCommand(account, &proposal{Config: config, Limits: *limits, View: *v, Keeps: true, Kept: kept})
+}
+
+func updateCommand(account string, p *proposal) command.Command {
+	return command.UpdateStreamArgs{Account: account, Name: p.Config.Name, Proposal: jsapi.AppendJSON(nil, p)}.Command()
 }
 
 // MoveReplica returns the command that moves a stream's replica from a server to another one.

@@ -410,6 +410,8 @@ func (g *generator) putConsumer() command.Command {
 		args.Action = command.Pause
 	} else if g.version.Has(rules.RefilteredFeedsBeginAnew) && g.consumers[name]["sourcing"] == true && !g.oneIn(4) {
 		args.Action = command.Refilter
+	} else if g.version.Has(rules.UpdatesKeepExtensions) && g.oneIn(4) {
+		args.Keeps, args.Kept = true, pick(g, nil, []string{jsapi.MetadataSubjectOrder})
 	}
 	return args.Command()
 }
@@ -564,6 +566,9 @@ func (g *generator) putCatalogStream(view *meta.View, name string, old *meta.Str
 		return command.Command{}
 	case old == nil:
 		return view.Create("A", config, unlimited())
+	case g.version.Has(rules.UpdatesKeepExtensions) && g.oneIn(3):
+		config.Metadata[jsapi.MetadataKeepTTL] = "false"
+		return view.UpdateKeeping("A", config, pick(g, nil, []string{jsapi.MetadataKeepTTL}), unlimited())
 	}
 	return view.Update("A", config, unlimited())
 }

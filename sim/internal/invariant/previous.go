@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,10 +74,24 @@ func tooNewCommand(c *command.Command) string {
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
 		return fmt.Sprintf("the action %v for a consumer", args.Action)
 	}
+	if listsKeptKeys(c) {
+		return "a list of kept keys"
+	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}
 	return ""
+}
+
+func listsKeptKeys(c *command.Command) bool {
+	switch args := c.Args.(type) {
+	case command.PutConsumerArgs:
+		return args.Keeps
+	case command.UpdateStreamArgs:
+		var proposal struct{ Keeps bool }
+		return json.Unmarshal(args.Proposal, &proposal) == nil && proposal.Keeps
+	}
+	return false
 }
 
 func tooNewOperation(ops []byte) string {

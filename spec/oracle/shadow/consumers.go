@@ -43,6 +43,8 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 		return ""
 	}
 	switch {
+	case c.Keeps && existing == nil && len(c.Kept) > 0:
+	case c.Keeps && existing != nil && !config.StillKeeps(c.Kept, existing.Config):
 	case existing == nil && (c.Action == command.UpdateOnly || s.full(c, config) || s.stream.CheckConsumer(name, config) != nil):
 	case existing == nil:
 		s.stream.AddConsumer(name, config.WithPause(nil))

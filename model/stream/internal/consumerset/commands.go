@@ -94,21 +94,27 @@ func (s *Set) put(c command.PutConsumerArgs) {
 	config, err := s.decode(c.Config)
 	assert.True(err == nil, "configuration of a consumer in the log is well-formed", s.entry.Index, uint64(len(c.Config)))
 	existing := s.findName(c.Name)
+	var stored *jsapi.ConsumerConfig
+	if existing != nil {
+		stored = existing.state.Config()
+	}
 	switch {
 	case existing == nil:
 	case c.Action == command.Pause:
-		config = existing.state.Config().WithPause(config.PauseUntil)
+		config = stored.WithPause(config.PauseUntil)
 	default:
-		config = config.WithPause(existing.state.Config().PauseUntil) // only Pause changes it
+		config = config.WithPause(stored.PauseUntil) // only Pause changes it
 	}
 	switch {
+	case c.Keeps && !config.StillKeeps(c.Kept, stored):
+		s.entry.Reject(jsapi.ExtensionsChanged())
 	case existing == nil && c.Action == command.Pause:
 		s.entry.Reject(jsapi.CodeConsumerNotFound.Err())
 	case existing == nil && c.Action == command.UpdateOnly:
 		s.entry.Reject(jsapi.CodeConsumerDoesNotExist.Err())
 	case existing == nil:
 		s.create(c.Name, config, c.AccountMax, int(c.Tier))
-	case existing.state.Config().Equal(config): // creating is idempotent
+	case stored.Equal(config): // creating is idempotent
 		s.entry.Result().Consumer = existing.id
 	case c.Action == command.CreateOnly:
 		s.entry.Reject(jsapi.CodeConsumerAlreadyExists.Err())
