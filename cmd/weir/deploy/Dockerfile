@@ -2,9 +2,11 @@
 #
 #     docker build -t weir .                            # nothing but the server
 #     docker build -t weir:alpine --target alpine .     # with a shell and wget
-#     docker run -p 4222:4222 -v weir:/data weir
+#     docker run -p 127.0.0.1:4222:4222 -v weir:/data weir
 #
 # The server is also there as nats-server and /nats-server, so that charts, operators and compose files for that start it.
+# To a container, every client is another machine. So WEIR_DEFAULT_HOST opens the ports that have no login, and the container's network
+# and its published ports decide who reaches them.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -20,6 +22,7 @@ USER 1000:1000
 EXPOSE 4222 8222 6222
 VOLUME /data
 ENV WEIR_DEFAULT_STORE_DIR=/data
+ENV WEIR_DEFAULT_HOST=0.0.0.0
 ENTRYPOINT ["/usr/local/bin/docker-entrypoint.sh"]
 CMD ["--config", "/etc/nats/nats-server.conf"]
 
@@ -30,5 +33,6 @@ USER 1000:1000
 EXPOSE 4222 8222 6222
 VOLUME /data
 ENV WEIR_DEFAULT_STORE_DIR=/data
+ENV WEIR_DEFAULT_HOST=0.0.0.0
 ENTRYPOINT ["/usr/local/bin/weir"]
 CMD ["--config", "/etc/nats/nats-server.conf"]
