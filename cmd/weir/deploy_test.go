@@ -10,6 +10,11 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/node/config"
+	"weir/node/config/syntax"
 )
 
 // listens matches the ports of options that say where a server listens.
@@ -18,16 +23,35 @@ var listens = regexp.MustCompile(`(?m)^(\s*(?:listen|http): "[0-9.]+):\d+"`)
 // dials matches the addresses of other servers.
 var dials = regexp.MustCompile(`[\w-]+\.example\.com:\d+`)
 
-// TestExamplesStart starts a server with each example configuration, on other ports and with another directory.
-func TestExamplesStart(t *testing.T) {
-	for name, value := range map[string]string{"WEIR_PASSWORD": "secret-of-a-test", "WEIR_SECRET": "another", "WEIR_NAME": "weir-1"} {
-		t.Setenv(name, value)
-	}
+// logins matches a user, and the variable that has its password.
+var logins = regexp.MustCompile(`user: (\w+),?\s+password: \$(\w+)`)
+
+func exampleFiles(t *testing.T) []string {
 	examples, err := filepath.Glob("../../deploy/examples/*.conf")
 	if err != nil || len(examples) == 0 {
 		t.Fatalf("examples %v: %v", examples, err)
 	}
-	for _, example := range examples {
+	return examples
+}
+
+func TestExamplesHaveASecretForEachUser(t *testing.T) {
+	for _, example := range exampleFiles(t) {
+		text := string(must(os.ReadFile(example))(t))
+		variables := map[string]bool{}
+		for _, login := range logins.FindAllStringSubmatch(text, -1) {
+			variables[login[2]] = true
+		}
+		if users := strings.Count(text, "user:"); len(variables) != users {
+			t.Errorf("%s has %d users, but takes their passwords from the variables %v", example, users, variables)
+		}
+	}
+}
+
+// TestExamplesStart starts a server with each example configuration, on other ports and with another directory. The server must admit its
+// users, and nobody without a login.
+func TestExamplesStart(t *testing.T) {
+	t.Setenv("SERVER_NAME", "weir-1")
+	for _, example := range exampleFiles(t) {
 		if example == productionFile {
 			continue // it needs certificates, so production_test.go starts it
 		}
@@ -47,11 +71,46 @@ func TestExamplesStart(t *testing.T) {
 			if err := os.WriteFile(file, []byte(own), 0o600); err != nil {
 				t.Fatal(err)
 			}
+			users := logins.FindAllStringSubmatch(own, -1)
+			for _, login := range users {
+				t.Setenv(login[2], "secret-of-"+login[1])
+			}
+			expectLoginOnPublicPorts(t, file, own)
+
 			s := startServer(t, dir, "-c", file)
+			s.enters("")
+			for _, login := range users {
+				if name := login[1]; name != "route" {
+					s.enters(`"user":"`+name+`"`, nats.UserInfo(name, "secret-of-"+name))
+				}
+			}
 			if code := s.end(syscall.SIGTERM); code != 0 {
 				t.Errorf("exit code %d:\n%s", code, s.log)
 			}
 		})
+	}
+}
+
+func expectLoginOnPublicPorts(t *testing.T, file, text string) {
+	t.Helper()
+	c := config.Default()
+	must(c.Apply(must(syntax.Parse(file, text, syntax.Host{LookupEnv: os.LookupEnv}))(t)))(t)
+	c.Complete()
+	for _, l := range []struct {
+		name, host string
+		number     int
+		port       config.Port
+	}{
+		{"clients", c.Host, c.Port, config.ClientPort},
+		{"WebSockets", c.WebSocket.Host, c.WebSocket.Port, config.WebSocketPort},
+		{"MQTT", c.MQTT.Host, c.MQTT.Port, config.MQTTPort},
+		{"leaf nodes", c.LeafNodes.Host, c.LeafNodes.Port, config.LeafPort},
+		{"routes", c.Cluster.Host, c.Cluster.Port, config.ClusterPort},
+		{"monitoring", c.Monitoring.Host, c.Monitoring.Port, config.MonitoringPort},
+	} {
+		if l.number != 0 && l.host != "127.0.0.1" && !c.HasLogin(l.port) {
+			t.Errorf("the port for %s listens on %q without a login", l.name, l.host)
+		}
 	}
 }
 
@@ -86,6 +145,23 @@ func TestDashboardsShowWhatThereIs(t *testing.T) {
 				t.Errorf("%s shows %s, which there is not", file, name)
 			}
 		}
+	}
+}
+
+// TestImagesOpenTheirPorts guards the clients, probes and scrapers of containers, all of which come from another machine.
+func TestImagesOpenTheirPorts(t *testing.T) {
+	images := 0
+	for stage := range strings.SplitSeq(string(must(os.ReadFile("../../Dockerfile"))(t)), "\nFROM ") {
+		if !strings.Contains(stage, "\nENTRYPOINT ") {
+			continue
+		}
+		images++
+		if !strings.Contains(stage, "\nENV WEIR_DEFAULT_HOST=0.0.0.0\n") {
+			t.Errorf("this image serves only its own container:\nFROM %s", stage)
+		}
+	}
+	if images == 0 {
+		t.Error("the Dockerfile has no image with an entry point")
 	}
 }
 
