@@ -117,7 +117,7 @@ func (s *Selection) exportStream(ctx context.Context, stream *stored, dir string
 		config["storage"] = json.RawMessage(`"file"`)
 	}
 
-	file, err := os.Create(filepath.Join(dir, importer.ArchiveFile))
+	file, err := os.OpenFile(filepath.Join(dir, importer.ArchiveFile), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
