@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strconv"
 	"sync"
 
@@ -19,6 +20,10 @@ const LevelTrace = slog.LevelDebug - 4
 
 // redacted replaces credentials in protocol traces.
 const redacted = "[REDACTED]"
+
+// anyJWT matches a JWT, whose first two parts are JSON objects in base64. The request of an authorization callout is a JWT with a client's
+// password, and the response may contain a bearer token. Their subjects do not identify them, because a service may pass them on.
+var anyJWT = regexp.MustCompile(`eyJ[\w-]+\.eyJ[\w-]+\.[\w-]*`)
 
 // TraceOptions limits how much of a message the protocol trace logs.
 type TraceOptions struct {
@@ -175,7 +180,11 @@ func (t *tracer) show(c *traced, arrow string, op *wire.Op) {
 	t.showPayload(c, arrow, text)
 }
 
+// showPayload logs the header and the payload of a message, without the JWTs in them.
 func (t *tracer) showPayload(c *traced, arrow string, text []byte) {
+	// This comes before the truncation, because the beginning of a JWT can be decoded but would not match.
+	text = anyJWT.ReplaceAllLiteral(text, []byte(redacted))
+
 	more := ""
 	if t.options.BytesMax > 0 && len(text) > t.options.BytesMax {
 		text, more = text[:t.options.BytesMax], "..."

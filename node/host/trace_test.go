@@ -1,10 +1,12 @@
 package host
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 
+	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
@@ -15,6 +17,41 @@ func TestTraceShowsNoSecrets(t *testing.T) {
 	}
 	if got := withoutSecrets([]byte(`{"pass":"hunter2"`)); got != redacted {
 		t.Errorf("arguments that are no JSON are shown as %s", got)
+	}
+}
+
+func TestTraceHidesJWTsInMessages(t *testing.T) {
+	const token = "eyJ0eXAiOiJKV1QifQ.eyJwYXNzIjoiaHVudGVyMiJ9.c2ln-_"
+	ways := map[string]func(tr *tracer, text string){
+		"publish": func(tr *tracer, text string) {
+			tr.received(7, []wire.Op{{Kind: wire.KindPub, Subject: []byte("any"), Payload: []byte(text)}})
+		},
+		"header": func(tr *tracer, text string) {
+			tr.received(7, []wire.Op{{Kind: wire.KindPub, Subject: []byte("any"), Header: []byte(text)}})
+		},
+		"delivery": func(tr *tracer, text string) { tr.sent(7, fmt.Appendf(nil, "MSG any 1 %d\r\n%s\r\n", len(text), text)) },
+		"MQTT": func(tr *tracer, text string) {
+			tr.receivedPackets(7, []mqttwire.Packet{{Type: mqttwire.PUBLISH, Payload: []byte(text)}})
+		},
+	}
+	for _, c := range []struct {
+		text, want string
+		bytesMax   int
+	}{
+		{text: token, want: redacted},
+		{text: token, bytesMax: 40, want: redacted},
+		{text: "a=" + token + " b=" + token + ";", want: "a=" + redacted + " b=" + redacted + ";"},
+		{text: "eyJhIjoxfQ is JSON in base64.", want: "eyJhIjoxfQ is JSON in base64."},
+	} {
+		for way, pass := range ways {
+			var out strings.Builder
+			tr := newTracer(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: LevelTrace})), TraceOptions{BytesMax: c.bytesMax})
+			tr.opened("client", 7)
+			pass(tr, c.text)
+			if !strings.Contains(out.String(), `MSG_PAYLOAD: [\"`+c.want+`\"]`) {
+				t.Errorf("%s of %q: want %q in\n%s", way, c.text, c.want, &out)
+			}
+		}
 	}
 }
 
