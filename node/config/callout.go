@@ -1,9 +1,13 @@
 package config
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
+	"weir/node/broker/exports"
 )
 
 // Callout is the auth_callout block, which delegates authentication to a service.
@@ -47,6 +51,7 @@ func takeCallout(v value) *Callout {
 }
 
 // checkCallout verifies that the callout's account and one of its users exist: a service that cannot connect would lock out all clients.
+// It also refuses an imported service without encryption, to which the server would send no request.
 func (c *Config) checkCallout(r *refusals) {
 	o := c.Authorization.Callout
 	if o == nil {
@@ -71,6 +76,15 @@ func (c *Config) checkCallout(r *refusals) {
 	}
 	if missing := c.missingCalloutUsers(); len(missing) == len(o.Users) {
 		r.add("authorization.auth_callout.auth_users", calloutUsersMissing, strings.Join(missing, ", "))
+	}
+
+	takesLogins := func(i exports.Import) bool { return i.Forwards(auth.CalloutSubject) }
+	for _, account := range c.Accounts {
+		if account.Name == o.Account && o.Key == "" && slices.ContainsFunc(account.Imports, takesLogins) {
+			r.add("authorization.auth_callout", "account %q imports the callout service %s, so the clients of the exporting account could "+
+				"read the passwords of all logins; set \"xkey\" in auth_callout and let the service decrypt its requests, or run the "+
+				"service in %q without that import", o.Account, auth.CalloutSubject, o.Account)
+		}
 	}
 }
 

@@ -62,6 +62,7 @@ func newTenants(t *testing.T, servers int) *tenants {
 				{Kind: exports.Stream, Account: "GUEST", Subject: "news"},
 				{Kind: exports.Stream, Account: "GUEST", Subject: "s.exported"},
 				{Kind: exports.Service, Account: "THIRD", Subject: "$JS.API.>", To: "third.API.>"},
+				{Kind: exports.Service, Account: "GUEST", Subject: "logins", To: "$SYS.REQ.USER.AUTH"},
 			},
 			Mappings: []exports.Mapping{
 				{Subject: "purge.*", Destinations: []exports.Destination{{Subject: "$JS.API.STREAM.PURGE.$1", Weight: 100}}},
@@ -72,8 +73,10 @@ func newTenants(t *testing.T, servers int) *tenants {
 			},
 		},
 		{
-			Name:    "GUEST",
-			Exports: []exports.Export{{Kind: exports.Stream, Subject: "news"}, {Kind: exports.Stream, Subject: "s.exported"}},
+			Name: "GUEST",
+			Exports: []exports.Export{
+				{Kind: exports.Stream, Subject: "news"}, {Kind: exports.Stream, Subject: "s.exported"}, {Kind: exports.Service, Subject: "logins"},
+			},
 			Imports: []exports.Import{
 				{Kind: exports.Service, Account: "OWNER", Subject: "$JS.API.>", To: "owner.API.>"},
 				{Kind: exports.Service, Account: "OWNER", Subject: "s.open", To: "owner.open"},
@@ -305,14 +308,14 @@ func TestOnlyEncryptedLoginsAreStoredOrExported(t *testing.T) {
 	c := newTenants(t, 1)
 	c.must(ownerConn, "$JS.API.STREAM.CREATE.AUDIT", `{"name":"AUDIT","subjects":["$SYS.REQ.USER.AUTH","$SYS._INBOX.>"],"no_ack":true}`)
 	c.first.send(ownerConn, "SUB $SYS.REQ.USER.AUTH 1\r\n")
-	c.first.send(guestConn, "SUB $SYS.REQ.USER.AUTH 1\r\n")
+	c.first.send(guestConn, "SUB $SYS.REQ.USER.AUTH 1\r\nSUB logins 2\r\n")
 
 	for _, login := range []struct {
-		header, body string
-		stored       int
+		header, body     string
+		stored, exported int
 	}{
 		{body: "eyJ.plain"},
-		{header: "NATS/1.0\r\nNats-Server-Xkey: X\r\n\r\n", body: "xkv1.sealed", stored: 2},
+		{header: "NATS/1.0\r\nNats-Server-Xkey: X\r\n\r\n", body: "xkv1.sealed", stored: 2, exported: 2},
 	} {
 		const reply = event.Replies + "N.1"
 		request := event.Request{Account: "OWNER", Subject: auth.CalloutSubject, Reply: reply, Header: []byte(login.header), Body: []byte(login.body)}
@@ -320,8 +323,8 @@ func TestOnlyEncryptedLoginsAreStoredOrExported(t *testing.T) {
 		if got := c.first.read(ownerConn); !strings.Contains(got, login.body) {
 			t.Errorf("%s: the service gets %q", login.body, got)
 		}
-		if got := c.first.read(guestConn); strings.Contains(got, login.body) != (login.stored > 0) {
-			t.Errorf("%s: the importer gets %q", login.body, got)
+		if got := c.first.read(guestConn); strings.Count(got, login.body) != login.exported {
+			t.Errorf("%s: the other account gets %q", login.body, got)
 		}
 
 		c.first.pub(ownerConn, reply, "", login.body)

@@ -43,6 +43,10 @@ func (s *Server) Ask(q *auth.CalloutRequest, client *jwt.ClientInformation, user
 // AskWithTLS writes the request. User is a new public key, so that an answer fits no other request; the client has the given time, in unix
 // nanoseconds, to be let in.
 func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformation, tls *jwt.ClientTLS, user string, until int64) (*Request, error) {
+	if err := q.CheckSecrecy(); err != nil {
+		return nil, err
+	}
+
 	claims := jwt.NewAuthorizationRequestClaims(q.Issuer)
 	claims.Audience, claims.UserNkey, claims.Server, claims.Expires = audience, user, s.ID, until/int64(time.Second)
 	claims.ClientInformation = *client

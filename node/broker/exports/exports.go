@@ -101,6 +101,11 @@ func (i *Import) Local() string {
 	return i.To
 }
 
+// Forwards reports whether the import is a service that takes the requests on a literal subject of the importing account.
+func (i *Import) Forwards(to string) bool {
+	return i.Kind == Service && subject.Matches(to, i.localPattern())
+}
+
 // localPattern is Local with "*" in place of references to wildcards.
 func (i *Import) localPattern() string {
 	if strings.ContainsAny(i.To, "${") {

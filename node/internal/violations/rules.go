@@ -13,7 +13,7 @@ const (
 		"with the rights of the server; choose another destination"
 	ForgedHeartbeat Rule = "only a consumer's heartbeat may have the header field Nats-Consumer-Stalled, because client libraries publish " +
 		"to the subject in it; let the publisher use another name for its field"
-	LoginIsSecret Rule = "a login that is not encrypted reaches no stream and passes no stream export, because it shows credentials; " +
+	LoginIsSecret Rule = "a login that is not encrypted reaches no stream and passes no export, because it shows credentials; " +
 		"set xkey for the authorization callout, or narrow the subjects of the stream or export"
 	FieldsExceedImport Rule = "the rollup or schedule of an imported message would affect subjects that its publisher may not use, " +
 		"so the stream gets the message without those header fields; capture the import in a stream of its own, " +
