@@ -83,7 +83,7 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 	text := func() string {
 		return fmt.Sprintf(`operator: %q, resolver: MEMORY
 			resolver_preload { %s: %q, %s: %q }
-			websocket { listen: "127.0.0.1:-1", no_tls: true, jwt_cookie: j }
+			websocket { listen: "127.0.0.1:-1", no_tls: true, jwt_cookie: j, same_origin: true }
 			`, filepath.Join(dir, "op.jwt"), system.public, operator.signs(t, sys), acme.public, operator.signs(t, tenant))
 	}
 	if err := os.WriteFile(file, []byte(text()), 0o600); err != nil {

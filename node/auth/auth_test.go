@@ -85,7 +85,7 @@ func TestAuthIsRequiredWithoutAnAnonymousIdentity(t *testing.T) {
 	} {
 		for _, config := range configs {
 			a := mustNew(t, config)
-			if _, anonymous := a.Anonymous(Standard); a.Required(Standard) != want || anonymous == want {
+			if _, anonymous := a.Anonymous(Proof{}); a.Required(Standard) != want || anonymous == want {
 				t.Errorf("%+v: required %v, anonymous %v", config, a.Required(Standard), anonymous)
 			}
 		}

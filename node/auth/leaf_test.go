@@ -30,7 +30,7 @@ func TestLeafNodesDoNotBypassClientAuthentication(t *testing.T) {
 		},
 		{
 			name: "user beside WebSocket token", config: Config{WebSockets: webToken, Users: users},
-			way: LeafWebSocket, connect: wire.Connect{User: "admin", Password: "p"}, account: "ADMIN",
+			way: LeafWebSocket, connect: wire.Connect{User: "admin", Password: "p"},
 		},
 		{
 			name: "WebSocket no_auth_user", config: Config{Users: users, NoAuthUser: "admin", WebSockets: &Override{NoAuthUser: "guest"}},

@@ -55,6 +55,9 @@ type Proof struct {
 	InProcess bool
 	// Certificate is the verified client certificate, or nil.
 	Certificate *Certificate
+	// ForeignPage is the origin of a web page of another site that has connected to its visitor's own machine, or "". Such a page is never
+	// admitted as a guest.
+	ForeignPage string
 	// Nonce is the text that the client was asked to sign.
 	Nonce string
 	// ClientID is the id of an MQTT client, which a callout service is told.

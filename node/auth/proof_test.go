@@ -56,7 +56,7 @@ func TestMQTTClientsPresentOnlyAPassword(t *testing.T) {
 		"token":                          {Config{Token: "s"}, map[[2]string][2]string{{"ignored", "s"}: {redacted, redacted}, {"s", ""}: {"-", "-"}}},
 		"token, overridden":              {Config{Token: "s", MQTT: &Override{Token: "t"}}, map[[2]string][2]string{{"u", "s"}: {"-", "-"}, {"u", "t"}: {redacted, redacted}}},
 		"nobody, overridden":             {Config{Users: users, NoAuthUser: "any", MQTT: &Override{NoAuthUser: "device"}}, map[[2]string][2]string{{}: {"device", "-"}}},
-		"only WebSockets are overridden": {Config{Token: "s", WebSockets: &Override{Token: "t"}}, map[[2]string][2]string{{"u", "s"}: {redacted, redacted}, {"u", "t"}: {"-", "-"}}},
+		"only WebSockets are overridden": {Config{Token: "s", WebSockets: &Override{Token: "t"}}, map[[2]string][2]string{{"u", "s"}: {redacted, "-"}, {"u", "t"}: {"-", redacted}}},
 	} {
 		a := mustNew(t, c.config)
 		for given, want := range c.want {

@@ -50,7 +50,7 @@ func (b *Broker) connect(in *event.Input) {
 	b.clients[in.Conn] = c
 	c.session = session.New(session.Params{
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
-		InProcess: in.InProcess, Proxied: in.Proxied, ForwardedFor: in.ForwardedFor, Uplink: in.Uplink,
+		InProcess: in.InProcess, Proxied: in.Proxied, ForwardedFor: in.ForwardedFor, ForeignPage: in.ForeignPage, Uplink: in.Uplink,
 	}, &b.config.Sessions, b.step, (*sessionHost)(b))
 	b.handlers.Monitor.Opened()
 	// A WebSocket is refused in secured, which knows the protocol that its client understands.

@@ -144,6 +144,8 @@ type Monitoring struct {
 	TLS bool
 	// BasePath is the prefix of all monitoring paths.
 	BasePath string
+	// AllowedOrigins lists the web pages of other machines that may read the answers.
+	AllowedOrigins []string `json:",omitempty"`
 	// ProfPort is the port of the pprof listener.
 	ProfPort int
 	// ProfBlockRate is passed to runtime.SetBlockProfileRate.

@@ -72,6 +72,7 @@ func (c *Config) listenOptions() []field {
 		{"prof_port", func(v value) { v.integer(&c.Monitoring.ProfPort, -1, PortMax) }},
 		{"prof_block_rate", func(v value) { v.integer(&c.Monitoring.ProfBlockRate, 0, math.MaxInt32) }},
 		{"http_base_path", func(v value) { v.text(&c.Monitoring.BasePath) }},
+		{"http_allowed_origins", func(v value) { c.Monitoring.AllowedOrigins = v.origins() }},
 		{"server_tags", func(v value) { c.ServerTags = v.texts() }},
 		{"server_metadata", func(v value) {
 			pairs, _ := v.entries("a block of texts")

@@ -31,17 +31,32 @@ func (c *Config) HasLogin(port Port) bool {
 	case ClientPort:
 		return c.TLS.isLogin() && !c.AllowNonTLS || c.demandsSecret(auth.Standard, false, "")
 	case WebSocketPort:
-		// MQTT clients keep the no_auth_user of their own block on this port.
-		admitsDevices := m.Overrides() && !c.demandsSecret(auth.MQTTWebSocket, true, m.NoAuthUser)
-		return w.TLS.isLogin() || c.demandsSecret(auth.WebSocket, w.Overrides(), w.NoAuthUser) && !admitsDevices
+		return w.TLS.isLogin() || c.webSocketsDemandSecret()
 	case MQTTPort:
 		return m.TLS.isLogin() || c.demandsSecret(auth.MQTT, m.Overrides(), m.NoAuthUser)
 	case LeafPort:
-		return l.TLS.isLogin() || l.User != "" || l.Nkey != "" || len(l.Users) > 0 || c.demandsSecret(auth.LeafNode, false, "")
+		return l.TLS.isLogin() || l.hasUsers() || c.demandsSecret(auth.LeafNode, false, "")
 	case ClusterPort:
 		return k.TrustedNetwork || k.User != "" || k.TLS.SelectsCertificates()
 	}
 	return false
+}
+
+func (l *LeafNodes) hasUsers() bool { return l.User != "" || l.Nkey != "" || len(l.Users) > 0 }
+
+// webSocketsDemandSecret is demandsSecret for all that the WebSocket port serves. MQTT clients and leaf nodes log in there as their own
+// block says, or else as the port does. Unless the port has a guest of its own, they need the certificate that their block demands.
+func (c *Config) webSocketsDemandSecret() bool {
+	w, m, l := &c.WebSocket, &c.MQTT, &c.LeafNodes
+	byPort := func(way auth.ConnType, own *TLS) bool {
+		return c.demandsSecret(way, w.Overrides(), w.NoAuthUser) || own.Verifies() && !w.Overrides()
+	}
+	devices := m.Port == 0 || byPort(auth.MQTTWebSocket, m.TLS)
+	if m.Overrides() {
+		devices = m.TLS.Verifies() || c.demandsSecret(auth.MQTTWebSocket, true, m.NoAuthUser)
+	}
+	leafNodes := l.Port == 0 || l.hasUsers() || byPort(auth.LeafWebSocket, l.TLS)
+	return byPort(auth.WebSocket, nil) && devices && leafNodes
 }
 
 // demandsSecret reports whether connections of one type are refused without credentials. If their block overrides the authorization of

@@ -47,6 +47,8 @@ func Compare(was, next *Config) (Difference, error) {
 		d.Users = d.Users || !reflect.DeepEqual(o.was, o.next)
 	}
 	d.Users = d.Users || was.TLS.mapsUsers() != next.TLS.mapsUsers()
+	// These two decide who needs a certificate on the WebSocket port.
+	d.Users = d.Users || was.MQTT.TLS.Verifies() != next.MQTT.TLS.Verifies() || was.LeafNodes.TLS.Verifies() != next.LeafNodes.TLS.Verifies()
 	return d, nil
 }
 
@@ -68,6 +70,7 @@ func logReload(was, next *Config) []option {
 		{name: "LogMaxFiles", was: was.Log.FilesMax, next: next.Log.FilesMax, line: reloaded("log_max_num = %d", next.Log.FilesMax)},
 		{name: "MaxTracedMsgLen", was: was.Log.MaxTracedBytes, next: next.Log.MaxTracedBytes, line: reloaded("max_traced_msg_len = %d", next.Log.MaxTracedBytes)},
 		{name: "ProfBlockRate", was: was.Monitoring.ProfBlockRate, next: next.Monitoring.ProfBlockRate, line: reloaded("prof_block_rate = %v", next.Monitoring.ProfBlockRate)},
+		{name: "HTTPAllowedOrigins", was: was.Monitoring.AllowedOrigins, next: next.Monitoring.AllowedOrigins, line: reloaded("http_allowed_origins = %v", next.Monitoring.AllowedOrigins)},
 		{name: "PidFile", was: was.PidFile, next: next.PidFile, line: reloaded("pid_file = %v", next.PidFile)},
 		{name: "PortsFileDir", was: was.PortsFileDir, next: next.PortsFileDir, line: reloaded("ports_file_dir = %v", next.PortsFileDir)},
 	}

@@ -18,7 +18,8 @@ var guardedKeys = strings.Fields(`user username password pass token nkey seed cr
 	key ek encryption_key prev_key prev_ek prev_encryption_key xkey issuer auth_users allowed_accounts accounts ca_file pinned_certs
 	operator operators roots root root_operators root_operator trusted trusted_keys resolver_pinned_accounts
 	publish pub import subscribe sub export allow allow_responses allow_response publish_allow_responses
-	allowed_connection_types connection_types clients allowed_origins allowed_origin allow_origins allow_origin origins origin`)
+	allowed_connection_types connection_types clients allowed_origins allowed_origin allow_origins allow_origin origins origin
+	http_allowed_origins`)
 
 // listKeys take either a list or one item, and may only gain items.
 var listKeys = strings.Fields("deny deny_imports deny_import deny_exports deny_export")

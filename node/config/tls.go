@@ -44,6 +44,9 @@ type TLS struct {
 	RateLimit int64
 }
 
+// Verifies reports whether the block of a listener, which may be nil, demands a certificate.
+func (t *TLS) Verifies() bool { return t != nil && t.Verify }
+
 // KeyPair names the files of a certificate and its key.
 type KeyPair struct{ CertFile, KeyFile string }
 

@@ -52,7 +52,7 @@ func (w *WebSocket) take(v value) {
 		{"no_tls", func(v value) { v.boolean(&w.NoTLS) }},
 		{"tls", func(v value) { w.TLS = takeWebTLS(v) }},
 		{"same_origin", func(v value) { v.boolean(&w.SameOrigin) }},
-		{"allowed_origins allowed_origin allow_origins allow_origin origins origin", func(v value) { w.takeOrigins(v) }},
+		{"allowed_origins allowed_origin allow_origins allow_origin origins origin", func(v value) { w.AllowedOrigins = v.origins() }},
 		{"compress compression", func(v value) { v.boolean(&w.Compression) }},
 		{"handshake_timeout", func(v value) { v.seconds(&w.HandshakeTimeoutNanos) }},
 		{"ping_interval", func(v value) { v.duration(&w.PingIntervalNanos) }},
@@ -82,9 +82,10 @@ func takeOverride(v value, user, password, token *string, timeoutNanos *int64) {
 	}
 }
 
-func (w *WebSocket) takeOrigins(v value) {
-	w.AllowedOrigins = v.texts()
-	for _, text := range w.AllowedOrigins {
+// origins reads a list of the origins of web pages.
+func (v value) origins() []string {
+	texts := v.texts()
+	for _, text := range texts {
 		u, err := url.ParseRequestURI(text)
 		switch {
 		case err != nil:
@@ -95,6 +96,7 @@ func (w *WebSocket) takeOrigins(v value) {
 			v.problem("unable to parse allowed origin %q: host is required", text)
 		}
 	}
+	return texts
 }
 
 // ownHeaders are the response headers that the configuration cannot set.
@@ -130,6 +132,24 @@ func (c *Config) checkWebSocket(r *refusals) {
 	}
 	w.TLS.checkCertificate("websocket", r)
 	c.checkOverride("websocket", w.User, w.Token, w.NoAuthUser, r)
+	w.checkCookies(r)
+}
+
+// checkCookies refuses a login by cookie that every site could use. To ignore the cookies of unknown pages instead would silently turn the
+// operator's own pages into guests, because behind a proxy nothing tells them from those of others.
+func (w *WebSocket) checkCookies(r *refusals) {
+	if w.SameOrigin || len(w.AllowedOrigins) > 0 {
+		return
+	}
+	for _, cookie := range []struct{ option, name string }{
+		{"jwt_cookie", w.JWTCookie}, {"user_cookie", w.UserCookie}, {"pass_cookie", w.PasswordCookie}, {"token_cookie", w.TokenCookie},
+	} {
+		if cookie.name != "" {
+			r.add("websocket."+cookie.option, "%s would let a page of any site log in with its visitor's cookie; list your own sites in the "+
+				`websocket block, as in allowed_origins: ["https://app.example.com"], or set same_origin: true`, cookie.option)
+			return // one line corrects them all
+		}
+	}
 }
 
 // checkOverride validates the authentication that the block of a listener has in place of the server's.

@@ -63,7 +63,7 @@ func (p *process) startProfiler() (err error) {
 	if a, ok := p.profiler.listener.Addr().(*net.TCPAddr); ok {
 		p.log.Info(fmt.Sprintf("profiling port: %d", a.Port))
 	}
-	p.profiler.server = &http.Server{Handler: profiling.Handler(), ReadHeaderTimeout: headerMax}
+	p.profiler.server = &http.Server{Handler: p.guardFromPages(profiling.Handler()), ReadHeaderTimeout: headerMax}
 	go func() {
 		if err := p.profiler.server.Serve(p.profiler.listener); !errors.Is(err, http.ErrServerClosed) {
 			p.log.Error("Profiling port: " + err.Error())

@@ -95,6 +95,9 @@ func (l loginSetup) config(own certificate, user key) string {
 // refused is the outcome of a login that fails. MQTT does not say in which account one succeeds.
 const refused, admitted = "refused", "admitted"
 
+// alike compares two outcomes, of which the first may not name the account.
+func alike(got, want string) bool { return got == want || got == admitted && want != refused }
+
 // try logs in, with TLS unless settings is nil, and returns the client's account, admitted or refused.
 func (s *testServer) try(way auth.ConnType, settings *tls.Config, l login) string {
 	if way.MQTT() {
@@ -182,14 +185,24 @@ func (a loginAttempt) equivalent(l login) loginAttempt {
 	return a
 }
 
+// byRulesOfPort returns the same attempt by a NATS client, if an MQTT client or a leaf node falls under a login that only the WebSocket
+// port has. nats-server lets them skip that login.
+func (a loginAttempt) byRulesOfPort() loginAttempt {
+	options := portAuthorizations[a.ports]
+	device := a.way == auth.MQTTWebSocket && options.clients == ""
+	leaf := a.way == auth.LeafWebSocket && (options.leafNodes == "" || a.ports == "no_auth_user")
+	if (device || leaf) && a.mapped == "websocket" || leaf && a.ports == "token" {
+		a.way = auth.WebSocket
+	}
+	return a
+}
+
 // stricter reports whether Weir may refuse what nats-server admits.
 func (a loginAttempt) stricter(l login) bool {
 	anonymousKey := a.server == "no_auth_user, a key"
 	switch {
 	case a.mapsOneUser():
 		return a.certificate != "guarded"
-	case a.way == auth.LeafWebSocket && (a.ports == "token" || a.ports == "one user"):
-		return a.server == "none" // the authorization of that port holds for leaf nodes that would need none
 	case l.Nkey != "":
 		// A key that is presented has to be that of a user, or one whose user is removed would stay on as anonymous.
 		return anonymousKey && a.login != "key" || a.server == "system users" || a.way.Leaf() && a.ports == "leaf users"
@@ -234,11 +247,12 @@ func TestLoginsEndAsInNatsServer(t *testing.T) {
 			}
 
 			for _, a := range setup.attempts(logins) {
-				l, got, want := logins[a.login], outcome(ours, a), outcome(theirs, a)
+				l, got, ruled := logins[a.login], outcome(ours, a), a.byRulesOfPort()
+				want := outcome(theirs, ruled)
 				switch {
-				case got == want:
-				case got == refused && a.stricter(l):
-				case got != refused && got == outcome(theirs, a.equivalent(l)):
+				case alike(got, want):
+				case got == refused && ruled.stricter(l):
+				case got != refused && alike(got, outcome(theirs, ruled.equivalent(l))):
 				default:
 					t.Errorf("%q by %v with the certificate %q: %s, but %s by nats-server", a.login, a.way, a.certificate, got, want)
 				}

@@ -220,6 +220,7 @@ func authConfig(s *settings) auth.Config {
 		a.MQTT = &auth.Override{User: m.User, Password: m.Password, Token: m.Token, NoAuthUser: m.NoAuthUser}
 	}
 	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.Port != 0 && c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
+	a.VerifyMQTT, a.VerifyLeafNodes = c.MQTT.TLS.Verifies(), c.LeafNodes.TLS.Verifies()
 	a.Callout, a.Zone = calloutConfig(c), zone
 	a.DefaultPermissions = permissions(c.Authorization.Permissions)
 	return a

@@ -59,7 +59,7 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 		return
 	}
 	if c.Web() {
-		host.openWebSocket(c, in)
+		host.openWebSocket(c, in, h.ForeignPage)
 		return
 	}
 	host.stepLocked(0, in)

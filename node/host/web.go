@@ -81,7 +81,7 @@ func (h *Host) runAll() error {
 
 // openWebSocket tells the node of a connection whose upgrade is complete. Until then it is no client, so that health checks and slow
 // handshakes neither count towards max_connections nor push real clients out of the list of closed connections. mu is held, and is released.
-func (h *Host) openWebSocket(c *connection, secured event.Input) {
+func (h *Host) openWebSocket(c *connection, secured event.Input, foreignPage string) {
 	// The node would never hear of the end of a connection that has been closed already.
 	if closed := h.conns[secured.Conn] == nil; closed || h.phase().ShuttingDown() {
 		h.mu.Unlock()
@@ -90,7 +90,7 @@ func (h *Host) openWebSocket(c *connection, secured event.Input) {
 	}
 	opened := event.Input{
 		Kind: event.Opened, Conn: secured.Conn, Text: secured.Text, Start: event.TLSFirst, ConnType: auth.WebSocket, Nonce: newNonce(),
-		ForwardedFor: c.ForwardedFor(),
+		ForwardedFor: c.ForwardedFor(), ForeignPage: foreignPage,
 	}
 	h.stepLocked(0, opened, secured)
 }

@@ -60,7 +60,7 @@ func Start(t *testing.T) *Tab {
 	cmd := exec.Command(chromium, "--headless", "--remote-debugging-pipe", "--user-data-dir="+profile, "--disable-gpu", "--disable-quic",
 		"--disable-dev-shm-usage", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--disable-extensions", "--no-startup-window", "--hide-scrollbars", "--no-proxy-server",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+		"--host-resolver-rules=MAP *.test 127.0.0.1, MAP localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
 	if os.Geteuid() == 0 {
 		cmd.Args = append(cmd.Args, "--no-sandbox") // it does not start as root otherwise
 	}
@@ -131,6 +131,9 @@ func (b *Tab) call(method string, p params, result any) {
 		b.check(json.Unmarshal(m.Result, result))
 	}
 }
+
+// IgnoreLog lets the test go on when the browser reports an error, such as an answer that it withholds from the page.
+func (b *Tab) IgnoreLog() { b.call("Log.disable", params{}, nil) }
 
 // Open loads a document, and waits for its frames.
 func (b *Tab) Open(url string) {

@@ -41,6 +41,9 @@ type Handshake struct {
 	First bool
 	// Web holds the credentials from WebSocket cookies.
 	Web Credentials
+	// ForeignPage is the origin of a web page of another site that has opened the WebSocket to its visitor's own machine, unless the
+	// listener has a rule for origins. It is "" otherwise.
+	ForeignPage string
 	// Deflated is set if the WebSocket compresses its messages.
 	Deflated bool
 	// Err is set if a handshake failed.

@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha1"
 	"encoding/base64"
 	"errors"
@@ -101,41 +102,42 @@ func refuse(status int, format string, args ...any) *refusal {
 	return &refusal{status: status, text: fmt.Sprintf(format, args...)}
 }
 
-// upgrade reads and answers the HTTP request and switches to WebSocket frames, also for output that is already queued.
-func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
+// upgrade reads and answers the HTTP request and switches to WebSocket frames, also for output that is already queued. It adds to h
+// what the request says about the client.
+func (c *Conn) upgrade(w *WebSockets, h *Handshake) error {
 	sock := c.sock
 	limit := time.Now().Add(w.Timeout)
 	if err := sock.SetDeadline(limit); err != nil {
-		return Credentials{}, err
+		return err
 	}
 	request, followed, err := readRequest(sock, limit)
 	if err != nil {
-		return Credentials{}, c.failUpgrade(err, w.Timeout)
+		return c.failUpgrade(err, w.Timeout)
 	}
 	c.forwarded.Store(new(forwardedFor(request)))
 	if request.Method == http.MethodOptions && request.RequestURI == "*" { // HTTP's way to ask whether a server is up
 		_, _ = io.WriteString(sock, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-		return Credentials{}, ErrHealthCheck
+		return ErrHealthCheck
 	}
 	reason := w.validate(request, c.protected)
 	if reason == nil && followed {
 		reason = refuse(http.StatusBadRequest, "client sent data before handshake is complete")
 	}
 	if reason != nil {
-		return Credentials{}, c.failUpgrade(reason, w.Timeout)
+		return c.failUpgrade(reason, w.Timeout)
 	}
 	compresses := w.Compression && offersDeflate(request.Header["Sec-Websocket-Extensions"])
 	unmasked := request.Header.Get(noMaskingHeader) == "true"
 	if _, err := sock.Write(w.accept(request, compresses, unmasked)); err != nil {
-		return Credentials{}, err
+		return err
 	}
 	if err := sock.SetDeadline(time.Time{}); err != nil {
-		return Credentials{}, err
+		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return Credentials{}, net.ErrClosed
+		return net.ErrClosed
 	}
 	if c.closing {
 		// If this fails, so does the write, which closes the connection.
@@ -150,7 +152,8 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 	case strings.HasSuffix(request.URL.EscapedPath(), LeafPath):
 		c.UseLeafProtocol()
 	}
-	return w.credentials(request), nil
+	h.Web, h.ForeignPage = w.credentials(request), w.foreignPage(request, sock.LocalAddr(), sock.RemoteAddr())
+	return nil
 }
 
 // failUpgrade sends the client its answer if err is a refusal, and returns the error for the log.
@@ -259,12 +262,14 @@ func hasToken(values []string, token string) bool {
 	return false
 }
 
+// originHeader returns the origin that a request names, or "".
+func originHeader(r *http.Request) string {
+	return cmp.Or(r.Header.Get("Origin"), r.Header.Get("Sec-Websocket-Origin"))
+}
+
 // checkOrigin returns an error if the request's origin is not allowed.
 func (w *WebSockets) checkOrigin(r *http.Request, secure bool) error {
-	text := r.Header.Get("Origin")
-	if text == "" {
-		text = r.Header.Get("Sec-Websocket-Origin")
-	}
+	text := originHeader(r)
 	if text == "" || !w.SameOrigin && len(w.Origins) == 0 {
 		return nil
 	}
@@ -370,8 +375,7 @@ func (c *Conn) finishHandshake(h Handshake) bool {
 		c.handler.Secured(c.id, h)
 		return true
 	}
-	var err error
-	if h.Web, err = c.upgrade(c.web); err != nil {
+	if err := c.upgrade(c.web, &h); err != nil {
 		c.endUpgrade(err)
 		return false
 	}

@@ -69,8 +69,8 @@ type Params struct {
 	Nonce string
 	// Proxied is set until Address is known to be the client's and not that of a proxy.
 	Proxied bool
-	// ForwardedFor is event.Input.ForwardedFor.
-	ForwardedFor string
+	// ForwardedFor and ForeignPage are those of event.Input.
+	ForwardedFor, ForeignPage string
 	// Uplink is set if this server dialed the connection.
 	Uplink *event.Uplink
 }

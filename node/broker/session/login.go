@@ -53,9 +53,18 @@ func (l *Login) authenticate() (identity auth.Identity, ok bool) {
 	return identity, ok
 }
 
+// anonymous returns the identity that the client has before its CONNECT, or false if it has none.
+func (l *Login) anonymous() (auth.Identity, bool) {
+	s := l.session
+	return s.config.Auth.Anonymous(auth.Proof{ConnType: s.params.Way, ForeignPage: s.params.ForeignPage})
+}
+
 func (l *Login) proof() auth.Proof {
 	s := l.session
-	proof := auth.Proof{ConnType: s.params.Way, InProcess: s.params.InProcess, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.step.Now().Wall}
+	proof := auth.Proof{
+		ConnType: s.params.Way, InProcess: s.params.InProcess, ForeignPage: s.params.ForeignPage, Nonce: s.params.Nonce,
+		Address: s.params.Address, Wall: s.step.Now().Wall,
+	}
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
 	}

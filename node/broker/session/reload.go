@@ -47,7 +47,7 @@ func (s *Session) Reauthenticate() (removed []string) {
 // currentIdentity returns who the client is under the current users. After false, s.refusal may say why it is nobody.
 func (s *Session) currentIdentity() (auth.Identity, bool) {
 	if !s.connected {
-		return s.config.Auth.Anonymous(s.params.Way)
+		return s.login.anonymous()
 	}
 	identity, err := s.config.Auth.Renew(&s.identity, s.step.Now().Wall)
 	if errors.Is(err, auth.ErrNotRenewable) {
