@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"strings"
 	"testing"
 )
 
@@ -89,6 +90,16 @@ func TestAPageIsForeignOnlyOnItsVisitorsOwnMachine(t *testing.T) {
 		r := &http.Request{Host: c.host, Header: http.Header{"Origin": {c.origin}, "X-Forwarded-For": {c.forwarded}}}
 		if got := c.how.foreignPage(r, endpoint(c.local), endpoint(c.remote)); (got != "") != c.foreign {
 			t.Errorf("%s: %q, want foreign %t", name, got, c.foreign)
+		}
+	}
+}
+
+func TestALongOriginIsCutAndStaysForeign(t *testing.T) {
+	for _, size := range []int{originBytesMax - 1, originBytesMax, originBytesMax + 1, RequestBytesMax} {
+		origin := ("https://other.test" + strings.Repeat("x", size))[:size]
+		r := &http.Request{Header: http.Header{"Origin": {origin}}}
+		if got := new(WebSockets).foreignPage(r, endpoint("127.0.0.1:1"), endpoint("127.0.0.1:2")); got != origin[:min(size, originBytesMax)] {
+			t.Errorf("of %d bytes, %d are kept", size, len(got))
 		}
 	}
 }
