@@ -191,6 +191,7 @@ func (t *Table) restoreRecord(r *fields.Reader) {
 		t.restoreMessages(r)
 	case recordLimits:
 		t.limits = readLimits(r)
+		t.limits.Queued = t.currentBound(t.limits.Queued)
 	case recordSession:
 		t.restoreSession(r)
 	case recordQueue:
@@ -249,7 +250,7 @@ func (t *Table) restoreSession(r *fields.Reader) {
 	if s.leftAt <= 0 || s.leftAt > latest {
 		s.leftAt = t.stream.Now()
 	}
-	s.queueMax = uint32(min(max(r.Uvarint(), 1), QueuedMax))
+	s.queueMax = t.currentBound(uint32(min(max(r.Uvarint(), 1), QueuedMax)))
 	s.lastNumber = min(r.Uvarint(), math.MaxInt64)
 	s.planEnd()
 	t.schedule(s)

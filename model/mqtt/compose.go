@@ -19,10 +19,10 @@ func (c *Composer) Retain(subject string, seq uint64, qos uint8) {
 	c.capture.addRetained(nil, subject, seq, qos)
 }
 
-// AddSession adds a session whose queue may hold queueMax messages, or as many as it is given here.
-func (c *Composer) AddSession(clientID string, queueMax uint32) ComposedSession {
+// AddSession adds a session without max_queued.
+func (c *Composer) AddSession(clientID string) ComposedSession {
 	s := &Session{clientID: clientID, expiry: NeverExpires, unreleased: map[uint16]receipt{}}
-	s.queueMax = queueMax
+	s.queueMax = NoMaxQueued
 	c.sessions = append(c.sessions, s)
 	return ComposedSession{s}
 }
@@ -32,12 +32,10 @@ func (c ComposedSession) Subscribe(pattern string, qos uint8) {
 	c.session.subscriptions = append(c.session.subscriptions, &Subscription{Filter: Filter{Pattern: pattern}, Options: Options{QoS: qos}})
 }
 
-// Queue adds a message to the end of the queue, and returns the length of that.
-func (c ComposedSession) Queue(seq uint64, qos uint8) int {
+// Queue adds a message to the end of the queue.
+func (c ComposedSession) Queue(seq uint64, qos uint8) {
 	s := c.session
 	s.queue.push(Queued{Seq: seq, QoS: qos}, s.queue.length%messagesPerRecord == 0)
-	s.queueMax = max(s.queueMax, uint32(s.queue.length))
-	return s.queue.length
 }
 
 // AwaitRelease records a publish at QoS 2 whose PUBREL has not come. checksum is as in Op.

@@ -16,6 +16,9 @@ const (
 	controlEndSession
 	controlRemoveRetained
 	controlRestore
+	// These need rules.MQTTKeepsAcknowledged.
+	controlShorten
+	controlSweep
 )
 
 // Control applies a control. It returns how many sessions or retained messages that has removed, the work done, and false if the control
@@ -28,7 +31,11 @@ func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
 	case controlLimits:
 		t.setLimits(readLimits(&r))
 	case controlEvict:
-		t.evict(&r)
+		t.evict(&r, StorageShort)
+	case controlShorten:
+		t.evict(&r, MemoryShort)
+	case controlSweep:
+		t.sweepNamed(&r)
 	case controlEndSession:
 		removed = t.endByRequest(string(r.Rest()))
 	case controlRemoveRetained:
@@ -45,7 +52,7 @@ func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
 
 // Limits are the options of the servers that also hold for sessions without a connection. The zero value means that none have been set.
 type Limits struct {
-	// Queued bounds the messages that wait for a session, and Expiry its expiry interval in seconds.
+	// Queued is as Login.QueueMax. Expiry bounds the expiry interval of a session, in seconds.
 	Queued, Expiry uint32
 }
 

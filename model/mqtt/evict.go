@@ -7,9 +7,11 @@ import (
 	"weir/model/fields"
 )
 
-// When storage is short, the absent session that holds most loses its oldest messages, until another holds more. The table knows nothing of
+// In an eviction, the absent session that holds most loses its oldest messages, until another holds more. The table knows nothing of
 // storage, so a server plans this on its own replica. The control names a position in each queue, which makes it harmless to repeat.
 // The oldest messages are those in flight: a device that vanishes is sent a whole window before its connection times out.
+//
+// Memory depends on the number of messages and not on their size. To free memory, the same planner shortens the longest queues instead.
 
 // DropReason says why a session has lost messages.
 type DropReason string
@@ -18,6 +20,7 @@ type DropReason string
 const (
 	QueueFull    DropReason = "max_queued"
 	StorageShort DropReason = "storage"
+	MemoryShort  DropReason = "memory"
 	NotPermitted DropReason = "permissions"
 )
 
@@ -34,11 +37,11 @@ func (t *Table) absent(s *Session) bool {
 	return s.gateway == nil && !s.ended
 }
 
-// Eviction is a plan to free storage.
+// Eviction is a plan to free storage or memory.
 type Eviction struct {
 	// Control carries it out. It is nil if there is nothing to gain.
 	Control []byte
-	// Bytes is the storage that it frees, and Steps the number of sessions and messages that planning has visited.
+	// Bytes is the storage or memory that it frees, and Steps the number of sessions and messages that planning has visited.
 	Bytes int64
 	Steps int
 }
@@ -87,29 +90,26 @@ func (h *candidates) Pop() any {
 
 // planner finds the queue that holds most.
 type planner struct {
-	table  *Table
-	queues candidates
+	table *Table
+	// control is controlEvict or controlShorten. For the second, the bytes of a message are BytesPerMessage.
+	control byte
+	queues  candidates
 	// total adds up their bytes.
 	total int64
 	steps int
 }
 
-func (t *Table) newPlanner() *planner {
-	p := &planner{table: t}
-	for _, s := range t.sessions.items {
-		if s == nil || s.queue.length == 0 && s.flightBytes == 0 || !t.absent(s) {
-			continue
-		}
+func (p *planner) add(c *candidate) {
+	p.queues = append(p.queues, c)
+	p.total += c.bytes()
+}
 
-		c := &candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: s.queuedBytes}
-		if s.handOverAt == 0 { // otherwise a connected member is about to get them
-			c.flight, c.flightBytes = s.flight, s.flightBytes
-		}
-		p.queues = append(p.queues, c)
-		p.total += c.bytes()
+// size returns what is freed when the last holder of a message lets go.
+func (p *planner) size(seq uint64) int64 {
+	if p.control == controlShorten {
+		return BytesPerMessage
 	}
-	heap.Init(&p.queues)
-	return p
+	return int64(p.table.stream.Footprint(seq))
 }
 
 // largest returns the queue that holds most, or nil if all are empty.
@@ -149,7 +149,7 @@ func (p *planner) drop(c *candidate) uint64 {
 	c.planned.queued++
 	size := int64(t.held[seq].size)
 	if c.weighed {
-		size = int64(t.stream.Footprint(seq))
+		size = p.size(seq)
 	}
 	p.reduce(&c.queuedBytes, size)
 	return seq
@@ -172,8 +172,37 @@ func (t *Table) weigh(queue queueCursor) (bytes int64) {
 
 // PlanEviction plans to free so many bytes, or as many as one command can. The absent sessions together keep spared bytes: if they hold no
 // more, they are not why storage is short. The table does not change.
-func (t *Table) PlanEviction(bytes, spared int64) (e Eviction) {
-	p := t.newPlanner()
+func (t *Table) PlanEviction(bytes, spared int64) Eviction {
+	p := &planner{table: t, control: controlEvict}
+	for _, s := range t.sessions.items {
+		if s == nil || s.queue.length == 0 && s.flightBytes == 0 || !t.absent(s) {
+			continue
+		}
+
+		c := &candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: s.queuedBytes}
+		if s.handOverAt == 0 { // otherwise a connected member is about to get them
+			c.flight, c.flightBytes = s.flight, s.flightBytes
+		}
+		p.add(c)
+	}
+	return p.plan(bytes, spared)
+}
+
+// PlanShortening is PlanEviction for bytes of QueueMemory. Only queues of more than spared messages pay. They do so even if their client is
+// connected, because one that acknowledges nothing holds as much memory as one that is absent.
+func (t *Table) PlanShortening(bytes int64, spared int) Eviction {
+	p := &planner{table: t, control: controlShorten}
+	for _, s := range t.sessions.items {
+		if s != nil && !s.ended && s.queue.length > spared && t.KeepsAcknowledged() {
+			p.add(&candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: int64(s.queue.length) * BytesPerMessage, weighed: true})
+		}
+	}
+	return p.plan(bytes, int64(len(p.queues))*int64(spared)*BytesPerMessage)
+}
+
+func (p *planner) plan(bytes, spared int64) (e Eviction) {
+	t := p.table
+	heap.Init(&p.queues)
 	released := map[uint64]uint32{}
 	// A drop frees nothing while others hold the message. It is tentative until a later one does.
 	var victims, tentative []*candidate
@@ -200,27 +229,27 @@ func (t *Table) PlanEviction(bytes, spared int64) (e Eviction) {
 		}
 
 		seq := p.drop(c)
-		size := t.stream.Footprint(seq)
+		size := p.size(seq)
 
 		tentative = append(tentative, c)
 		released[seq]++
 		if released[seq] == t.held[seq].holders && size > 0 {
-			e.Bytes += int64(size)
+			e.Bytes += size
 			confirm()
 		}
 	}
 
 	e.Steps = p.steps + len(t.sessions.items)
-	e.encode(victims)
+	e.encode(p.control, victims)
 	return e
 }
 
-func (e *Eviction) encode(victims []*candidate) {
+func (e *Eviction) encode(control byte, victims []*candidate) {
 	if len(victims) == 0 {
 		return
 	}
 
-	e.Control = []byte{controlEvict}
+	e.Control = []byte{control}
 	for _, c := range victims {
 		if len(e.Control) >= evictionBytes {
 			e.Bytes = 0 // what is freed may depend on those that are left to the next plan
@@ -231,21 +260,22 @@ func (e *Eviction) encode(victims []*candidate) {
 	}
 }
 
-// IsEviction reports whether a control is that of an Eviction.
+// IsEviction reports whether a control is that of PlanEviction.
 func IsEviction(control []byte) bool { return len(control) > 0 && control[0] == controlEvict }
 
-// evict applies the control of an Eviction. A session that has come back meanwhile is spared.
-func (t *Table) evict(r *fields.Reader) {
+// evict applies the control of an Eviction. A session that has come back meanwhile does not pay for storage.
+func (t *Table) evict(r *fields.Reader, reason DropReason) {
 	for r.Len() > 0 {
 		s, serial, delivery, position := t.findQueue(r), r.Uvarint(), r.Uvarint(), r.Uvarint()
-		if s == nil || s.serial != serial || !t.absent(s) {
+		if s == nil || s.serial != serial || reason == StorageShort && !t.absent(s) {
 			continue
 		}
 
 		t.dropFlight(s, delivery)
 		for s.dequeued < position && s.queue.length > 0 {
-			t.dropOldest(s, StorageShort)
+			t.dropOldest(s, reason)
 		}
+		t.advance(s) // the next one may have another QoS
 	}
 }
 

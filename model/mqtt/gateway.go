@@ -113,6 +113,7 @@ func (t *Table) Apply(header, ops []byte) cost.Work {
 	b, ok := ReadBatch(header)
 	assert.True(ok, "the header of MQTT operations in the log is well-formed", uint64(len(header)))
 	t.stream.Changed(headSection) // the first command makes it exist
+	t.memory = b.Memory
 	if !b.Expel {
 		t.applyOps(t.gatewayFor(&b), &b, ops)
 	} else if g := t.Gateway(b.Server); g != nil && g.Epoch == b.Epoch {

@@ -147,6 +147,5 @@ func (t *Table) sweep(s *Session) {
 		return
 	}
 
-	t.extract(s, func(m Queued) bool { return m.expired(t.stream.Now()) })
-	s.swept = s.enqueued()
+	t.extractExpired(s)
 }

@@ -68,12 +68,30 @@ func (t *Table) MostDropped(limit int) []SessionInfo {
 	return t.firstOf(limit, byDrops, func(s *Session) bool { return s.droppedEver > 0 })
 }
 
-// LargestAbsent describes up to limit of the wanted sessions that have queued messages and no connection, the largest queue first.
-func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int) bool) []SessionInfo {
+// LargestAbsent describes up to limit of the wanted sessions and backlogs that have queued messages and no connection, the largest queue
+// first. The LeftAt of a backlog is that of the member who has left last.
+func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, bytes int64) bool) []SessionInfo {
 	bySize := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.queuedBytes, a.queuedBytes), byAge(a, b)) }
-	return t.firstOf(limit, bySize, func(s *Session) bool {
-		return s.queue.length > 0 && s.clientID != "" && s.leftAt != 0 && t.absent(s) && wanted(s.leftAt, s.queue.length)
+	largest := t.firstOf(limit, bySize, func(s *Session) bool {
+		return s.queue.length > 0 && t.absent(s) && t.leftAt(s) != 0 && wanted(t.leftAt(s), s.queue.length, s.queuedBytes)
 	})
+	for i := range largest {
+		if r := t.routes.byFilter[largest[i].Shared]; r != nil {
+			largest[i].LeftAt = t.leftAt(r.backlog)
+		}
+	}
+	return largest
+}
+
+// leftAt returns when the last connection of a session, or of the members of a backlog, has ended, or 0.
+func (t *Table) leftAt(s *Session) int64 {
+	last := s.leftAt
+	if r := t.routes.byShared[s.backlogFor]; r != nil {
+		for _, member := range r.members {
+			last = max(last, member.session.leftAt)
+		}
+	}
+	return last
 }
 
 // firstOf describes the first of the wanted sessions in an order, without sorting them all.

@@ -24,6 +24,8 @@ type Batch struct {
 	Full bool
 	// Expel is set by the leader, in a batch without operations, to end the epoch and all of its connections.
 	Expel bool
+	// Memory is set by a leader with a memory limit. It needs rules.MQTTKeepsAcknowledged.
+	Memory MemoryBound
 }
 
 // Append appends the encoding of the batch.
@@ -31,13 +33,20 @@ func (b *Batch) Append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.Server))
 	dst = binary.LittleEndian.AppendUint64(dst, b.Epoch)
 	dst = appendUvarints(dst, b.First, b.Noticed)
-	return fields.AppendBool(fields.AppendBool(dst, b.Full), b.Expel)
+	dst = fields.AppendBool(fields.AppendBool(dst, b.Full), b.Expel)
+	if b.Memory != (MemoryBound{}) {
+		dst = appendUvarints(dst, uint64(b.Memory.Bytes), uint64(b.Memory.Spared))
+	}
+	return dst
 }
 
 // ReadBatch decodes the output of Append, and reports whether it is well-formed.
 func ReadBatch(data []byte) (Batch, bool) {
 	r := fields.NewReader(data)
 	b := Batch{Server: ident.Server(r.Fixed64()), Epoch: r.Fixed64(), First: r.Uvarint(), Noticed: r.Uvarint(), Full: r.Bool(), Expel: r.Bool()}
+	if r.Len() > 0 {
+		b.Memory = MemoryBound{Bytes: int64(r.Uvarint()), Spared: int(min(r.Uvarint(), QueuedMax))}
+	}
 	return b, r.Done()
 }
 
@@ -122,6 +131,7 @@ type Login struct {
 	// SessionExpiry is how many seconds the session outlives the connection, or NeverExpires.
 	SessionExpiry uint32
 	// Window bounds the unacknowledged deliveries at QoS 1 and 2, and QueueMax the messages that wait behind them. Both are at least 1.
+	// QueueMax is NoMaxQueued unless the oldest messages may be dropped.
 	Window   uint16
 	QueueMax uint32
 	// WindowBytes takes the place of WindowBytesMax unless it is 0.

@@ -306,7 +306,7 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 		return Repeated, original
 	}
 	matches := t.routes.match(m.Subject)
-	if !t.takes(m, matches, full) || m.QoS == 2 && !t.fits(packetIDBytes) {
+	if !t.takes(m, matches, full) || t.meetsFullQueue(s, m, matches) || m.QoS == 2 && !t.fits(packetIDBytes) {
 		t.supersede(m)
 		if op.CloseIfRefused {
 			t.disconnect(s)

@@ -137,11 +137,12 @@ func drawOp(t *rapid.T) Op {
 	kinds = append(kinds, Withhold, Suspend)
 	op := Op{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Conn: ident.Conn(rapid.IntRange(1, 2).Draw(t, "conn"))}
 	expiries := rapid.SampledFrom([]uint32{0, 2, NeverExpires})
+	bounds := rapid.SampledFrom([]uint32{1, 2, 3, 4, formerDefault, NoMaxQueued})
 	switch op.Kind {
 	case Connect:
 		op.Login = &Login{
 			ClientID: rapid.StringMatching("[w-z]").Draw(t, "client"), Clean: rapid.IntRange(0, 3).Draw(t, "clean") == 0, SessionExpiry: expiries.Draw(t, "expiry"),
-			Window: rapid.Uint16Range(1, 3).Draw(t, "window"), QueueMax: rapid.Uint32Range(1, 4).Draw(t, "queue"), WillDelay: rapid.Uint32Range(0, 3).Draw(t, "delay"),
+			Window: rapid.Uint16Range(1, 3).Draw(t, "window"), QueueMax: bounds.Draw(t, "queue"), WillDelay: rapid.Uint32Range(0, 3).Draw(t, "delay"),
 		}
 		if rapid.Bool().Draw(t, "will") {
 			op.Login.Will = new(drawMessage(t))
@@ -197,6 +198,10 @@ func TestReplicasAgree(t *testing.T) {
 				ops = new(drawOp(t)).Append(ops)
 			}
 			b.Full = rapid.IntRange(0, 9).Draw(t, "full") == 9
+			b.Memory = MemoryBound{}
+			if round >= upgradeAt && rapid.IntRange(0, 3).Draw(t, "memory") == 3 {
+				b.Memory = MemoryBound{Bytes: 2 * BytesPerMessage, Spared: 1}
+			}
 			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, time.Second}).Draw(t, "elapsed")
 			ticks := rapid.Bool().Draw(t, "tick")
 			control := drawControl(t, plain)

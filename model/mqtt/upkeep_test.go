@@ -17,6 +17,7 @@ import (
 func (f *fixture) upgrade() {
 	f.version = rules.Latest
 	f.Upgrade()
+	f.LiftDefaultBound()
 }
 
 func (f *fixture) pass(t *testing.T, d time.Duration) {
@@ -56,6 +57,8 @@ func expect[T any](t rapid.TB, what string, got, want T) {
 
 func drawControl(t *rapid.T, f *fixture) []byte {
 	switch rapid.IntRange(0, 24).Draw(t, "control") {
+	case 20:
+		return f.PlanShortening(BytesPerMessage, 0).Control
 	case 21:
 		return Limits{Queued: rapid.Uint32Range(1, 4).Draw(t, "queue"), Expiry: rapid.SampledFrom([]uint32{2, NeverExpires}).Draw(t, "expiry")}.Control()
 	case 22:
@@ -275,6 +278,7 @@ func TestABroadcastTakesAByteForEachSession(t *testing.T) {
 	for i := range sessions {
 		f.away(fmt.Sprint(i), Filter{Pattern: "t"})
 	}
+	f.version = rules.V15 // which fills the queues to the bound
 	f.send(broadcasts+1, "t", 1, 0)
 	f.reload(t)
 

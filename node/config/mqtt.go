@@ -13,7 +13,6 @@ import (
 // Defaults of the mqtt block.
 const (
 	DefaultMQTTMaxAckPending = 1024
-	DefaultMQTTMaxQueued     = 1_000_000
 	DefaultMQTTAPITimeout    = 5 * time.Second
 )
 
@@ -35,7 +34,7 @@ type MQTT struct {
 	MaxAckPendingBytes int64
 	// AckWait is the time after which an unacknowledged delivery is repeated on its connection; 0 means never.
 	AckWait time.Duration
-	// MaxQueued bounds the messages that wait for a session.
+	// MaxQueued is the number of waiting messages beyond which a session drops its oldest, or 0 if it keeps them all.
 	MaxQueued int
 	// APITimeout is how long a client may wait for its session's storage.
 	APITimeout time.Duration
@@ -115,7 +114,6 @@ func (c *Config) checkMQTT(r *refusals) {
 func (c *Config) completeMQTT() {
 	m := &c.MQTT
 	m.MaxAckPending = cmp.Or(m.MaxAckPending, DefaultMQTTMaxAckPending)
-	m.MaxQueued = cmp.Or(m.MaxQueued, DefaultMQTTMaxQueued)
 	m.APITimeout = cmp.Or(m.APITimeout, DefaultMQTTAPITimeout)
 }
 

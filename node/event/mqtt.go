@@ -2,7 +2,8 @@ package event
 
 import "time"
 
-// MQTT configures the MQTT connections of a server. A field that is 0 selects its default.
+// MQTT configures the MQTT connections of a server. A field that is 0 selects its default. A server without an mqtt block has the
+// zero value, and leaves the limits of stored sessions to the other servers.
 type MQTT struct {
 	// AuthTimeout is the time allowed for CONNECT. The default is the server's setting.
 	AuthTimeout time.Duration
@@ -18,7 +19,8 @@ type MQTT struct {
 	// AckWait is the time after which a client of 3.1 or 3.1.1 is sent again what it has not acknowledged. By default only its next
 	// connection is.
 	AckWait time.Duration
-	// MaxQueued bounds the messages that wait for a session; the oldest gives way to a new one. The default is 1,000,000.
+	// MaxQueued bounds the messages that wait for a session; the oldest gives way to a new one. It also lets absent sessions pay
+	// when storage is short. By default a session keeps its messages, and publishes are refused instead.
 	MaxQueued int
 	// InactiveThreshold ends a session of MQTT 3.1.1 that has had no connection for so long, and limits the session expiry interval of
 	// version 5. By default there is no limit.

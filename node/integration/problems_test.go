@@ -157,6 +157,22 @@ func TestProblemsNameAnAbandonedMQTTSession(t *testing.T) {
 	c.expectProblems()
 }
 
+func TestProblemsNameALargeMQTTQueueLongBeforeTheStoreIsFull(t *testing.T) {
+	for _, filter := range []string{"news", "$share/readers/news"} {
+		c := newClusterOf(t, 1, func(config *engine.Config) {
+			config.Limits.Connections, config.JetStream.Limits.ServerMaxStore = 1000, 10_000
+		})
+		c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte(filter), QoS: 1}}})
+		c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.DISCONNECT})
+		publish := mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("news"), Payload: make([]byte, 1500)}
+		c.visitByMQTT("sender", publish)
+		c.expectProblems()
+
+		c.visitByMQTT("sender", publish)
+		c.expectProblems("mqtt_abandoned $G > " + map[bool]string{true: "laptop", false: filter}[filter == "news"])
+	}
+}
+
 // Each case publishes a burst of messages every five seconds, and then lets a worker take its turn.
 func TestProblemsCountHowMessagesEnd(t *testing.T) {
 	const (

@@ -307,7 +307,7 @@ func BenchmarkLongestStep(b *testing.B) {
 		absent.drop()
 		packets := publishes(batch, 1, 0, sameTopic)
 		measure("queueing", func() {
-			for range mqtt.MaxQueuedDefault / batch {
+			for range 1_000_000 / batch {
 				publisher.send(packets...)
 				c.wait(5 * time.Millisecond)
 			}

@@ -12,11 +12,15 @@ import (
 	"weir/spec/gate"
 )
 
-// Whichever server has the lowest limit, leader or follower, an absent session leaves it room.
+// ample is a max_queued that no test reaches. It only lets absent sessions pay for storage.
+const ample = 1_000_000
+
+// With max_queued, an absent session leaves room on whichever server has the lowest limit, leader or follower.
 func TestAnAbsentSessionFillsNoServer(t *testing.T) {
 	const limit, published = 64_000, 40
 	for _, small := range []string{"n1", "n2", "n3"} {
 		s := storyOn(t, 3, func(c *engine.Config) {
+			c.MQTT.MaxQueued = ample
 			if c.ServerName == small {
 				c.JetStream.Limits.ServerMaxStore = limit
 			}
@@ -71,7 +75,7 @@ func TestAnAccountPaysForItsOwnGrowth(t *testing.T) {
 	const limit, fleet = 64_000, 130
 	s := storyOn(t, 1, func(c *engine.Config) {
 		configure(t, c, parseOptions([]string{"users"}))
-		c.JetStream.Limits.ServerMaxStore = limit
+		c.JetStream.Limits.ServerMaxStore, c.MQTT.MaxQueued = limit, ample
 	})
 	s.play("s connect keep user=a", "s sub t qos=1", "s drop", "p connect user=a", "p pub t x20000 qos=1", "q connect user=b")
 
@@ -108,7 +112,10 @@ func TestAnotherStreamEvictsNothing(t *testing.T) {
 		"live traffic": {servers: 1, bytes: 1000, change: ofServer, live: true},
 		"disk":         {servers: 1, bytes: 250_000, change: func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 100 << 30 }, disk: 64 << 20},
 	} {
-		s := storyOn(t, c.servers, c.change)
+		s := storyOn(t, c.servers, func(config *engine.Config) {
+			config.MQTT.MaxQueued = ample
+			c.change(config)
+		})
 		s.servers[0].disk.SetCapacity(c.disk)
 		s.play("s connect keep", "wait 2s", "s sub t qos=1", "s drop", "p connect v5", "live connect", "live sub u")
 		s.play(slices.Repeat([]string{fmt.Sprint("p pub t qos=1 x", c.bytes)}, waiting)...)
@@ -132,7 +139,7 @@ func TestAnotherStreamEvictsNothing(t *testing.T) {
 
 // storyBesideStream has 40 messages queued for an absent session, and a stream D.
 func storyBesideStream(t *testing.T, servers int, meanwhile ...string) *story {
-	s := storyOn(t, servers, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 200_000 })
+	s := storyOn(t, servers, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore, c.MQTT.MaxQueued = 200_000, ample })
 	s.play("wait 2s", "n nats", "n send SUB _INBOX.1 1")
 	s.play(fmt.Sprintf(`n send PUB $JS.API.STREAM.CREATE.D _INBOX.1|{"name":"D","num_replicas":%d}`, servers), "wait 2s")
 	s.play("s connect keep", "wait 2s", "s sub t qos=1", "s drop", "p connect v5")
@@ -171,7 +178,7 @@ func TestCatchingUpEvictsNothing(t *testing.T) {
 
 func TestDiscardNewAloneTurnsEvictionOff(t *testing.T) {
 	const published = 40
-	s := storyOn(t, 1, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 64_000 })
+	s := storyOn(t, 1, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore, c.MQTT.MaxQueued = 64_000, ample })
 	s.play("n nats", `n send PUB $JS.API.STREAM.CREATE.$MQTT_weir _INBOX.1|{"name":"$MQTT_weir","subjects":["$MQTT.weir.>"],"discard":"new"}`)
 	s.play("s connect keep", "s sub t qos=1", "s drop", "p connect v5")
 
@@ -190,7 +197,7 @@ func TestAnAbsentSessionFillsNoDisk(t *testing.T) {
 		burst     int
 	}{{[]int64{48}, 32}, {[]int64{0, 48, 48}, 1}} {
 		megabytes, burst := c.megabytes, slices.Repeat([]string{"&p pub t x250000 qos=1"}, c.burst)
-		s := storyOn(t, len(megabytes), func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 100 << 30 })
+		s := storyOn(t, len(megabytes), func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore, c.MQTT.MaxQueued = 100<<30, ample })
 		for i, server := range s.servers {
 			server.kill()
 			server.disk.SetCapacity(megabytes[i] << 20)

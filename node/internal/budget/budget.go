@@ -1,7 +1,8 @@
 // Package budget divides a server's memory limit among the caches and queues that can do with less.
 //
 // Each of them has a size that is ample for speed, and takes the lesser of that and its share. Only sizes at which something is evicted or
-// waits are lowered, never those at which a client is refused or disconnected.
+// waits are lowered, never those at which a client is refused or disconnected. The exception is the queues of MQTT sessions, which may
+// neither be evicted nor make their publishers wait for a device that never returns.
 package budget
 
 // Budget is the memory limit of a server in bytes, or 0 if it has none.
@@ -40,6 +41,13 @@ const (
 	SpareBuffer Share = 4096 // an output buffer that is kept for reuse
 )
 
+// MQTTQueues is the share from which publishes for long MQTT queues are refused. Messages that cannot be refused may take the queues to
+// MQTTQueuesAtMost. Unlike the shares above, these apply to a budget of any size.
+const (
+	MQTTQueues       Share = 3
+	MQTTQueuesAtMost Share = 2
+)
+
 const (
 	// least is what a lower limit counts as. The server would only get slower, since its runtime takes the rest anyway.
 	least = 32 << 20
@@ -50,10 +58,18 @@ const (
 // Short reports whether the server should save memory at the cost of some speed.
 func (b Budget) Short() bool { return b > 0 && b < plenty }
 
+// Part returns a share of the budget in bytes, or 0 if there is no limit.
+func (b Budget) Part(share Share) int64 {
+	if b <= 0 {
+		return 0
+	}
+	return int64(max(b, least)) / int64(share)
+}
+
 // Fit returns the lesser of ample and a share of the budget, in bytes.
 func (b Budget) Fit(share Share, ample int) int {
 	if !b.Short() {
 		return ample
 	}
-	return min(ample, int(max(b, least)/Budget(share)))
+	return min(ample, int(b.Part(share)))
 }

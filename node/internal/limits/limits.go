@@ -101,8 +101,9 @@ var descriptions = [Count]struct{ name, effect string }{
 	OriginRetention:      {"origin_retention", "messages were removed from an origin before a mirror or source had copied them; raise the origin's limits"},
 	CaptureRefused:       {"capture_refused", "a stream has not stored a message that another stream republished or delivered to it, for the reason after its name"},
 
-	MQTTQueue:         {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
-	MQTTState:         {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because the sessions are too large, or storage is full"},
+	MQTTQueue: {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
+	MQTTState: {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because a queue or the storage is full, or the sessions are too large; " +
+		"`weir mqtt sessions` lists them"},
 	MQTTSubscriptions: {"mqtt_subscriptions", "an MQTT filter is refused, or misses messages at QoS 0, because of a limit on subscriptions"},
 	MQTTPending:       {"mqtt_pending", "MQTT clients are not read because too much of what they have sent waits for the disk or a majority"},
 	MQTTDeferred:      {"mqtt_deferred", "the oldest messages at QoS 0 for an MQTT client are dropped because too many wait behind its unacknowledged ones"},

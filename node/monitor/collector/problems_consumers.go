@@ -209,35 +209,3 @@ func foreignFilter(config *jsapi.StreamConfig, filters []string) string {
 	}
 	return ""
 }
-
-// Devices sleep, so an MQTT session with fewer than abandonedQueue messages may be without its client for abandonedAfter.
-const (
-	abandonedQueue = 100
-	abandonedAfter = 24 * time.Hour
-	// abandonedPerAccount is how many of the largest such sessions are listed.
-	abandonedPerAccount = 10
-)
-
-const endSession = "If the device will never return, delete its session and its queued messages with weir mqtt end."
-
-func (d *diagnosis) checkSessions(g *Group) {
-	sessions := g.Stream.MQTT()
-	if sessions == nil {
-		return
-	}
-
-	abandoned := func(leftAt int64, queued int) bool {
-		if queued >= abandonedQueue {
-			return d.age(leftAt) >= unreadAfter
-		}
-		return d.age(leftAt) >= abandonedAfter
-	}
-	for _, s := range sessions.LargestAbsent(abandonedPerAccount, abandoned) {
-		d.add(monitor.Problem{
-			Kind: monitor.ProblemMQTTAbandoned, Account: g.Entry.Account, Session: s.ClientID, Since: d.ago(d.age(s.LeftAt)),
-			What: fmt.Sprintf("the MQTT session has had no client for %v, and keeps %s (%d bytes)",
-				d.age(s.LeftAt).Round(time.Second), english.Plural(s.Queued, "message", ""), s.QueuedBytes),
-			Remedy: "Reconnect the device. " + endSession, Command: "weir mqtt sessions",
-		})
-	}
-}

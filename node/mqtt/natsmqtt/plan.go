@@ -14,7 +14,6 @@ import (
 	"weir/model/mqtt"
 	"weir/model/subject"
 	"weir/node/internal/mapping"
-	service "weir/node/mqtt"
 )
 
 // planner makes the first pass over the streams.
@@ -117,7 +116,7 @@ func (p *planner) planSessions() error {
 }
 
 func (p *planner) addSession(record *sessionRecord, progress map[string]*consumer.Progress) {
-	session := p.table.AddSession(record.ClientID, service.MaxQueuedDefault)
+	session := p.table.AddSession(record.ClientID)
 	p.sessions[record.ClientID] = session
 	if r := record.Releases; subject.Valid(r.Filter) {
 		p.releases.Insert(r.Filter, &queue{clientID: record.ClientID, progress: progress[r.Name]})
@@ -203,11 +202,7 @@ func (p *planner) enqueue(stream string, seq uint64, m mqtt.Message) {
 		}
 
 		p.Queued++
-		length := p.sessions[q.clientID].Queue(p.take(stream, seq), min(m.QoS, q.qos))
-		if length == service.MaxQueuedDefault+1 {
-			p.note("session %q has more than %d messages; raise max_queued in the mqtt block before it connects, or it loses the oldest",
-				q.clientID, service.MaxQueuedDefault)
-		}
+		p.sessions[q.clientID].Queue(p.take(stream, seq), min(m.QoS, q.qos))
 	}
 }
 

@@ -30,14 +30,15 @@ var (
 )
 
 const (
-	previousVersion       = 15
-	previousBatchLayout   = 1
-	previousStreamLayout  = 8
-	previousCatalogLayout = 8
-	previousLastAction    = 3
-	previousLastFrame     = 28
-	previousLastMQTTOp    = 15
-	previousLastMQTTLink  = 11
+	previousVersion         = 15
+	previousBatchLayout     = 1
+	previousStreamLayout    = 8
+	previousCatalogLayout   = 8
+	previousLastAction      = 3
+	previousLastFrame       = 28
+	previousLastMQTTOp      = 15
+	previousLastMQTTLink    = 11
+	previousLastMQTTControl = 5
 
 	// The section of a consumer continues with a byte of flags. Its highest bit is independent of the others.
 	consumerSection, previousConsumerFlags = 6, 5
@@ -68,7 +69,13 @@ func tooNewCommand(c *command.Command) string {
 	if !slices.Contains(previousCommands, c.Kind) {
 		return fmt.Sprintf("the command %q", c.Kind)
 	}
+	if args, ok := c.Args.(command.MQTTControlArgs); ok && len(args.Control) > 0 && args.Control[0] > previousLastMQTTControl {
+		return fmt.Sprintf("the MQTT control %d", args.Control[0])
+	}
 	if c.Kind == command.MQTT {
+		if batch, _ := mqtt.ReadBatch(c.Header); batch.Memory != (mqtt.MemoryBound{}) {
+			return "MQTT operations with a bound on memory"
+		}
 		return tooNewOperation(c.Payload)
 	}
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {

@@ -7,8 +7,8 @@ import (
 	"weir/spec/ident"
 )
 
-// When storage runs short, the leader evicts the queued messages of offline sessions (room.go). But storage is shared, and a device that is
-// away for a moment must not pay for whatever else fills it. So an eviction only takes back what the session stream itself has grown by.
+// When storage runs short, the leader may evict the queued messages of offline sessions (room.go). But storage is shared, and a device that
+// is away for a moment must not pay for whatever else fills it. So an eviction only takes back what the session stream itself has grown by.
 //
 // Suppose that a server has a limit of 1,600 MiB, of which the leader wants to keep 100 MiB free, and that the session stream holds 50 MiB.
 // While there is ample room, whatever it holds is its allowed size. Now another stream grows until only 60 MiB are free. That is 40 MiB too
@@ -61,7 +61,7 @@ func (l *Leader) observe(g *multiraft.Group) *growth {
 	}
 	w.wasBehind = behind
 
-	w.noteShortage(own, l.shortage(g, 0))
+	w.noteShortage(own, l.shortage(g, 0, true))
 	w.noteSizes(own, others, l.Step.Mono)
 	return w
 }

@@ -8,8 +8,11 @@ import (
 	"weir/node/multiraft"
 )
 
-// The leader keeps a little of each storage limit free at the cost of absent sessions. It acts before the limit is reached, so that neither
-// devices nor other streams are refused while the eviction commits. growth.go bounds what they pay.
+// By default, sessions keep their messages, and publishes are refused when storage is full. An import cannot be refused, because it has been
+// acknowledged elsewhere. So the leader evicts from absent sessions just what an import lacks.
+//
+// With max_queued, the leader keeps a little of each storage limit free at the cost of absent sessions. It acts before the limit is reached,
+// so that neither devices nor other streams are refused while the eviction commits. In both cases, growth.go bounds what the sessions pay.
 
 const (
 	// The headroom is this part of a limit, but at most headroomBytes.
@@ -68,35 +71,52 @@ func shortageOf(r multiraft.Room, coming int64) shortage {
 	return shortage{bytes: headroom + coming - r.Free, headroom: headroom, coming: coming}
 }
 
-// full makes room for so many bytes if it can, and reports whether they have to be refused.
-func (h *hub) full(bytes uint64) bool {
+// full makes room for so many bytes if it may, and reports whether they have to be refused. imported says that they are those of imports.
+func (h *hub) full(bytes uint64, imported bool) bool {
 	groups := h.leader.Groups
-	h.makeRoom(int64(bytes))
+	h.makeRoom(int64(bytes), imported)
 	if groups.CheckPublishable(h.group) != nil || h.disksFull() {
 		return true
 	}
 
-	// An eviction precedes the messages in the log.
-	if freeing := h.room.freeing; freeing > 0 {
-		server, account := groups.Room(h.group)
-		if server.Admits(int64(bytes)-freeing) && account.Admits(int64(bytes)-freeing) {
+	switch grown := h.leader.growths[h.group.ID]; {
+	case grown == nil || grown.evicted == 0 && h.room.freeing == 0:
+	case imported || h.leader.drops(h.group):
+		if h.room.freeing > 0 && h.admits(int64(bytes)-h.room.freeing) { // an eviction precedes the messages in the log
 			return false
 		}
+	case !h.admits(h.room.storing + int64(bytes)):
+		// A server takes messages until it is over its limit. The next import would have to evict for that excess too, again and again.
+		return true
 	}
 	return groups.CheckStorageLimits(h.group, bytes) != nil
 }
 
-// makeRoom proposes an eviction if storage would be short after so many more bytes.
-func (h *hub) makeRoom(bytes int64) {
+// admits reports whether so many more bytes are within the limits of this server and of the account.
+func (h *hub) admits(bytes int64) bool {
+	server, account := h.leader.Groups.Room(h.group)
+	return server.Admits(bytes) && account.Admits(bytes)
+}
+
+// makeRoom proposes an eviction if storage would be short after so many more bytes, and sessions may pay for them. imported is as for full.
+func (h *hub) makeRoom(bytes int64, imported bool) {
 	l, r, stream := h.leader, &h.room, h.group.Stream
 	if !evictable(h.group) || l.Step.Mono < r.planAt {
 		return
 	}
 
 	grown, coming := l.observe(h.group), r.storing+bytes
-	short := l.shortage(h.group, coming)
+	drops, diskFull := l.drops(h.group), h.diskStaysFull()
+	if !drops && diskFull {
+		grown.grewAt = l.Step.Mono // nothing can grow now, and the import that needs the room may come much later
+	}
+	if !drops && (!imported || bytes == 0) {
+		return
+	}
+
+	short := l.shortage(h.group, coming, drops)
 	short.bytes = min(short.bytes, grown.excess(coming))
-	if h.diskStaysFull() {
+	if diskFull {
 		short.headroom = min(short.headroom, diskHeadroomBytes) // a limit may be far above the size of the disk
 		short.bytes = max(short.bytes, min(short.headroom, grown.lead()))
 	}
@@ -110,7 +130,11 @@ func (h *hub) makeRoom(bytes int64) {
 
 	// While the growth goes on, a little more than is missing saves planning for each message. Sessions that hold less than is coming
 	// do not pay for it in advance: it may be for one that then holds most.
-	plan := stream.MQTT().PlanEviction(short.bytes+min(grown.evicted, spared), spared+short.coming)
+	extra := grown.evicted
+	if !drops {
+		extra = int64(stream.MQTT().Slots()) // publishers would take any more, and a plan costs a step for each slot
+	}
+	plan := stream.MQTT().PlanEviction(short.bytes+min(extra, spared), spared+short.coming)
 	if plan.Control == nil || r.evictions > 0 && plan.Bytes <= r.freeing {
 		h.pausePlanning(plan.Steps)
 		return
@@ -134,17 +158,22 @@ func (h *hub) pausePlanning(steps int) {
 	h.room.planAt = h.leader.Step.Mono + int64(steps)*int64(pausePerStep)
 }
 
-// shortage returns the worst shortage among the limits of a stream, of its account and of this server.
-func (l *Leader) shortage(g *multiraft.Group, coming int64) shortage {
+// shortage returns the worst shortage among the limits of a stream, of its account and of this server. Without withHeadroom, its bytes are
+// only those that exceed the limit itself.
+func (l *Leader) shortage(g *multiraft.Group, coming int64, withHeadroom bool) shortage {
 	server, account := l.Groups.Room(g)
 	own := multiraft.Room{Limit: -1}
 	if most := g.Stream.Config().MaxBytes; most > 0 {
 		own = multiraft.Room{Limit: most, Free: most - int64(g.Stream.Bytes())}
 	}
 
-	worst := shortageOf(server, coming)
-	for _, r := range [...]multiraft.Room{account, own} {
-		if s := shortageOf(r, coming); s.bytes > worst.bytes {
+	var worst shortage
+	for i, r := range [...]multiraft.Room{server, account, own} {
+		s := shortageOf(r, coming)
+		if !withHeadroom && r.Limit >= 0 {
+			s.bytes -= s.headroom
+		}
+		if i == 0 || s.bytes > worst.bytes {
 			worst = s
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"weir/model/mqtt"
+	"weir/node"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
@@ -14,15 +15,22 @@ import (
 
 // SessionsRow is about what is stored for devices that are away:
 //
-//   - A session that never returns is sent more than the stream may hold. Publishes go on, and no other session pays.
+//   - A session that stays away is sent more than the stream may hold. With max_queued, publishes go on, and no other session pays.
+//     Without it, publishes are refused until the session returns after all, and gets each message that was acknowledged.
 //   - The members of a shared subscription come and go, and one leaves for good. The others get all jobs.
 //   - After the faults the stream is backed up, deleted and restored. A sleeper then gets its queue, and a newcomer the retained messages.
 var SessionsRow = scenario.Row{
 	Name: "sessions", PerMille: 100,
 	Buggify:  buggifySites,
 	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, func(p *plan.Plan) bool { return p.MQTT != nil }},
-	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(15, 30)) },
-	Start:    startSessions,
+	Draw: func(d *scenario.Draw) {
+		d.Script = d.Spread(d.Rand.Between(15, 30))
+		d.Values["max_queued"] = keyed.Pick[int64](d.Rand, 0, 1000) // more than is ever sent
+	},
+	Prepare: func(e *scenario.Env) {
+		e.World.Configure(func(_ int, c *node.Config) { c.Engine.MQTT.MaxQueued = int(e.Values["max_queued"]) })
+	},
+	Start: startSessions,
 }
 
 const (
@@ -120,8 +128,20 @@ func (h *household) fill() {
 	h.workers[1].retire()
 
 	accepted := func() bool { return len(h.sender.waiting) == 0 }
+	keeps := h.env.Values["max_queued"] == 0
+	if keeps {
+		// The faults are over, so only a full stream makes the sender repeat a message.
+		repeats := h.sender.repeats
+		h.awaitDeliveries(func() bool { return accepted() || h.sender.repeats >= repeats+2 })
+		h.forgotten.comeBack()
+	}
+
 	h.awaitDeliveries(accepted)
-	h.expect(accepted(), "mqtt-refused", "%d messages are not accepted beside a session that never returns", len(h.sender.waiting))
+	h.expect(accepted(), "mqtt-refused", "%d messages are not accepted, although the session with the videos may give way or has returned",
+		len(h.sender.waiting))
+	if keeps {
+		h.expectAll("videos/", "mqtt-queue-lost", h.forgotten)
+	}
 	h.expectAll("jobs/", "mqtt-shared-lost", h.workers...)
 }
 
@@ -178,11 +198,14 @@ func (l *listener) received(p *mqttwire.Packet) {
 type sender struct {
 	*device
 	waiting []*message
+	// repeats counts its refusals and its connections.
+	repeats int
 }
 
 func newSender(f *Fleet) *sender {
 	s := &sender{}
 	s.device = newDevice(f, "sender", s)
+	s.durable = true // so that a refusal in version 3.1.1 is followed by a grace period
 	s.connect()
 	return s
 }
@@ -210,10 +233,14 @@ func (s *sender) transmit() {
 
 func (s *sender) connecting(*mqttwire.Packet) {}
 
-func (s *sender) connected() { s.transmit() }
+func (s *sender) connected() {
+	s.repeats++
+	s.transmit()
+}
 
 func (s *sender) received(p *mqttwire.Packet) {
 	if p.Reason.Failed() {
+		s.repeats++
 		s.later(pollEvery, s.transmit)
 		return
 	}

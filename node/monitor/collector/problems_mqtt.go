@@ -1,0 +1,83 @@
+package collector
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+
+	"weir/model/mqtt"
+	"weir/node/internal/budget"
+	"weir/node/internal/mapping"
+	"weir/node/monitor"
+	"weir/node/multiraft"
+)
+
+// Devices sleep, so an MQTT session with fewer than abandonedQueue messages may be without its client for abandonedAfter.
+const (
+	abandonedQueue = 100
+	abandonedAfter = 24 * time.Hour
+	// abandonedPerAccount is how many of the largest such sessions are listed.
+	abandonedPerAccount = 10
+	// A session is listed at once if it has used 1/pressingShare of the room that it has. Storage that others have filled is not held
+	// against a session with less than 1/negligibleShare of the limit.
+	pressingShare   = 4
+	negligibleShare = 100
+)
+
+const endSession = "If the device will never return, delete its session and its queued messages with weir mqtt end."
+
+// checkSessions reports the offline sessions whose queues will have publishes refused, or messages dropped, if they go on growing.
+func (d *diagnosis) checkSessions(g *Group) {
+	sessions := g.Stream.MQTT()
+	if sessions == nil {
+		return
+	}
+
+	pressingLength, pressingBytes := d.pressingQueue(g)
+	abandoned := func(leftAt int64, queued int, bytes int64) bool {
+		switch {
+		case int64(queued) >= pressingLength || bytes >= pressingBytes:
+			return true
+		case queued >= abandonedQueue:
+			return d.age(leftAt) >= unreadAfter
+		default:
+			return d.age(leftAt) >= abandonedAfter
+		}
+	}
+
+	outlook, remedy := "", "Reconnect the device. "+endSession
+	if !sessions.Limits().Drops() {
+		outlook = "; when its queue or the storage is full, publishes are refused"
+		remedy += " To have sessions drop their oldest messages instead of stopping publishers, set max_queued in the mqtt block."
+	}
+	for _, s := range sessions.LargestAbsent(abandonedPerAccount, abandoned) {
+		kind, name := "MQTT session", s.ClientID
+		if s.Shared != (mqtt.Filter{}) {
+			kind, name = "shared MQTT subscription", mapping.FilterText(s.Shared)
+		}
+		d.add(monitor.Problem{
+			Kind: monitor.ProblemMQTTAbandoned, Account: g.Entry.Account, Session: name, Since: d.ago(d.age(s.LeftAt)),
+			What: fmt.Sprintf("the %s has had no client for %v, and keeps %s (%d bytes)%s",
+				kind, d.age(s.LeftAt).Round(time.Second), english.Plural(s.Queued, "message", ""), s.QueuedBytes, outlook),
+			Remedy: remedy, Command: "weir mqtt sessions",
+		})
+	}
+}
+
+// pressingQueue returns the length and the size from which a queue is listed, however briefly its client has been away.
+func (d *diagnosis) pressingQueue(g *Group) (length, bytes int64) {
+	length, bytes = mqtt.FullQueue, math.MaxInt64
+	if memory := d.step.Budget.Part(budget.MQTTQueues); memory > 0 {
+		length = min(length, memory/mqtt.BytesPerMessage)
+	}
+
+	_, own := multiraft.StreamRoom(g.Stream)
+	for _, room := range [...]multiraft.Room{g.ServerRoom, g.AccountRoom, own} {
+		if room.Limit > 0 {
+			bytes = min(bytes, max(room.Free/(pressingShare-1), room.Limit/negligibleShare))
+		}
+	}
+	return length / pressingShare, bytes
+}

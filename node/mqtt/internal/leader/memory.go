@@ -1,0 +1,109 @@
+package leader
+
+import (
+	"time"
+
+	"weir/model/mqtt"
+	"weir/node/internal/budget"
+)
+
+// Each queued message takes memory, so under a memory limit a queue is full long before its fixed bound. The queues of all accounts share
+// a part of the limit. The leader writes into each batch what is left of that part for its account, and the table refuses publishes for
+// long queues beyond it. Only the table can decide that, because many operations are proposed before the first is applied.
+//
+// Imports cannot be refused, and may take the queues further. From a second mark on, the longest queue loses one message for each. Nothing
+// is dropped for the size alone, so a restart with a lower limit costs no message.
+
+// censusInterval is the least time between two counts.
+const censusInterval = 20 * time.Millisecond
+
+// census is what the queues of all replicas on this server took when they were last counted.
+type census struct {
+	// memory has the QueueMemory of each table, and total their sum.
+	memory   map[*mqtt.Table]int64
+	total    int64
+	sessions int
+	// nextAt is the monotonic time before which they are not counted again.
+	nextAt int64
+}
+
+// count brings the census up to date, if that is due.
+func (l *Leader) count() *census {
+	c := &l.census
+	if l.Step.Mono < c.nextAt {
+		return c
+	}
+
+	groups := l.Groups.All()
+	*c = census{memory: map[*mqtt.Table]int64{}, nextAt: l.Step.Mono + int64(censusInterval) + int64(len(groups))*int64(pausePerStep)}
+	for _, g := range groups {
+		if g.Stream == nil || g.Stream.MQTT() == nil {
+			continue
+		}
+		table := g.Stream.MQTT()
+		c.memory[table] = table.QueueMemory()
+		c.total += table.QueueMemory()
+		c.sessions += table.Stats().Sessions
+	}
+	return c
+}
+
+// memoryBounds returns the bound from which the table refuses publishes, and the QueueMemory from which it pays for imports.
+func (h *hub) memoryBounds() (refusing mqtt.MemoryBound, most int64) {
+	l := h.leader
+	c := l.count()
+	others := c.total - c.memory[h.group.Stream.MQTT()]
+	share, atMost := l.Step.Budget.Part(budget.MQTTQueues), l.Step.Budget.Part(budget.MQTTQueuesAtMost)
+
+	// Even if all spared queues fill up, they take only half of the room between the two marks.
+	spared := (atMost - share) / 2 / mqtt.BytesPerMessage / int64(max(c.sessions, 1))
+	return mqtt.MemoryBound{Bytes: max(share-others, 1), Spared: int(min(spared, mqtt.FullQueue))}, atMost - others
+}
+
+// arrears is the memory that the longest queues have to give up for imports.
+type arrears struct {
+	bytes int64
+	// proposed is set while a control is under way, and planAt is the monotonic time before which no other is planned.
+	proposed bool
+	planAt   int64
+}
+
+// boundMemory applies the memory limit to a batch with messages, of which so many are imports. With max_queued, the operator has chosen
+// how long queues may get.
+func (h *hub) boundMemory(b *mqtt.Batch, imports int) {
+	l, table := h.leader, h.group.Stream.MQTT()
+	if l.Step.Budget <= 0 || table == nil || l.drops(h.group) {
+		return
+	}
+
+	refusing, most := h.memoryBounds()
+	switch {
+	case !table.KeepsAcknowledged(): // until the upgrade is finalized, a batch can only refuse all publishes
+		b.Full = imports == 0 && table.QueueMemory() >= most
+	case imports > 0:
+		h.arrears.bytes = max(min(h.arrears.bytes+int64(imports)*mqtt.BytesPerMessage, table.QueueMemory()-most), 0)
+		h.shorten()
+	default:
+		b.Memory = refusing
+	}
+}
+
+// shorten proposes that the longest queues pay the arrears.
+func (h *hub) shorten() {
+	a, now := &h.arrears, h.leader.Step.Mono
+	if a.bytes == 0 || a.proposed || now < a.planAt || !h.controllable() {
+		return
+	}
+
+	table := h.group.Stream.MQTT()
+	refusing, most := h.memoryBounds()
+	a.bytes = max(min(a.bytes, table.QueueMemory()-most), 0) // a session may have ended meanwhile
+	plan := table.PlanShortening(a.bytes, refusing.Spared)
+	if plan.Control == nil {
+		a.bytes, a.planAt = 0, now+int64(plan.Steps)*int64(pausePerStep)
+		return
+	}
+
+	a.bytes, a.proposed = max(a.bytes-plan.Bytes, 0), true
+	h.control(plan.Control, func() { a.proposed = false })
+}
