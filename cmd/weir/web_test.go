@@ -111,7 +111,7 @@ func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 	}
 	s.await(" - wid:")
 
-	s.reload(file, strings.Replace(text(""), "same_origin: true", "same_origin: false", 1), "config reload not supported for Websocket")
+	s.reload(file, strings.Replace(text(""), "compression: true", "compression: false", 1), "config reload not supported for Websocket")
 	a.server("own")
 	s.reload(file, text("max_connections: 0\n"), "Reloaded: max_connections = 0")
 	// Whether the client sees why depends on how far it has come when the connection is closed.
