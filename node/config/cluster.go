@@ -15,8 +15,8 @@ import (
 type Cluster struct {
 	// Name is the name of the cluster; servers of clusters with different names refuse each other.
 	Name string
-	// Host and Port are the address of the route listener. Port 0 disables clustering and -1 picks a free port. An empty host listens on
-	// all addresses.
+	// Host and Port are the address of the route listener. Port 0 disables clustering and -1 picks a free port. For an empty host, see
+	// Config.LocalOnly.
 	Host string
 	Port int
 	// Advertise is the host or host:port that other servers dial in place of the listening address.

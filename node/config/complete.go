@@ -14,6 +14,7 @@ const authTimeoutSpareNanos = int64(time.Second)
 func (c *Config) Complete() {
 	c.completeZeros()
 	c.completeMQTT()
+	c.completeHosts()
 	c.Monitoring.BasePath = strings.TrimRight(c.Monitoring.BasePath, "/") // the paths below it begin with one
 	if c.Authorization.TimeoutNanos != 0 {
 		return

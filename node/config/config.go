@@ -41,9 +41,15 @@ const (
 
 // Config holds all options. Times are in nanoseconds, sizes in bytes.
 type Config struct {
-	// Host and Port are the address of the client listener. Port -1 picks a free port.
+	// Host and Port are the address of the client listener. Port -1 picks a free port. Complete fills in an empty host.
 	Host string
 	Port int
+	// hostIsDefault says that nobody has chosen Host.
+	hostIsDefault bool
+	// HostNamesLoopback says that Host is a name which the caller has resolved to loopback addresses.
+	HostNamesLoopback bool `json:"-"`
+	// HostFromEnvironment, unless empty, is the address of every port that has none. It counts as a written address.
+	HostFromEnvironment string `json:"-"`
 	// ServerName defaults to the server's id.
 	ServerName string
 	// ClientAdvertise is the host or host:port that INFO names in place of the listening address.
@@ -146,7 +152,8 @@ type Monitoring struct {
 	BasePath string
 	// AllowedOrigins lists the web pages of other machines that may read the answers.
 	AllowedOrigins []string `json:",omitempty"`
-	// ProfPort is the port of the pprof listener.
+	// ProfHost and ProfPort are the address of the pprof listener. An empty host means Config.Host.
+	ProfHost string `json:",omitempty"`
 	ProfPort int
 	// ProfBlockRate is passed to runtime.SetBlockProfileRate.
 	ProfBlockRate int
@@ -340,7 +347,6 @@ func Unlimited() AccountJetStream {
 // Default returns the default configuration.
 func Default() Config {
 	return Config{
-		Host:                  DefaultHost,
 		Port:                  DefaultPort,
 		Log:                   Log{Time: true},
 		MaxControlLineBytes:   DefaultMaxControlLineBytes,

@@ -69,7 +69,7 @@ func (c *Config) listenOptions() []field {
 		{"client_advertise", func(v value) { v.text(&c.ClientAdvertise) }},
 		{"http http_port monitor_port", func(v value) { c.Monitoring.takeAddress(v, false) }},
 		{"https https_port", func(v value) { c.Monitoring.takeAddress(v, true) }},
-		{"prof_port", func(v value) { v.integer(&c.Monitoring.ProfPort, -1, PortMax) }},
+		{"prof_port", func(v value) { v.listen(&c.Monitoring.ProfHost, &c.Monitoring.ProfPort) }},
 		{"prof_block_rate", func(v value) { v.integer(&c.Monitoring.ProfBlockRate, 0, math.MaxInt32) }},
 		{"http_base_path", func(v value) { v.text(&c.Monitoring.BasePath) }},
 		{"http_allowed_origins", func(v value) { c.Monitoring.AllowedOrigins = v.origins() }},

@@ -6,6 +6,8 @@ import (
 	"weir/node/auth"
 )
 
+//go:generate go tool stringer -type=Port -output=enum_string.go
+
 // Port is one of the ports on which a server may listen.
 type Port uint8
 

@@ -180,6 +180,7 @@ func fixed(was, next *Config) []option {
 		{name: "HTTPPort", was: was.Monitoring.Port, next: next.Monitoring.Port},
 		{name: "HTTPS", was: was.Monitoring.TLS, next: next.Monitoring.TLS},
 		{name: "HTTPBasePath", was: was.Monitoring.BasePath, next: next.Monitoring.BasePath},
+		{name: "ProfHost", was: was.Monitoring.ProfHost, next: next.Monitoring.ProfHost},
 		{name: "ProfPort", was: was.Monitoring.ProfPort, next: next.Monitoring.ProfPort},
 		{name: "MaxClosedClients", was: was.MaxClosedClients, next: next.MaxClosedClients},
 		{name: "LameDuckDuration", was: time.Duration(was.LameDuckDurationNanos), next: time.Duration(next.LameDuckDurationNanos)},

@@ -12,7 +12,7 @@ const DefaultHandshakeTimeoutNanos = int64(10 * time.Second)
 
 // WebSocket is the websocket block.
 type WebSocket struct {
-	// Host and Port are the address of the listener. Port 0 disables it and -1 picks a free port. An empty host listens on all addresses.
+	// Host and Port are the address of the listener. Port 0 disables it and -1 picks a free port. For an empty host, see Config.LocalOnly.
 	Host string
 	Port int
 	// Advertise is the host or host:port that the cluster announces to WebSocket clients in place of the listening address.

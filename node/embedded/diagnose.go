@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"weir/node/config"
 	"weir/node/embedded/internal/profiling"
 	"weir/node/event"
 	"weir/node/monitor"
@@ -57,13 +59,14 @@ func (p *process) startProfiler() (err error) {
 	if p.Monitoring.ProfPort == 0 {
 		return nil
 	}
-	if p.profiler.listener, err = listenHTTP(p.Host, p.Monitoring.ProfPort); err != nil {
+	if p.profiler.listener, err = listenHTTP(cmp.Or(p.Monitoring.ProfHost, p.Host), p.Monitoring.ProfPort); err != nil {
 		return fmt.Errorf("listen for profiling: %w", err)
 	}
 	if a, ok := p.profiler.listener.Addr().(*net.TCPAddr); ok {
 		p.log.Info(fmt.Sprintf("profiling port: %d", a.Port))
 	}
-	p.profiler.server = &http.Server{Handler: p.guardFromPages(profiling.Handler()), ReadHeaderTimeout: headerMax}
+	handler := p.fenced(config.ProfilingPort, p.guardFromPages(config.ProfilingPort, profiling.Handler()), nil)
+	p.profiler.server = &http.Server{Handler: handler, ReadHeaderTimeout: headerMax}
 	go func() {
 		if err := p.profiler.server.Serve(p.profiler.listener); !errors.Is(err, http.ErrServerClosed) {
 			p.log.Error("Profiling port: " + err.Error())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"weir/node/config"
 	"weir/transport/tcp"
 )
 
@@ -21,14 +22,15 @@ func parseOrigins(texts []string) (origins []tcp.Origin, err error) {
 }
 
 // guardFromPages keeps web pages of other sites from reading the answers of a port for monitoring or profiling.
-func (p *process) guardFromPages(next http.Handler) http.Handler {
+func (p *process) guardFromPages(port config.Port, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		listed := p.current.Load().dashboards
+		current := p.current.Load()
+		listed := current.dashboards
 		// Without Vary, a page could get an answer from the browser's cache that was meant for a request without an Origin.
 		w.Header().Set("Vary", "Origin")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		if tcp.Rebound(r, cmp.Or(p.Monitoring.Host, p.Host), listed) {
-			http.Error(w, fmt.Sprintf("over loopback, this port answers browsers only under the names of its own machine, because "+
+		if tcp.Rebound(r, cmp.Or(p.Monitoring.Host, p.Host), listed, current.fences[port] != nil) {
+			http.Error(w, fmt.Sprintf("this port answers browsers only under the names of its own machine, because "+
 				"another site could point its name here; use localhost, or add %.100q to http_allowed_origins", "http://"+r.Host),
 				http.StatusForbidden)
 			return

@@ -150,6 +150,7 @@ func (p *process) start(ctx context.Context) (err error) {
 	p.announceWeb()
 	p.announceMQTT()
 	p.announceLeafNodes()
+	p.announceFences(p.settings)
 	if err := writePid(p.PidFile); err != nil {
 		return errors.Join(err, p.host.Shutdown(), p.closeHTTP())
 	}
@@ -223,6 +224,8 @@ func (p *process) options() (host.Options, error) {
 		MQTT:          p.mqtt,
 		LeafNodes:     p.linkedLeafNodes(),
 		Cluster:       p.routes,
+		Fences:        p.fences.ofHost(),
+		Vet:           p.seedCheck(p.given),
 		ProxyProtocol: p.ProxyProtocol,
 		WritePolicy:   tcp.WritePolicy(p.WriteTimeout),
 		WriteDeadline: time.Duration(p.WriteDeadlineNanos),

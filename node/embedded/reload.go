@@ -11,6 +11,7 @@ import (
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/embedded/internal/profiling"
+	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host"
 	"weir/node/host/sysinfo"
@@ -46,6 +47,10 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
+	checkSeed := next.seedCheck(p.given)
+	if p.host.View(func(e *engine.Engine, _ event.Time) { err = checkSeed(e) }); err != nil {
+		return err
+	}
 	removed := removedAccounts(was, next)
 	change, err := p.change(next, difference.Users || len(removed) > 0 || admissionDiffers(was, next))
 	if err != nil {
@@ -71,6 +76,7 @@ func (p *process) reload() error {
 	for _, line := range difference.Lines {
 		p.log.Info(line)
 	}
+	p.announceFences(next)
 	return nil
 }
 
@@ -134,7 +140,7 @@ func keepResolved(next, started *settings) {
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
 		Guard: next.guard, WebGuard: next.webGuard(), MQTTGuard: next.mqttGuard(), LeafNodes: next.linkedLeafNodes(),
-		Trace:         traceOptions(&next.Log),
+		Fences: next.fences.ofHost(), Trace: traceOptions(&next.Log),
 		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
 	}
 	limits := clientLimits(&next.Config)

@@ -35,8 +35,8 @@ import (
 // Options configures a server. By default it has JetStream, and listens on a free port of the loopback interface. JetStream needs
 // StoreDir, Temporary, or a store_dir in the configuration. Only a server with Flags has the default store directory of `weir serve`.
 //
-// With ConfigFile or Flags the defaults are those of `weir serve` instead: port 4222 on all interfaces, and no JetStream. Flags override the
-// configuration, and the other fields override both unless they are zero.
+// With ConfigFile or Flags the defaults are those of `weir serve` instead: port 4222, which serves other machines only with a login or a
+// Host, and no JetStream. Flags override the configuration, and the other fields override both unless they are zero.
 type Options struct {
 	// StoreDir enables JetStream and keeps its data in the subdirectory "jetstream", from one start to the next.
 	StoreDir string
@@ -226,7 +226,7 @@ func (s *Server) ClusterURL() string {
 // ProfileURL returns the URL below which /debug/pprof is served, or "" without prof_port.
 func (s *Server) ProfileURL() string {
 	p := s.process.Load()
-	return dialableURL("http", p.Host, p.profiler.addr())
+	return dialableURL("http", cmp.Or(p.Monitoring.ProfHost, p.Host), p.profiler.addr())
 }
 
 // dialableURL returns "" for a port that is closed.

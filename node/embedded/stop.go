@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"time"
+
+	"weir/node/config"
 )
 
 // levelFatal is the level of the log line that says why a server ends.
@@ -21,7 +24,13 @@ var errRemoved = errors.New("the server was removed from its cluster")
 
 // fatal logs the error that ends the server, and returns it.
 func (p *process) fatal(err error) error {
-	p.log.Log(context.Background(), levelFatal, err.Error())
+	reasons := []string{err.Error()}
+	if problems, isList := errors.AsType[config.Problems](err); isList && problems.Error() == err.Error() {
+		reasons = strings.Split(err.Error(), "\n")
+	}
+	for _, reason := range reasons {
+		p.log.Log(context.Background(), levelFatal, reason)
+	}
 	return err
 }
 

@@ -47,3 +47,6 @@ func (e *Engine) Refusal() (reason string, kind monitor.ProblemKind) {
 	}
 	return e.gate.Refusal(), monitor.ProblemRemoved
 }
+
+// KnowsOtherServers reports whether the local copy of the catalog names a server besides this one.
+func (e *Engine) KnowsOtherServers() bool { return e.groups.KnowsOtherServers() }

@@ -10,6 +10,7 @@ import (
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/monitor/collector"
+	"weir/transport/tcp"
 )
 
 // A listener normally opens one connection each time that it gets the engine's lock. That paces a crowd of new clients, whose handshakes
@@ -65,6 +66,10 @@ func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
 			failing = false
 			h.options.Log.Info("Clients are accepted again")
 		}
+		if fence := h.fenceAgainst(sock, way); fence != nil {
+			h.refuseStranger(sock.(*net.TCPConn), way, fence)
+			continue
+		}
 		accepted <- sock.(*net.TCPConn)
 	}
 }
@@ -104,11 +109,25 @@ func (h *Host) addConnection(sock *net.TCPConn, way auth.ConnType) (*connection,
 	h.nextID++
 	id := h.nextID
 	c, err := h.newConnection(id, sock)
-	if err != nil || h.phase().ShuttingDown() {
+	if err != nil || h.phase().ShuttingDown() || h.fenceAgainst(sock, way) != nil { // a reload may have put up the fence since the accept
 		// The client sees a closed connection; nothing was promised to it.
 		_ = sock.Close()
 		return nil, event.Input{}
 	}
+	start, _ := h.prepare(c.Conn, way)
+	c.port = way
+	h.conns[id] = c
+	address := sock.RemoteAddr().String()
+	if way == auth.LeafNode {
+		h.leafOpened(c, "")
+	} else {
+		h.tracer.Load().opened(clientName(id, address, way), id)
+	}
+	return c, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: newNonce(), Proxied: h.isProxied(way)}
+}
+
+// prepare sets up the handshakes of a port on a new connection. It returns how they begin, and the TLS settings of the port. mu is held.
+func (h *Host) prepare(c *tcp.Conn, way auth.ConnType) (event.Start, *tcp.Guard) {
 	start, guard := event.Plain, h.options.Guard
 	switch {
 	case way == auth.WebSocket:
@@ -132,21 +151,17 @@ func (h *Host) addConnection(sock *net.TCPConn, way auth.ConnType) (*connection,
 	case guard != nil:
 		start = event.TLSAfterInfo
 	}
-	proxied := h.options.ProxyProtocol && way == auth.Standard
+	proxied := h.isProxied(way)
 	if proxied {
 		c.ExpectProxy()
 	}
 	if proxied && start == event.Plain {
 		start = event.TLSAfterInfo // the session waits for the address as it would for a handshake
 	}
-	c.port = way
 	c.Protect(guard)
-	h.conns[id] = c
-	address := sock.RemoteAddr().String()
-	if way == auth.LeafNode {
-		h.leafOpened(c, "")
-	} else {
-		h.tracer.Load().opened(clientName(id, address, way), id)
-	}
-	return c, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: newNonce(), Proxied: proxied}
+	return start, guard
+}
+
+func (h *Host) isProxied(way auth.ConnType) bool {
+	return h.options.ProxyProtocol && way == auth.Standard
 }

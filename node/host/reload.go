@@ -32,6 +32,8 @@ type Change struct {
 	WebGuard, MQTTGuard *tcp.Guard
 	// LeafNodes replaces the settings for leaf nodes, except for the address; nil keeps them.
 	LeafNodes *LeafNodes
+	// Fences replaces those of the ports, at the same moment as the logins in Clients.
+	Fences Fences
 	// Unlink lists deleted accounts, whose remotes are not dialed.
 	Unlink []string
 	// WriteDeadline bounds writes to new clients.
@@ -75,6 +77,7 @@ func (h *Host) Reload(change Change) {
 		return
 	}
 	defer closeRemoved()
+	h.replaceFences(change.Fences)
 	outdated := false
 	if a := change.Clients.Advertised; a != nil && change.Cluster != nil {
 		change.Clients.Advertised = h.completeAdvertised(*a, change.Cluster.NoAdvertise)

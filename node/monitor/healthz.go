@@ -3,6 +3,8 @@ package monitor
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"net/url"
 	"slices"
 
 	"weir/spec/assert"
@@ -43,6 +45,25 @@ type healthQuery struct {
 	details                   bool
 	serverOnly, enabledOnly   bool
 	metaOnly, startup         bool
+}
+
+// PublicHealth answers /healthz for anybody: with the status, and without the reason for it. It reports false for a question about an
+// account, a stream or a consumer, because even the status would tell which of them exist.
+func PublicHealth(query url.Values, source Source) (Answer, bool) {
+	if query.Get("account")+query.Get("stream")+query.Get("consumer") != "" {
+		return Answer{}, false
+	}
+	query = maps.Clone(query)
+	query.Del("details")
+
+	code, status := Handle("/healthz", query, source).Status, "unavailable"
+	switch code {
+	case statusOK:
+		status = "ok"
+	case statusBadRequest:
+		status = "error"
+	}
+	return Answer{Status: code, ContentType: "application/json", Body: fmt.Appendf(nil, `{"status":%q}`, status)}, true
 }
 
 // healthz validates the parameters, checks that JetStream is ready, and then checks the named account, stream or consumer.

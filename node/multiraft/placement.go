@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"slices"
+
 	"weir/model/command"
 	"weir/model/meta"
 	"weir/node/multiraft/internal/placement"
@@ -32,6 +34,12 @@ func (gs *Groups) Unused() bool { return gs.mayBeUnused() && gs.catalogGroup.Lea
 // mayBeUnused is Unused by the part of the catalog's log that is applied so far.
 func (gs *Groups) mayBeUnused() bool {
 	return gs.config.clustered() && gs.placement.Bootstrap.NeverClustered() && len(gs.catalog.All())+gs.Unclaimed() == 0
+}
+
+// KnowsOtherServers reports whether the local copy of the catalog names a server besides this one. It needs no leader.
+func (gs *Groups) KnowsOtherServers() bool {
+	isOther := func(m replica.Member) bool { return m.Server != gs.config.Server }
+	return gs.hasCatalog() && (slices.ContainsFunc(gs.catalogGroup.Replica.Members(), isOther) || len(gs.catalog.Servers()) > 1)
 }
 
 // View returns the servers that this one reaches, their room, and its rules of placement.

@@ -36,11 +36,12 @@ func isLocalPage(origin string) bool {
 
 // Rebound reports whether a request may come from a page whose site has pointed its own name at the loopback address, which is called DNS
 // rebinding. The browser takes the port for a part of that site, so it sends no Origin and lets the page read the answer. The host on which
-// the port listens, and those of the listed origins, are the operator's own.
-func Rebound(r *http.Request, host string, listed []Origin) bool {
+// the port listens, and those of the listed origins, are the operator's own. If the port is fenced, the machine's other addresses are as
+// private as loopback.
+func Rebound(r *http.Request, host string, listed []Origin, fenced bool) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	reached := addressOf(local)
-	if r.TLS != nil || !reached.Addr().IsLoopback() { // with TLS, the certificate would not fit the site's name
+	if r.TLS != nil || !fenced && !reached.Addr().IsLoopback() { // with TLS, the certificate would not fit the site's name
 		return false
 	}
 

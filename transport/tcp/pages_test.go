@@ -59,7 +59,7 @@ func TestRebindingIsToldFromProxiesAndPrograms(t *testing.T) {
 			r.TLS = &tls.ConnectionState{}
 		}
 		r = r.WithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, endpoint(c.reached)))
-		if got := Rebound(r, "Written.example", dashboard); got != c.rebound {
+		if got := Rebound(r, "Written.example", dashboard, false); got != c.rebound {
 			t.Errorf("%s: %t, want %t", name, got, c.rebound)
 		}
 	}

@@ -16,3 +16,6 @@ func NewPipe(id ident.Conn, handler Handler, writeDeadline time.Duration) (*Conn
 	c.parser = wire.NewParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
 	return c, client
 }
+
+// InProcess reports whether the client is in this process, and has no socket.
+func (c *Conn) InProcess() bool { return c.piped }

@@ -6,7 +6,7 @@ Usage: weir [serve] [options]
        weir COMMAND [options]   (weir help lists the commands and the manual)
 
 Server options:
-    -a, --addr, --net <host>         Bind to host address (default: 0.0.0.0)
+    -a, --addr, --net <host>         Bind to host address (without it or a login, only this machine is served)
     -p, --port <port>                Use port for clients, -1 for any free one (default: 4222)
     -n, --name
         --server_name <server_name>  Server name (default: the server's id)

@@ -43,6 +43,8 @@ type Options struct {
 	MapCertificates, KnownHosts bool
 	// Pins are the keys that ServerTLS and ClientTLS enforce. A reload applies them to the sessions.
 	Pins tcp.Pins
+	// Fence, if not nil, refuses the servers of other machines.
+	Fence *tcp.Fence
 	// Timeout bounds a handshake; 0 means TimeoutDefault.
 	Timeout time.Duration
 	// WriteDeadline bounds a write to another server; 0 selects the one for clients.
