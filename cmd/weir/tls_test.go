@@ -238,7 +238,8 @@ func TestClientsBeginAsTheyLike(t *testing.T) {
 func TestMonitoringOverHTTPS(t *testing.T) {
 	ca := newAuthority(t, t.TempDir())
 	ca.server("server")
-	s := startServer(t, ca.dir, "-ms", "-1", "--tlsverify", "--tlscert", ca.file("server", "pem"), "--tlskey", ca.file("server", "key"))
+	s := startServer(t, ca.dir, "-ms", "-1", "--tlsverify", "--tlscacert", ca.file("ca", "pem"),
+		"--tlscert", ca.file("server", "pem"), "--tlskey", ca.file("server", "key"))
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: ca.settings()}}
 	response, err := client.Get(s.http + "/healthz")
 	if err != nil {

@@ -224,6 +224,7 @@ func (c *Config) checkCluster(r *refusals) {
 	if k.Port != 0 && k.TLS != nil && k.TLS.VerifyAndMap && !k.TLS.CheckKnownURLs && k.User == "" {
 		r.add("cluster.tls.verify_and_map", "cluster: verify_and_map needs the user of the cluster's authorization, which certificates have to name")
 	}
+	k.checkRouteHashes(r)
 	// Each server would keep streams of its own under the same names, and clients would see those of whichever server they reach.
 	if k.Port == 0 && len(k.Routes) > 0 && c.JetStream.Enabled {
 		r.add("cluster.routes", "the cluster block has routes but no port; to join the cluster, set \"listen\" in that block, "+
@@ -240,8 +241,28 @@ func (c *Config) checkCluster(r *refusals) {
 	}
 }
 
+// checkRouteHashes refuses a route on which this server has only a bcrypt hash to present, which no server accepts. A seed without routes
+// needs no plain password, because the other servers dial it.
+func (c *Cluster) checkRouteHashes(r *refusals) {
+	if c.Port == 0 || c.ChecksCertificateNames() {
+		return
+	}
+	lacksPassword := auth.IsBcrypt(c.Password) && c.PasswordForRoutes() == ""
+	for _, route := range c.Routes {
+		if auth.IsBcrypt(route.Password) || route.User == "" && lacksPassword {
+			r.add("cluster.routes", "the route to %s has only a bcrypt hash to log in with, and a hash is not accepted as the password; "+
+				"write the plain password into the URL, as in nats://USER:PASSWORD@%[1]s", route.Address)
+		}
+	}
+}
+
+// ChecksCertificateNames reports whether the names in a certificate admit a server, in which case no password is checked.
+func (c *Cluster) ChecksCertificateNames() bool {
+	return c.TLS != nil && (c.TLS.VerifyAndMap || c.TLS.CheckKnownURLs)
+}
+
 // PasswordForRoutes returns the password that this server presents on a route without credentials of its own. A bcrypt hash cannot be
-// presented, so the password in the URL of another route stands in for it.
+// presented, so the password in the URL of another route stands in for it. If there is none, the result is "".
 func (c *Cluster) PasswordForRoutes() string {
 	if !auth.IsBcrypt(c.Password) {
 		return c.Password
@@ -251,11 +272,5 @@ func (c *Cluster) PasswordForRoutes() string {
 			return r.Password
 		}
 	}
-	return c.Password
-}
-
-// HashIsPassword reports whether the bcrypt hash itself counts as the password, for want of another in the URLs of the routes. The cluster
-// may share the hash as its secret, and a seed server that lists no routes cannot tell.
-func (c *Cluster) HashIsPassword() bool {
-	return auth.IsBcrypt(c.Password) && c.PasswordForRoutes() == c.Password
+	return ""
 }

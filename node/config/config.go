@@ -48,6 +48,8 @@ type Config struct {
 	hostIsDefault bool
 	// HostNamesLoopback says that Host is a name which the caller has resolved to loopback addresses.
 	HostNamesLoopback bool `json:"-"`
+	// ClusterHostNamesLoopback says the same of Cluster.Host. It matters only if the cluster port has no login.
+	ClusterHostNamesLoopback bool `json:"-"`
 	// HostFromEnvironment, unless empty, is the address of every port that has none. It counts as a written address.
 	HostFromEnvironment string `json:"-"`
 	// ServerName defaults to the server's id.

@@ -31,7 +31,7 @@ func (c *Config) HasLogin(port Port) bool {
 	w, m, l, k := &c.WebSocket, &c.MQTT, &c.LeafNodes, &c.Cluster
 	switch port {
 	case ClientPort:
-		return c.TLS.isLogin() && !c.AllowNonTLS || c.demandsSecret(auth.Standard, false, "")
+		return c.TLS.isLogin() && !c.acceptsPlainClients() || c.demandsSecret(auth.Standard, false, "")
 	case WebSocketPort:
 		return w.TLS.isLogin() || c.webSocketsDemandSecret()
 	case MQTTPort:
@@ -39,7 +39,7 @@ func (c *Config) HasLogin(port Port) bool {
 	case LeafPort:
 		return l.TLS.isLogin() || l.hasUsers() || c.demandsSecret(auth.LeafNode, false, "")
 	case ClusterPort:
-		return k.TrustedNetwork || k.User != "" || k.TLS.SelectsCertificates()
+		return k.TrustedNetwork || k.Password != "" || k.TLS.SelectsCertificates()
 	}
 	return false
 }
@@ -109,5 +109,5 @@ func (t *TLS) isLogin() bool { return t.SelectsCertificates() && t.Verify }
 // SelectsCertificates reports whether a tls block, which may be nil, names the authorities, keys or names that it accepts. Otherwise
 // every certificate of a public authority passes.
 func (t *TLS) SelectsCertificates() bool {
-	return t != nil && (t.CAFile != "" || t.Provided || len(t.Pinned) > 0 || t.VerifyAndMap || t.CheckKnownURLs)
+	return t != nil && (t.CAFile != "" || t.ProvidedAuthority || len(t.Pinned) > 0 || t.VerifyAndMap || t.CheckKnownURLs)
 }

@@ -27,6 +27,16 @@ func (p positions) nearest(option string) position {
 	return at
 }
 
+// first returns the first of some options that the file has, or else the last.
+func (p positions) first(options ...string) (option string) {
+	for _, option = range options {
+		if _, found := p[option]; found {
+			break
+		}
+	}
+	return option
+}
+
 // pathOf returns the path of an entry of the block v, and records where the entry stands.
 func (v value) pathOf(entry value, name string) string {
 	if v.node != nil && v.path == "" { // inside a list

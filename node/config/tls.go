@@ -30,6 +30,8 @@ type TLS struct {
 	VerifyOptional bool `json:",omitempty"`
 	// Provided is set if the program that embeds the server supplies the certificate.
 	Provided bool `json:",omitempty"`
+	// ProvidedAuthority is set if that program also decides which certificates of clients it trusts.
+	ProvidedAuthority bool `json:",omitempty"`
 	// CheckKnownURLs admits a route if its certificate is valid for the host of a configured route.
 	CheckKnownURLs bool `json:",omitempty"`
 	// CipherSuites and CurvePreferences use the names of crypto/tls; empty selects the secure defaults.

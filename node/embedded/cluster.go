@@ -134,8 +134,8 @@ func hostCluster(c *config.Config) (*cluster.Options, error) {
 	made := &cluster.Options{
 		Listen: net.JoinHostPort(address, strconv.Itoa(max(k.Port, 0))), NoAdvertise: k.NoAdvertise, User: k.User, Password: k.Password,
 		Timeout: time.Duration(k.TimeoutNanos), WriteDeadline: time.Duration(k.WriteDeadlineNanos), Retries: k.ConnectRetries,
-		DialPassword: k.PasswordForRoutes(), HashIsPassword: k.HashIsPassword(),
-		WritePolicy: tcp.WritePolicy(cmp.Or(k.WriteTimeout, config.WriteTimeoutRetry)),
+		DialPassword: k.PasswordForRoutes(),
+		WritePolicy:  tcp.WritePolicy(cmp.Or(k.WriteTimeout, config.WriteTimeoutRetry)),
 	}
 	if k.Advertise != "" {
 		made.Advertise = advertised(k.Advertise, k.Port)

@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -271,7 +270,7 @@ func TestRoutesAreAdmittedByPasswordOrCertificate(t *testing.T) {
 	with := func(c certificate, more string) string { return "tls { " + c.options + ", " + more + " }\n" }
 	const suite = "handshake_first: true, cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384], curve_preferences: "
 	for name, c := range map[string]struct{ seed, admitted, refused, reason string }{
-		"bcrypt": {password(hash) + `, routes: ["nats://r:pw@127.0.0.1:0"]`, password("pw"), password(hash), "user or password"},
+		"bcrypt": {password(hash) + `, routes: ["nats://r:pw@127.0.0.1:0"]`, password("pw"), password("other"), "user or password"},
 		"pinned": {with(seed, "pinned_certs: ["+friend.pin+"]"), with(friend, ""), with(stranger, ""), "not pinned"},
 		"mapped": {with(seed, "verify_and_map: true") + `authorization { user: "CN=friend" }`, with(friend, ""), with(stranger, ""), "certificate names neither"},
 		"curves": {with(seed, suite+"[CurveP384]"), with(friend, suite+"[CurveP384]"), with(friend, suite+"[CurveP256]"), "TLS route handshake"},
@@ -293,23 +292,15 @@ func TestRoutesAreAdmittedByPasswordOrCertificate(t *testing.T) {
 	}
 }
 
-// TestClusterThatSharesAHashAsItsPasswordStillForms has the configuration of a cluster from before hashes were checked.
-func TestClusterThatSharesAHashAsItsPasswordStillForms(t *testing.T) {
-	hash := func() []byte { return must(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)) }
-	options := fmt.Sprintf("authorization { user: r, password: %q }", hash())
-	for name, routes := range map[string]string{
-		"seed without routes": "", "routes without passwords": `"nats://127.0.0.1:0"`,
-		"route with the hash of its server": fmt.Sprintf(`"nats://r:%s@127.0.0.1:0"`, url.QueryEscape(string(hash()))),
-	} {
-		t.Run(name, func(t *testing.T) {
-			s := newTestServer(t, true).start(member("a", options, routes))
-			s.await("the bcrypt hash of the cluster is itself the password", 1)
-			newTestServer(t, true).start(member("b", options, s.route("")))
-			s.await("Remote: b", 1)
-			newTestServer(t, true).start(member("c", options, s.route("r:pw@")))
-			s.await("Remote: c", 1)
-		})
-	}
+// TestSeedNeedsOnlyTheHash has a seed without routes, and two servers that find each other through it.
+func TestSeedNeedsOnlyTheHash(t *testing.T) {
+	options := fmt.Sprintf("authorization { user: r, password: %q }", must(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)))
+	seed := newTestServer(t, true).start(member("a", options))
+	b := newTestServer(t, true).start(member("b", options, seed.route("r:pw@")))
+	newTestServer(t, true).start(member("c", options, seed.route("r:pw@")))
+	seed.await("Remote: b", 1)
+	seed.await("Remote: c", 1)
+	b.await("Remote: c", 1)
 }
 
 func TestReloadChangesThePasswordAndPinsOfRoutes(t *testing.T) {

@@ -21,9 +21,11 @@ func TestAccessWithoutCredentials(t *testing.T) {
 	}{
 		system:                                  {true, "Only the system account SYS has users"},
 		system + "authorization { timeout: 1 }": {false, ""},
-		`accounts { A { users: [ {user: s, password: s} ] } }`:                                    {false, ""},
-		"cluster { name: C, listen: \"127.0.0.1:6222\" }":                                         {true, "The cluster has neither authorization nor tls"},
-		"cluster { name: C, listen: \"127.0.0.1:6222\", authorization { user: r, password: r } }": {true, ""},
+		`accounts { A { users: [ {user: s, password: s} ] } }`:                                  {false, ""},
+		`cluster { name: C, listen: "0.0.0.0:6222" }`:                                           {true, "The cluster has neither a password nor tls"},
+		`cluster { name: C, listen: "127.0.0.1:6222" }`:                                         {true, ""},
+		`cluster { name: C, listen: "0.0.0.0:6222", trusted_network: true }`:                    {true, ""},
+		"cluster { name: C, listen: \"0.0.0.0:6222\", authorization { user: r, password: r } }": {true, ""},
 	} {
 		tree, err := syntax.Parse("", text, syntax.Host{})
 		if err != nil {

@@ -55,6 +55,8 @@ func (s *settings) provideTLS(provided *tls.Config) error {
 	}
 
 	t.Provided, t.Verify = true, verifies
+	t.ProvidedAuthority = provided.ClientCAs != nil || provided.VerifyPeerCertificate != nil || provided.VerifyConnection != nil ||
+		provided.GetConfigForClient != nil
 	s.TLS, s.providedTLS = t, provided.Clone()
 	return nil
 }

@@ -110,9 +110,7 @@ func (s *settings) vetHashes() {
 	vet("websocket", s.WebSocket.Password, s.WebSocket.Token)
 	vet("mqtt", s.MQTT.Password, s.MQTT.Token)
 	vet("leafnodes", s.LeafNodes.Password)
-	if !s.Cluster.HashIsPassword() {
-		vet("cluster", s.Cluster.Password)
-	}
+	vet("cluster", s.Cluster.Password)
 	for _, u := range s.LeafNodes.Users {
 		vet("leafnodes: user "+strconv.Quote(u.Name), u.Password)
 	}
@@ -129,8 +127,7 @@ func (s *settings) vetHashes() {
 // vetRoutePasswords checks the credentials in the URLs of routes as a server with the same authorization would.
 func (s *settings) vetRoutePasswords() {
 	k := &s.Cluster
-	byCertificate := k.TLS != nil && (k.TLS.VerifyAndMap || k.TLS.CheckKnownURLs)
-	if k.Port == 0 || k.User == "" || byCertificate {
+	if k.Port == 0 || k.User == "" || k.ChecksCertificateNames() {
 		return
 	}
 

@@ -34,10 +34,8 @@ type Options struct {
 	Routes []Route
 	// User and Password are required from other servers unless both are empty. Password may be a bcrypt hash.
 	User, Password string
-	// DialPassword, unless empty, is presented in place of Password on routes without credentials of their own.
+	// DialPassword is presented in place of a Password that is a hash, on routes without credentials of their own.
 	DialPassword string
-	// HashIsPassword also accepts a bcrypt hash in Password as the password itself.
-	HashIsPassword bool
 	// MapCertificates admits the servers whose certificates name User, and KnownHosts those whose certificates are valid for the host of one
 	// of Routes. With either, passwords are not checked.
 	MapCertificates, KnownHosts bool

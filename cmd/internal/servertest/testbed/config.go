@@ -36,6 +36,10 @@ func (s *Server) config() string {
 		if !at.advertise {
 			line("  connect_retries: 0\n  no_advertise: true")
 		}
+		// Other accounts are closed to the no_auth_user, so a port that other machines can reach needs a login too.
+		if o.Accounts != "" && !strings.HasPrefix(s.Route, "127.") {
+			line("  authorization %s", credentials("route"))
+		}
 		if o.Routes != nil {
 			at.routes = o.Routes(s.index)
 		}
