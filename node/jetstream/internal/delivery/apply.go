@@ -101,6 +101,7 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 	}
 
 	c.out.adoptRecalled(&it)
+	c.out.announceInherited(&it)
 	c.out.push(it)
 	return true
 }

@@ -268,3 +268,25 @@ func TestEmptyFetchNamesNoOutlet(t *testing.T) {
 	w.expect("b")
 	w.expectOutlets(serverA)
 }
+
+func TestUnreceivedDeliveriesAnnounceThoseBehindThem(t *testing.T) {
+	w := newClusterWorld(t, jsapi.ConsumerConfig{})
+	w.expect("a", "1/1", "2/1", "3/1")
+	undelivered := w.states[0].NumPending()
+	w.crash()
+	w.answer(serverA, 0, true)
+
+	w.sent = nil
+	for _, batch := range []int{2, 2} {
+		w.pull("a", batch)
+		w.commit()
+	}
+	var got []uint64
+	for _, s := range w.sent {
+		ack, _ := jsapi.ParseAckReply(s.reply)
+		got = append(got, ack.Pending)
+	}
+	if want := []uint64{undelivered + 2, undelivered + 1, undelivered, undelivered - 1}; !slices.Equal(got, want) {
+		t.Errorf("the messages announce %v, want %v", got, want)
+	}
+}

@@ -190,6 +190,19 @@ func (o *outbox) adoptRecalled(it *item) {
 	}
 }
 
+// announceInherited is raisePending for the first delivery of a message that an earlier leader has recorded and never sent. This leader has
+// no list of those messages, so it counts all that are due.
+func (o *outbox) announceInherited(it *item) {
+	c := o.consumer
+	if it.deliveries > 1 || it.streamSeq > o.inherited || c.ackWait == 0 || c.config.OrdersPerSubject() {
+		return
+	}
+	if state := c.state(); state != nil && state.Delivered().Consumer >= it.consumerSeq {
+		inSameEntry := state.Delivered().Consumer - it.consumerSeq
+		it.raisePending(inSameEntry + uint64(state.NumQueued()) + state.NumPending())
+	}
+}
+
 // raisePending makes a message announce the recalled ones behind it, which the consumer no longer counts as pending. Clients take 0 for
 // the end of the stream.
 func (it *item) raisePending(to uint64) {

@@ -140,8 +140,11 @@ func (s *sparse) consume() {
 		d, _ := response.ParseDelivery(a.Reply)
 		s.expectPayload(d.StreamSeq, a.Payload)
 		position := uint64(slices.Index(odd, d.StreamSeq) + 1)
-		if position == previous+1 && d.ConsumerSeq > position+skipped && mayRecall(s.plan, s.client.Now()-began) {
-			skipped = d.ConsumerSeq - position
+		if position == previous+1 && d.ConsumerSeq > position+skipped {
+			// A new leader takes the unsent deliveries back too, however briefly they have waited.
+			if mayRecall(s.plan, s.client.Now()-began) || !s.client.KeptLeader(sparseMirror, began) {
+				skipped = d.ConsumerSeq - position
+			}
 		}
 		previous = position
 
