@@ -18,6 +18,7 @@ const (
 	pushesAll  = `"ack_policy":"all","ack_wait":3600000000000,"deliver_subject":"pushed"`
 	pullsAll   = `"ack_policy":"all","ack_wait":3600000000000`
 	pushesNone = `"ack_policy":"none","deliver_subject":"pushed"`
+	pullsNone  = `"ack_policy":"none"`
 )
 
 // startReader creates the consumer P of a stream. If that is a pull consumer, the client asks it for many messages.
@@ -25,7 +26,7 @@ func (f *failover) startReader(stream, config string) {
 	f.t.Helper()
 	request := fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"P",%s}}`, stream, config)
 	f.expect(f.origin, "$JS.API.CONSUMER.CREATE."+stream+".P", request, `"num_pending"`)
-	if config == pullsAll {
+	if config == pullsAll || config == pullsNone {
 		f.pub("$JS.API.CONSUMER.MSG.NEXT."+stream+".P", "in.pull", `{"batch":100}`)
 	}
 	f.run(1)

@@ -28,17 +28,17 @@ func (d *deliveries) RoundTrip(server ident.Server, done func(answered bool)) {
 	d.forwarder.RoundTrip(server, done)
 }
 
-func (d *deliveries) AppendSubscribed(dst []delivery.Session, id ident.Group, subject []byte, literal bool) []delivery.Session {
+func (d *deliveries) AppendSubscribed(dst []delivery.Session, id ident.Group, subject []byte) (_ []delivery.Session, spelled int) {
 	if !d.clustered() {
-		return dst // the loss of the only server is the loss of the leader
+		return dst, 0 // the loss of the only server is the loss of the leader
 	}
 
-	d.subscribed = d.groups.Get(id).Account.AppendSubscribedServers(d.subscribed[:0], forward.ClientReply(subject), literal)
+	d.subscribed, spelled = d.groups.Get(id).Account.AppendSubscribedServers(d.subscribed[:0], forward.ClientReply(subject))
 	slices.Sort(d.subscribed)
 	for _, server := range slices.Compact(d.subscribed) {
 		dst = append(dst, d.Peer(cmp.Or(server, d.config.Server)).Session)
 	}
-	return dst
+	return dst, spelled
 }
 
 func (d *deliveries) NamesPushOutlets() bool { return d.groups.Version().Has(rules.PushOutletsNamed) }

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/node/broker/bridge"
 	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
 	"weir/spec/ident"
 )
 
@@ -33,4 +34,10 @@ func (d *deliveries) SendAndTrace(id ident.Group, subject []byte, m *bridge.Mess
 	}
 	t.sentBefore = t.sentBefore[:first]
 	return taken, t.routes
+}
+
+func (d *deliveries) Overhears(id ident.Group, subject []byte, server ident.Server) bool {
+	// The server that keeps a request passes its deliveries on, whatever its own clients subscribe to.
+	g := d.groups.Get(id)
+	return g != nil && d.OutletOf(subject).Server != server && g.Account.Overhears(forward.ClientReply(subject), server)
 }

@@ -14,13 +14,15 @@ import (
 //
 // The end of a session shows such a loss, but the reader can be back sooner, through another server. So before the leader delivers by
 // another way, the former carriers must answer a round trip, and must not be leaving. A reader moves only after its server has failed it.
-// Hence any round trip that began after the new way had appeared is proof enough, and workers that share a consumer share their round trips.
+// Hence any round trip that began after the reader's connection had appeared is proof enough. Workers that share a consumer so wait for
+// each other's routes once for each connection, and not for each fetch.
 
 // CarrierEnv is the part of Env that concerns the servers of readers.
 type CarrierEnv interface {
 	RoundTripEnv
-	// AppendSubscribed appends the servers that have a plain subscriber of a subject. With literal, wildcards do not count.
-	AppendSubscribed(dst []Session, group ident.Group, subject []byte, literal bool) []Session
+	// AppendSubscribed appends the servers whose plain subscriptions spell out the most bytes of a subject, and returns that number. The
+	// others, such as one to ">", only overhear the subject.
+	AppendSubscribed(dst []Session, group ident.Group, subject []byte) (servers []Session, spelled int)
 	// NamesPushOutlets reports whether each possible successor knows what the outlets of a push consumer mean.
 	NamesPushOutlets() bool
 	// ResumeTransfer has a handover of the stream, if there is one, call Dispatcher.AwaitsDeliveries again, possibly at once.
@@ -31,6 +33,11 @@ type CarrierEnv interface {
 type way struct {
 	servers []Session
 	since   moment
+	// connected is since when the leader has known the reader's connection. It is since, unless that connection has sent earlier requests.
+	connected moment
+	// spelled is the most bytes of the inbox that a subscription has spelled out, and deserted says that only wider ones are left.
+	spelled  int
+	deserted bool
 }
 
 // carriers is what a leader knows of the unacknowledged deliveries that may not have reached the reader. The zero value knows of none.
@@ -57,6 +64,14 @@ func (k *carriers) continues(w *way) bool {
 	return w.since == k.waySince || len(w.servers) == 1 && slices.Equal(w.servers, k.latest)
 }
 
+// leftBy returns a moment by which a reader at the end of a way had left the latest carriers, if it has ever used them.
+func (k *carriers) leftBy(w *way) moment {
+	if len(k.latest) > 1 {
+		return w.since // the server that has kept a reader's old request still carries for the reader's new connection
+	}
+	return w.connected
+}
+
 // atRisk returns the carriers whose loss calls for a repetition.
 func (c *activeConsumer) atRisk() []Session {
 	k := &c.carriers
@@ -72,12 +87,17 @@ func (c *activeConsumer) atRisk() []Session {
 // wayOf returns the present way of a pull request, or with nil that of the deliver subject.
 func (c *activeConsumer) wayOf(r *request) *way {
 	var w *way
+	var spelled int
 	if r == nil {
 		w = &c.push.way
-		c.sessions = c.env.AppendSubscribed(c.sessions[:0], c.key.group, c.push.subject, true)
+		c.sessions, spelled = c.env.AppendSubscribed(c.sessions[:0], c.key.group, c.push.subject)
+		if spelled < len(c.push.subject) {
+			c.sessions = c.sessions[:0] // a subscription with a wildcard is never the reader of a push consumer
+		}
 	} else {
 		w = &r.way
-		c.sessions = c.env.AppendSubscribed(c.sessions[:0], c.key.group, r.inbox, false)
+		c.sessions, spelled = c.env.AppendSubscribed(c.sessions[:0], c.key.group, r.inbox)
+		w.spelled, w.deserted = max(w.spelled, spelled), len(c.sessions) > 0 && spelled < w.spelled
 		// The server that keeps a request passes its deliveries on, even if the subscriber is elsewhere.
 		if outlet := c.outletOf(r); outlet != c.self {
 			if s := c.env.Peer(outlet.Server).Session; !slices.Contains(c.sessions, s) {
@@ -89,6 +109,7 @@ func (c *activeConsumer) wayOf(r *request) *way {
 	if !slices.Equal(w.servers, c.sessions) {
 		w.servers = append(w.servers[:0], c.sessions...)
 		w.since = c.trips.now()
+		w.connected = w.since
 	}
 	return w
 }
@@ -98,9 +119,13 @@ func (c *activeConsumer) prepareWay(r *request) {
 	if !c.repeatsAfterFailure() {
 		return
 	}
-	if w := c.wayOf(r); !c.carriers.continues(w) && len(c.atRisk()) > 0 {
+	w := c.wayOf(r)
+	if r.client != 0 && len(w.servers) == 1 {
+		w.connected = c.connections.note(connection{w.servers[0], r.client}, w.since)
+	}
+	if !c.carriers.continues(w) && len(c.atRisk()) > 0 {
 		for _, s := range c.carriers.recent {
-			c.trips.ask(s, w.since)
+			c.trips.ask(s, c.carriers.leftBy(w))
 		}
 	}
 }
@@ -113,6 +138,11 @@ func (o *outbox) mayCarry(it *item) bool {
 		return true
 	}
 	w := c.wayOf(it.request)
+	if w.deserted {
+		// The subscriber that overhears the inbox would swallow the message, and the reader's next ack would cover it.
+		c.pull.drop(it.request)
+		return true
+	}
 	if len(w.servers) == 0 {
 		return true
 	}
@@ -121,8 +151,8 @@ func (o *outbox) mayCarry(it *item) bool {
 		pending := false
 		for _, former := range c.atRisk() {
 			// The answer of a leaving server is awaited too, because the pull requests that it has taken arrive before that.
-			result := c.trips.ask(former, w.since)
-			if result == tripFailed || result == tripAnswered && c.env.Peer(former.Server).Leaving {
+			result, peer := c.trips.ask(former, k.leftBy(w)), c.env.Peer(former.Server)
+			if result == tripFailed || result == tripAnswered && (peer.Leaving || peer.Silent) {
 				c.repeatAfterLossOf(former)
 				return false
 			}

@@ -19,6 +19,8 @@ type fakeRoutes struct {
 	peers map[ident.Server]Peer
 	// subscribed has the servers of each subject's subscribers.
 	subscribed map[string][]ident.Server
+	// overhearing has a subscriber of ">", unless it is 0.
+	overhearing ident.Server
 	// trips are the round trips under way, and resumed counts the calls of ResumeTransfer.
 	trips   []func(answered bool)
 	resumed int
@@ -30,11 +32,19 @@ func (f *fakeRoutes) Peer(server ident.Server) Peer { return f.peers[server] }
 
 func (f *fakeRoutes) RoundTrip(_ ident.Server, done func(bool)) { f.trips = append(f.trips, done) }
 
-func (f *fakeRoutes) AppendSubscribed(dst []Session, _ ident.Group, subject []byte, _ bool) []Session {
-	for _, server := range f.subscribed[string(subject)] {
+func (f *fakeRoutes) AppendSubscribed(dst []Session, _ ident.Group, subject []byte) ([]Session, int) {
+	servers, spelled := f.subscribed[string(subject)], len(subject)
+	if len(servers) == 0 && f.overhearing != 0 {
+		servers, spelled = []ident.Server{f.overhearing}, 0
+	}
+	for _, server := range servers {
 		dst = append(dst, f.peers[server].Session)
 	}
-	return dst
+	return dst, spelled
+}
+
+func (f *fakeRoutes) Overhears(_ ident.Group, _ []byte, server ident.Server) bool {
+	return server == f.overhearing
 }
 
 func (f *fakeRoutes) NamesPushOutlets() bool { return !f.pinned }
@@ -65,6 +75,8 @@ type routedWorld struct {
 	t *testing.T
 	// inboxes counts those of the pull requests.
 	inboxes int
+	// client is the connection of the next pull requests.
+	client uint64
 }
 
 func newRoutedWorld(t *testing.T, config jsapi.ConsumerConfig) *routedWorld {
@@ -103,7 +115,7 @@ func (w *routedWorld) read(on consumer.Outlet, batch int) (inbox string) {
 	w.inboxes++
 	inbox = fmt.Sprint("in.", w.inboxes)
 	w.subscribed[inbox], w.listeners[inbox] = []ident.Server{on.Server}, 1
-	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch), Client: w.client})
 	return inbox
 }
 
@@ -137,7 +149,7 @@ func TestFormerCarrierAnswersBeforeADeliveryTakesAnotherWay(t *testing.T) {
 	}{
 		{name: "it answers", event: func(w *routedWorld) { w.endTrips(true) }, want: "3/1"},
 		{name: "it is leaving", event: func(w *routedWorld) { w.change(serverA, leave); w.endTrips(true) }, want: repeated},
-		{name: "it times out", event: func(w *routedWorld) { w.endTrips(false) }, want: repeated},
+		{name: "it cannot be asked", event: func(w *routedWorld) { w.endTrips(false) }, want: repeated},
 		{name: "its session ends", event: func(w *routedWorld) { w.endSession(serverA) }, want: repeated},
 		{name: "it falls silent", want: repeated, event: func(w *routedWorld) {
 			w.change(serverA, fallSilent)
@@ -224,6 +236,85 @@ func TestWorkersShareTheirRoundTrips(t *testing.T) {
 	if len(w.sent) != 12 || trips > 3 {
 		t.Errorf("%d of 12 messages have been sent, after %d round trips", len(w.sent), trips)
 	}
+}
+
+// sharedWorld has two workers that have each fetched before: client 1 on server A, which has the latest delivery, and client 2 on server B.
+func sharedWorld(t *testing.T) *routedWorld {
+	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
+	for i, on := range []consumer.Outlet{serverA, serverB, serverA} {
+		w.fetchAs(uint64(1+i%2), on)
+		w.endTrips(true)
+		w.expect(fmt.Sprint(3+i, "/1"))
+	}
+	return w
+}
+
+// fetchAs lets a connection ask for a message, and stores one.
+func (w *routedWorld) fetchAs(client uint64, on consumer.Outlet) {
+	w.client = client
+	w.read(on, 1)
+	w.store()
+}
+
+func TestWorkerDoesNotWaitForAColleaguesRoute(t *testing.T) {
+	w := sharedWorld(t)
+	for i, on := range []consumer.Outlet{serverB, serverA, serverB} {
+		w.fetchAs(uint64(2-i%2), on)
+		w.expect(fmt.Sprint(6+i, "/1"))
+	}
+	if len(w.trips) > 0 {
+		t.Errorf("%d round trips are under way", len(w.trips))
+	}
+}
+
+func TestNewConnectionBesideKnownOnesWaitsForTheFormerCarrier(t *testing.T) {
+	w := sharedWorld(t)
+	w.fetchAs(3, serverB)
+	w.expect("")
+	w.endSession(serverA)
+	w.expect("1/2")
+}
+
+func TestKnownConnectionRepeatsAfterANoticedFailure(t *testing.T) {
+	for _, fail := range []func(*Peer){leave, fallSilent} {
+		w := sharedWorld(t)
+		w.change(serverA, fail)
+		w.fetchAs(2, serverB)
+		w.expect("1/2")
+	}
+}
+
+func TestKnownConnectionWaitsForTheServerOfItsOldRequest(t *testing.T) {
+	w := sharedWorld(t)
+	w.client = 1
+	w.subscribed[w.read(serverA, 1)] = []ident.Server{serverA.Server, serverB.Server}
+	w.store()
+	w.decideAll()
+	w.endTrips(true)
+	w.expect("6/1")
+
+	w.fetchAs(2, serverB)
+	w.expect("")
+}
+
+func TestConnectionsAreForgottenAtTheirBound(t *testing.T) {
+	var cs connections
+	for i := range uint64(connectionsMax + 1) {
+		cs.note(connection{client: i}, 1)
+	}
+	if since := cs.note(connection{client: 0}, 2); since != 2 || len(cs.seen) > connectionsMax {
+		t.Errorf("the first of %d connections is known since %d", len(cs.seen), since)
+	}
+}
+
+func TestSubscriberOfEverythingKeepsNoRequestAlive(t *testing.T) {
+	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
+	w.overhearing = serverB.Server
+	delete(w.subscribed, w.read(serverA, 1))
+	w.store()
+	w.expect("")
+	w.read(serverA, 1)
+	w.expect("3/1")
 }
 
 func TestLeavingServerLosesItsRequestsAndCausesOneRepetition(t *testing.T) {

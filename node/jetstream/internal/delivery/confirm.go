@@ -29,6 +29,8 @@ const (
 type ConfirmEnv interface {
 	// SendAndTrace is Env.Send, and also returns the sessions that carry the message. They are valid until the next call.
 	SendAndTrace(group ident.Group, subject []byte, m *bridge.Message) (taken int, routes []Session)
+	// Overhears reports whether a server gets a subject only for subscriptions that are wider than the reader's, such as ">".
+	Overhears(group ident.Group, subject []byte, server ident.Server) bool
 }
 
 // confirmation is how far a consumer's deliveries have got on their way to being confirmed. All numbers are consumer sequences.
@@ -61,7 +63,7 @@ func (o *outbox) sendDelivery(to []byte) int {
 	taken, routes := o.env.SendAndTrace(c.key.group, to, &o.message)
 	o.sending--
 	for _, s := range routes {
-		if !slices.Contains(c.confirmation.routes, s) {
+		if !slices.Contains(c.confirmation.routes, s) && !o.env.Overhears(c.key.group, to, s.Server) {
 			c.confirmation.routes = append(c.confirmation.routes, s)
 		}
 	}
@@ -143,7 +145,7 @@ func (c *activeConsumer) awaitsRoundTrips() bool {
 		case result == tripFailed && c.env.Peer(s.Server).Session != s:
 			c.undo.doubt()
 		case result == tripFailed:
-			// The server is only slow or silent, and its session loses nothing. Repeats would go the same way.
+			// The server is only silent, and its session loses nothing. Repeats would go the same way.
 			k.since = c.trips.now()
 			c.checkConfirmationIn(RetryNanos)
 		}

@@ -13,8 +13,15 @@ import (
 )
 
 func (w *fakeWorld) SendAndTrace(group ident.Group, to []byte, m *bridge.Message) (int, []Session) {
-	return w.Send(group, to, m), w.AppendSubscribed(nil, group, to, false)
+	routes, _ := w.AppendSubscribed(nil, group, to)
+	if w.overhearing != 0 {
+		routes = append(routes, w.peers[w.overhearing].Session)
+	}
+	return w.Send(group, to, m), routes
 }
+
+// Denies denies nothing. The tests in node/integration have permissions.
+func (w *fakeWorld) Denies(ident.Group, uint64, []byte, []byte) bool { return false }
 
 // unackedWorld has a consumer without acks, whose reader is on server A. The stream is empty.
 func unackedWorld(config jsapi.ConsumerConfig) *fakeWorld {
@@ -53,7 +60,7 @@ func TestNewLeaderRepeatsWhatIsNotKnownToHaveLeft(t *testing.T) {
 		{name: "answered a moment ago", event: func(w *fakeWorld) { w.endTrips(true); w.pass(1) }, want: repeated},
 		{name: "answered and idle", event: func(w *fakeWorld) { w.endTrips(true); w.pass(int64(confirmDelay)) }, want: continued},
 		{name: "answered before a stop", event: func(w *fakeWorld) { w.shutdown(); w.endTrips(true); w.pass(1) }, want: continued},
-		{name: "answered after a timeout", want: continued, event: func(w *fakeWorld) {
+		{name: "answered at the second attempt", want: continued, event: func(w *fakeWorld) {
 			w.endTrips(false)
 			w.pass(RetryNanos)
 			w.endTrips(true)

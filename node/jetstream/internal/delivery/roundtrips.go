@@ -29,7 +29,8 @@ type Peer struct {
 type RoundTripEnv interface {
 	// Peer returns the present state of a server.
 	Peer(server ident.Server) Peer
-	// RoundTrip calls done, possibly at once, when another server has handled all messages that it was sent, or has failed to say so.
+	// RoundTrip calls done, possibly at once, when another server has handled all messages that it was sent, however long that takes.
+	// answered is false if the session ends first, or if the server cannot be asked.
 	RoundTrip(server ident.Server, done func(answered bool))
 }
 
@@ -42,7 +43,7 @@ type tripResult uint8
 const (
 	tripPending tripResult = iota
 	tripAnswered
-	// tripFailed: the session has ended, the server is silent, or the round trip has timed out.
+	// tripFailed: the session has ended, the server is silent, or it could not be asked.
 	tripFailed
 )
 

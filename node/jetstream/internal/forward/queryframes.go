@@ -96,12 +96,12 @@ const interestNanos = int64(10e9)
 
 // FlushPeer calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
 func (fw *Forwarder) FlushPeer(server ident.Server, done func()) {
-	fw.RoundTrip(server, func(bool) { done() })
+	fw.Query(&api.Query{Topic: barrierQuery, Server: server, WaitNanos: interestNanos}, func([]byte) { done() })
 }
 
-// RoundTrip is FlushPeer for a caller that has to know whether the server has answered.
+// RoundTrip is FlushPeer without a timeout, because a slow route loses nothing. It tells whether the server has answered.
 func (fw *Forwarder) RoundTrip(server ident.Server, done func(answered bool)) {
-	q := &api.Query{Topic: barrierQuery, Server: server, WaitNanos: interestNanos}
+	q := &api.Query{Topic: barrierQuery, Server: server, WaitNanos: sessionNanos}
 	fw.Query(q, func(answer []byte) { done(answer != nil) })
 }
 

@@ -1,0 +1,32 @@
+package subs
+
+import (
+	"slices"
+	"testing"
+
+	"weir/spec/ident"
+)
+
+func TestOnlyTheClosestSubscriptionsBelongToTheReader(t *testing.T) {
+	inbox := []byte("_INBOX.abc.1")
+	var r Result
+	for server, patterns := range [][]string{1: {">"}, 2: {"_INBOX.>", "_INBOX.abc.*"}, 3: {"_INBOX.abc.*"}} {
+		for _, pattern := range patterns {
+			r.Remotes = append(r.Remotes, &Sub{Pattern: pattern, remote: &remote{peer: ident.Server(server)}})
+		}
+	}
+	r.Plain = []*Sub{{Pattern: "*.*.*"}}
+
+	if servers, spelled := r.AppendClosest(nil, inbox); !slices.Equal(servers, []ident.Server{2, 3}) || spelled != len("_INBOX.abc.") {
+		t.Errorf("the servers %v spell out %d bytes", servers, spelled)
+	}
+	for server := range ident.Server(5) {
+		if got := r.Overhears(inbox, server); got != (server == 1) {
+			t.Errorf("Overhears returns %t for server %d", got, server)
+		}
+	}
+	r.Groups = []Group{{}}
+	if r.Overhears(inbox, 1) {
+		t.Error("a server that may have a member of a queue group only overhears")
+	}
+}
