@@ -88,6 +88,10 @@ func getStopz(ctx context.Context, u *url.URL) (*monitor.Stopz, error) {
 		return nil, fmt.Errorf("%w; give the address of the server's monitoring port, such as http://127.0.0.1:8222", err)
 	}
 	defer response.Body.Close()
+	if response.StatusCode == http.StatusForbidden {
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<10)) // the status alone is an answer too
+		return nil, fmt.Errorf("%s answers %s: %q", u.Redacted(), response.Status, strings.TrimSpace(string(reason)))
+	}
 	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusServiceUnavailable {
 		return nil, fmt.Errorf("%s answers %s; is it the monitoring port of a Weir server that has /stopz?", u.Redacted(), response.Status)
 	}

@@ -72,6 +72,9 @@ func askHealth(ctx context.Context, u *url.URL, insecure bool) error {
 	for _, e := range health.Errors {
 		reasons += "\n  " + e.Error
 	}
+	if reasons == "" {
+		reasons = "the server tells the reason only to its own machine, unless its monitoring port has an address"
+	}
 	return fmt.Errorf("%s: %s", health.Status, reasons)
 }
 

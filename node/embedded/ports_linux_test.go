@@ -106,6 +106,8 @@ func TestWhoGetsIn(t *testing.T) {
 			[...]string{"MMMMMMM", "mMMMMmm", "AAAAMMM", "AAAAAAA", "AAAAAAA"}},
 		{"users", logins{users, config.ClusterPort: own}, byPassword,
 			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
+		{"users, and none for routes", logins{users}, byPassword,
+			[...]string{"LLLLMMM", "lLLLMmm", "LLLLMMM", "", ""}},
 		{"users, and a trusted network", logins{users, config.ClusterPort: "trusted_network: true"}, byPassword,
 			[...]string{"LLLLAMM", "lLLLAmm", "LLLLAMM", "LLLLAAA", "LLLLAAA"}},
 		{"users, and a guest for WebSockets", logins{users, "no_auth_user: guest", config.ClusterPort: own}, byPassword,

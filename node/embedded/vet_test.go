@@ -38,7 +38,7 @@ func usableFor(usages ...x509.ExtKeyUsage) func(*x509.Certificate) {
 // expectNotice checks a valid configuration, which must get just one notice that has the text, or none for "".
 func expectNotice(t *testing.T, name, conf, want string) {
 	t.Helper()
-	_, notices, err := Check(Options{Config: conf, Flags: []string{"--store_dir", t.TempDir()}})
+	_, notices, err := Check(Options{Config: conf, Flags: []string{"--store_dir", t.TempDir(), "-a", "127.0.0.1"}})
 	switch {
 	case err != nil:
 		t.Errorf("%s is refused: %v", name, err)
