@@ -52,7 +52,7 @@ func (a *Authorization) take(v value) {
 				v.problem(noUsers)
 			}
 		}},
-		{"default_permission default_permissions permissions", func(v value) { a.Permissions = takePermissions(v) }},
+		{"default_permissions default_permission permissions", func(v value) { a.Permissions = takePermissions(v) }},
 		{"auth_callout auth_hook", func(v value) { a.Callout = takeCallout(v) }},
 		unsupportedUnless("proxy_required", isOff),
 	})
