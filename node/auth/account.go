@@ -14,6 +14,7 @@ type Account struct {
 	Claims *jwt.AccountClaims
 
 	text        string
+	ownKey      ownKeyRules
 	permissions *Permissions // of users without their own
 	// permissionsErr says why reads cannot be checked under those permissions. It refuses these users, and not the whole account.
 	permissionsErr error
@@ -36,6 +37,9 @@ func DecodeAccount(text string) (*Account, error) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, errors.Join(results.Errors()...))
 	}
 	a := &Account{Claims: claims, text: text, activations: &map[string]*jwt.ActivationClaims{}}
+	if a.ownKey, err = readOwnKeyRules(text, claims.Subject); err != nil {
+		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
+	}
 	for _, i := range claims.Imports {
 		if token, err := jwt.DecodeActivationClaims(i.Token); err == nil {
 			(*a.activations)[i.Token] = token

@@ -63,14 +63,12 @@ func (a *Authenticator) restrictionsFor(identity *Identity, way ConnType) restri
 		}
 	}
 
-	// A configured user comes with the defaults and limits of its account. The users of the leafnodes block have neither, because a link
-	// carries the subscriptions of many clients.
-	var r restrictions
+	// A configured user comes with the limits of its account.
+	r := restrictions{defaults: a.defaults[identity.Account]}
 	if c := a.callout; c != nil {
 		r.hasCallout = identity.Account == c.Account
 		r.authUsers = c.Users
 		if identity.Delegated {
-			r.defaults = c.Defaults[identity.Account]
 			r.limits = c.Accounts[identity.Account]
 		}
 	}

@@ -66,6 +66,8 @@ type Proof struct {
 	Address string
 	// Wall is the time in unix nanoseconds.
 	Wall int64
+	// Connected is set if the client has logged in earlier, and is checked again because the users have changed.
+	Connected bool
 	// Refusal receives the reason for a rejection, for the log. It may stay nil.
 	Refusal error
 }

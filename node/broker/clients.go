@@ -171,6 +171,7 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
+	b.delegated.set(id, "")
 	if c.departed {
 		c.account.departed--
 		b.departed--
@@ -214,12 +215,13 @@ func (b *Broker) arm(id ident.Conn, c *client) {
 // ids returns the connections, in order.
 func (b *Broker) ids() []ident.Conn { return slices.Sorted(maps.Keys(b.clients)) }
 
-// idsIn returns the connections of some accounts, in order.
+// idsIn returns the connections of some accounts, and those that their callout services have admitted, in order.
 func (b *Broker) idsIn(accounts []string) (ids []ident.Conn) {
 	for _, name := range accounts {
 		if a := b.named[name]; a != nil {
 			ids = append(ids, slices.Sorted(maps.Keys(a.conns))...)
 		}
+		ids = append(ids, b.delegated.of(name)...)
 	}
 	slices.Sort(ids)
 	return slices.Compact(ids)

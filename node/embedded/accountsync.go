@@ -101,7 +101,7 @@ func (p *process) merge(packed []string, fetched bool) error {
 		case err != nil:
 			problems = append(problems, err)
 		case a.Claims.Subject != key || !slices.Contains(now.trust.Keys, a.Claims.Issuer):
-			problems = append(problems, fmt.Errorf("%s: %w", key, errNotTrusted))
+			problems = append(problems, fmt.Errorf("%s: %w", key, notTrusted(a)))
 		case changed[key] != nil && !resolver.Supersedes(a, changed[key], false): // several servers may send different versions
 		case now.isNews(a, fetched):
 			changed[key] = a

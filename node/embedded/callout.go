@@ -18,13 +18,13 @@ func calloutConfig(c *config.Config) *auth.Callout {
 	}
 	made := &auth.Callout{
 		Account: o.Account, Issuer: o.Issuer, Key: o.Key, Users: o.Users, Delegated: o.Allowed,
-		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil}, Defaults: map[string]*auth.Permissions{},
+		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil},
 	}
 	if c.SystemAccount != "" {
 		made.Accounts[c.SystemAccount] = nil // it exists even if it is not configured
 	}
 	for _, a := range c.Accounts {
-		made.Accounts[a.Name], made.Defaults[a.Name] = memberLimits(a.Limits), permissions(a.Permissions)
+		made.Accounts[a.Name] = memberLimits(a.Limits)
 	}
 	return made
 }

@@ -23,7 +23,8 @@ import (
 // share computes s.sharing from the account JWTs, if any, and returns what it had to leave out.
 func (s *settings) share() (refused []string) {
 	if s.trust != nil {
-		s.sharing, _, refused = exports.Graph{SystemAccount: s.SystemAccount}.Update(s.listedTrust().Accounts, nil, time.Now().UnixNano())
+		empty := exports.Graph{SystemAccount: s.SystemAccount, StrictKeys: s.trust.StrictKeys}
+		s.sharing, _, refused = empty.Update(s.listedTrust().Accounts, nil, time.Now().UnixNano())
 	}
 	return refused
 }
@@ -151,6 +152,9 @@ func (p *process) lookUp(what string, tokens []string, body []byte) (texts []str
 		if a := now.accounts.Get(tokens[3]); a != nil {
 			return []string{a.Text()}
 		}
+		if tokens[3] == now.SystemAccount && now.doubtsFirstPush() && len(p.host.UnreachedRoutes()) > 0 {
+			return nil // the requester may have no route to the server that is missing here, and would conclude that nobody has the JWT
+		}
 		return []string{""}
 	}
 	if sum := accountsSum(now.listedTrust()); !bytes.Equal(body, sum[:]) {
@@ -161,7 +165,10 @@ func (p *process) lookUp(what string, tokens []string, body []byte) (texts []str
 	return append(texts, "")
 }
 
-var errNotTrusted = errors.New("jwt update resulted in error - it is not signed by a trusted operator")
+// notTrusted is the refusal of an account whose issuer may not sign accounts.
+func notTrusted(a *auth.Account) error {
+	return fmt.Errorf("jwt update resulted in error - it is not signed by a trusted operator, but by key %s", a.Claims.Issuer)
+}
 
 // pushAccount stores and activates the JWT of an account.
 func (p *process) pushAccount(tokens []string, text string) (account, message string, err error) {
@@ -174,7 +181,7 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 	t, known := &now.Trust, now.accounts.Get(account)
 	switch {
 	case !slices.Contains(now.trust.Keys, a.Claims.Issuer):
-		return account, "", errNotTrusted
+		return account, "", notTrusted(a)
 	case slices.Contains(tokens, "ACCOUNT") && tokens[len(tokens)-3] != account:
 		return account, "", errors.New("jwt update resulted in error - subject does not match jwt content")
 	case known == nil && !resolves(&now.Config):
@@ -208,7 +215,7 @@ func (s *settings) concludePush(a *auth.Account) (account, message string, err e
 
 // checkMappings returns an error if an account has a subject mapping that cannot be applied.
 func checkMappings(a *auth.Account) error {
-	_, err := exports.NewMappings(exports.FromJWT(a, nil, 0).Mappings, "")
+	_, err := exports.NewMappings(exports.FromJWT(a).Mappings, "")
 	return err
 }
 

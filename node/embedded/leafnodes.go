@@ -56,12 +56,20 @@ func leafEngineConfig(c *config.Config) event.LeafNodes {
 // leafUsers returns the credentials of leaf nodes, or nil if those of clients apply.
 func leafUsers(c *config.Config) *auth.LeafNodes {
 	l := &c.LeafNodes
-	users := &auth.LeafNodes{Account: l.Account}
+	// The limit on subscriptions is left out, because a link carries those of many clients. Links have their own limit on connections.
+	limits := map[string]*auth.Limits{}
+	for _, a := range c.Accounts {
+		if a.Limits != nil {
+			limits[a.Name] = &auth.Limits{PayloadBytes: a.Limits.MaxPayloadBytes, Subscriptions: -1, Connections: -1}
+		}
+	}
+
+	users := &auth.LeafNodes{Account: l.Account, Limits: limits[l.Account]}
 	if name := cmp.Or(l.User, l.Nkey); name != "" {
-		users.Users = []auth.User{{Name: name, Password: l.Password, Account: l.Account, Nkey: l.Nkey != ""}}
+		users.Users = []auth.User{{Name: name, Password: l.Password, Account: l.Account, Nkey: l.Nkey != "", Limits: users.Limits}}
 	}
 	for _, u := range l.Users {
-		users.Users = append(users.Users, auth.User{Name: u.Name, Password: u.Password, Account: u.Account})
+		users.Users = append(users.Users, auth.User{Name: u.Name, Password: u.Password, Account: u.Account, Limits: limits[u.Account]})
 	}
 	if len(users.Users) == 0 && l.Account == "" {
 		return nil

@@ -216,7 +216,7 @@ func (s *settings) fetchSystemAccount() error {
 		return err
 	}
 	if a.Claims.Subject != s.SystemAccount || !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
-		return errors.New("the account server has sent another account, or one that is not signed by a trusted operator")
+		return fmt.Errorf("the account server has sent another account, or one whose signer %s is no trusted operator", a.Claims.Issuer)
 	}
 	if _, _, err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {
 		return err
@@ -296,9 +296,16 @@ var errNoServerKnows = errors.New("no other server knows it")
 // askServers asks the other servers for an account.
 func (p *process) askServers(s *settings, account string) (text string, err error) {
 	request := event.Request{Account: s.SystemAccount, Subject: fmt.Sprintf(lookupSubject, account)}
+	inDoubt, lacking := account == s.SystemAccount && s.doubtsFirstPush(), 0
 	p.host.Gather(request, cmp.Or(time.Duration(s.Trust.TimeoutNanos), lookupWithin), func(answer []byte) bool {
-		text = strings.TrimSpace(string(answer))
-		return text == ""
+		if text = strings.TrimSpace(string(answer)); text != "" {
+			return false
+		}
+		if lacking++; inDoubt && p.isWholeCluster(lacking) {
+			p.awaitFirstPush()
+			return false
+		}
+		return true
 	})
 	if text == "" {
 		return "", errNoServerKnows

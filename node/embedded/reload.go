@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -112,7 +113,7 @@ func admissionDiffers(was, next *settings) bool {
 		return was.OnlySystemHasUsers() != next.OnlySystemHasUsers()
 	}
 	return !slices.Equal(was.trust.Keys, next.trust.Keys) || !slices.Equal(was.trust.StrictKeys, next.trust.StrictKeys) ||
-		!slices.Equal(was.admittingTrust().Texts, next.admittingTrust().Texts)
+		!maps.Equal(was.trust.Expires, next.trust.Expires) || !slices.Equal(was.admittingTrust().Texts, next.admittingTrust().Texts)
 }
 
 // raiseDefaultLimit computes the default of max_file_store again, because the disk may have been full at the start. The default never falls:

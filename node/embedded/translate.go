@@ -204,7 +204,9 @@ func authConfig(s *settings) auth.Config {
 		}
 	}
 	add(c.Authorization.Users, config.GlobalAccount, nil)
+	a.AccountDefaults = make(map[string]*auth.Permissions, len(c.Accounts))
 	for _, account := range c.Accounts {
+		a.AccountDefaults[account.Name] = permissions(account.Permissions)
 		add(account.Users, account.Name, memberLimits(account.Limits))
 	}
 	w := &c.WebSocket

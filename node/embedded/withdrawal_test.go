@@ -134,7 +134,7 @@ func newOperatorMatrix() *operatorMatrix {
 	m.service = m.gate.user(m.gate.key, nil)
 	m.gate.claims.Authorization.AuthUsers.Add(m.service.signer.public)
 	m.gate.claims.Authorization.AllowedAccounts.Add(a.public)
-	sentinel, entrance := a.user(a.key, bearer), m.gate.user(m.gate.key, bearer).JWT
+	sentinel, entrance := a.user(a.key, bearer), m.gate.user(m.gate.signer, bearer).JWT
 	m.sentinel, m.users = sentinel.JWT, []string{sentinel.signer.public}
 	m.logins = map[string]login{
 		"account key": a.user(a.key, nil), "signing key": a.user(a.signer, nil), "role": a.user(a.role, nil), "bearer": a.user(a.key, bearer),

@@ -72,7 +72,7 @@ func (s *Server) jwtProblems(now time.Time) (all []Problem) {
 	if s.InvalidOperators != "" {
 		all = append(all, Problem{
 			Kind: ProblemJWTExpired, Server: s.Name, What: s.InvalidOperators,
-			Remedy: "Issue a new JWT for the operator, put it into the configuration, and restart the servers one at a time.",
+			Remedy: "Issue a new JWT for the operator, put it into the configuration, and reload every server.",
 		})
 	}
 	if s.Trust == nil {

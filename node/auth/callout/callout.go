@@ -118,6 +118,7 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	}
 	results := jwt.CreateValidationResults()
 	response.Validate(results)
+	wrongSigner := r.login.CheckSigner(response.Issuer)
 	switch {
 	case len(results.Issues) > 0:
 		return nil, fmt.Errorf("the answer is not valid: %w", results.Issues[0])
@@ -125,8 +126,8 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 		return nil, errors.New("the answer is about another client")
 	case response.Audience != r.server.ID.ID:
 		return nil, errors.New("the answer is for another server")
-	case !sealed && !r.login.Signs(response.Issuer):
-		return nil, errors.New("the key that signed the answer is unknown")
+	case !sealed && wrongSigner != nil: // only the service can have sealed an answer
+		return nil, wrongSigner
 	case !sealed && r.login.Operators && response.IssuerAccount != "" && response.IssuerAccount != r.login.Issuer:
 		return nil, errors.New("the answer is issued for another account than that of the service")
 	case response.Error != "":

@@ -50,7 +50,7 @@ func TestUpdatesEndAsAWholeLoad(t *testing.T) {
 			if !reflect.DeepEqual(applied[shared.Name], shared) {
 				t.Fatalf("step %d: the change to %+v was not reported", step, shared)
 			}
-			declared = append(declared, FromJWT(signed[shared.Name], signed, 0))
+			declared = append(declared, FromJWT(signed[shared.Name]))
 		}
 		if len(all) > 0 && len(Check(declared)) == 0 && !reflect.DeepEqual(declared, all) {
 			t.Fatalf("step %d: valid imports of %+v are left out", step, declared)

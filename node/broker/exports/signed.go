@@ -13,9 +13,8 @@ import (
 	"weir/node/broker/msgtrace"
 )
 
-// FromJWT converts the exports, imports and mappings of an account JWT. Activation tokens are verified against accounts, indexed by public
-// key, at the time wall in unix nanoseconds.
-func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
+// FromJWT converts the exports, imports and mappings of an account JWT. The imports keep their order, and none is activated.
+func FromJWT(a *auth.Account) Account {
 	c := a.Claims
 	shared, own := Account{Name: c.Subject}, subject.Accounts{Own: c.Subject}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
@@ -54,10 +53,6 @@ func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acc
 		}
 		both := subject.Accounts{Own: c.Subject, Import: i.Account}
 		made.Subject, made.To = both.Expand(made.Subject), both.Expand(made.To)
-		token, err := a.Activation(i.Token)
-		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {
-			made.Activated, made.ExpiresAt = true, token.Expires
-		}
 		shared.Imports = append(shared.Imports, made)
 	}
 	for _, from := range slices.Sorted(maps.Keys(c.Mappings)) {
@@ -77,13 +72,26 @@ func kindOf(t jwt.ExportType) Kind {
 	return Stream
 }
 
-// activates reports whether the exporter has signed the token for this import, and the token is neither expired nor revoked.
-func activates(token *jwt.ActivationClaims, i *Import, from *auth.Account, wall int64) bool {
-	if from == nil || kindOf(token.ImportType) != i.Kind {
+// activate marks the import with the index at as activated, if its token is valid. from is the exporter, or nil. The error names the key
+// that has signed the token, if that key may not.
+func (u *update) activate(i *Import, at int, importer, from *auth.Account) error {
+	token, err := importer.Activation(importer.Claims.Imports[at].Token)
+	if err != nil || from == nil || !grants(token, i, importer, from, u.wall) {
+		return nil // without a token, a public export still permits the import
+	}
+	if err := from.CheckSigner(token.Issuer, auth.ActivationToken, u.StrictKeys); err != nil {
+		return err
+	}
+	i.Activated, i.ExpiresAt = true, token.Expires
+	return nil
+}
+
+// grants reports whether a token is meant for this import, and is neither expired nor revoked at wall, in unix nanoseconds.
+func grants(token *jwt.ActivationClaims, i *Import, importer, from *auth.Account, wall int64) bool {
+	if token.Subject != importer.Claims.Subject && token.Subject != "public" || kindOf(token.ImportType) != i.Kind {
 		return false
 	}
-	signer := token.Issuer
-	if token.IssuerAccount != "" && token.IssuerAccount != from.Claims.Subject || signer != from.Claims.Subject && !from.Claims.SigningKeys.Contains(signer) {
+	if token.IssuerAccount != "" && token.IssuerAccount != from.Claims.Subject {
 		return false
 	}
 	now := time.Unix(0, wall).Unix()

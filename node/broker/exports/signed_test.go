@@ -55,14 +55,12 @@ func TestTokensActivateImports(t *testing.T) {
 	} {
 		importer := jwt.NewAccountClaims(to)
 		importer.Imports.Add(&jwt.Import{Subject: "private.x", LocalSubject: "x", Account: from, Type: jwt.Service, Token: c.token})
-		accounts := map[string]*auth.Account{from: {Claims: exporter}, to: {Claims: importer}}
-		wall := now.Add(time.Minute).UnixNano()
-		problems := Check([]Account{FromJWT(accounts[from], accounts, wall), FromJWT(accounts[to], accounts, wall)})
+		_, _, problems := Graph{}.Update([]*auth.Account{{Claims: exporter}, {Claims: importer}}, nil, now.Add(time.Minute).UnixNano())
 		if len(problems) != 1-c.want {
 			t.Errorf("%s: %v", what, problems)
 		}
 	}
-	made := FromJWT(&auth.Account{Claims: exporter}, nil, 0).Exports[0]
+	made := FromJWT(&auth.Account{Claims: exporter}).Exports[0]
 	if made.Kind != Service || made.Responses != Streamed || made.ThresholdNanos != 1e9 || made.Accounts == nil {
 		t.Errorf("export: %+v", made)
 	}

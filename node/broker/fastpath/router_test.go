@@ -26,7 +26,7 @@ type host struct {
 	permissions *auth.Permissions
 }
 
-func (h *host) Bound(ident.Conn, string)              {}
+func (h *host) Bound(ident.Conn, *auth.Identity)      {}
 func (h *host) Table(string) *subs.Table              { return h.table }
 func (h *host) Members(string, bool, int) int         { return 0 }
 func (h *host) Traffic(string, bool) *session.Traffic { return &h.traffic }

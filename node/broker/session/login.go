@@ -35,13 +35,14 @@ func (l *Login) FullAccount() string { return l.fullAccount }
 func (l *Login) CalloutAccount() string { return l.calloutAccount }
 
 // authenticate determines the client's identity. It uses the edge's result if that was made for the same credentials and users.
-func (l *Login) authenticate() (identity auth.Identity, ok bool) {
+// connected is auth.Proof.Connected. It is false for every CONNECT, because a second one can name another user.
+func (l *Login) authenticate(connected bool) (identity auth.Identity, ok bool) {
 	s := l.session
 	if l.ahead != nil && *l.ahead == s.connect {
 		l.ahead = nil
 	}
 	proof, result := l.proof(), l.result
-	l.result = nil
+	proof.Connected, l.result = connected, nil
 	if !result.By(s.config.Auth, &s.connect, &proof) {
 		outdated := result
 		result = s.config.Auth.Consider(&s.connect, &proof)
@@ -95,6 +96,7 @@ func (l *Login) Reconsider(users *auth.Authenticator) *auth.AuthResult {
 		return nil
 	}
 	proof := l.proof()
+	proof.Connected = true
 	if _, err := users.Renew(&s.identity, proof.Wall); !errors.Is(err, auth.ErrNotRenewable) {
 		return nil
 	}

@@ -51,7 +51,7 @@ func (s *Session) currentIdentity() (auth.Identity, bool) {
 	}
 	identity, err := s.config.Auth.Renew(&s.identity, s.step.Now().Wall)
 	if errors.Is(err, auth.ErrNotRenewable) {
-		return s.login.authenticate()
+		return s.login.authenticate(true)
 	}
 	s.refusal = err
 	return identity, err == nil

@@ -73,7 +73,7 @@ func readOne(name, key string, operators []string, known Accounts) (*auth.Accoun
 	case a.Claims.Subject != key:
 		return nil, errors.New("it is the JWT of another account than the one that it is named after")
 	case !slices.Contains(operators, a.Claims.Issuer):
-		return a, errors.New("it is not signed by a trusted operator")
+		return a, fmt.Errorf("it is not signed by a trusted operator, but by key %s", a.Claims.Issuer)
 	}
 	return a, nil
 }
