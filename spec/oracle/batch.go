@@ -24,9 +24,8 @@ func (s *Stream) PublishBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) 
 	}
 	var before []Message
 	for _, d := range drafts {
-		header := asStored(d.Header)
+		header, fields := s.receive(d.Header)
 		m := Message{Seq: s.Last + 1 + uint64(len(before)), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
-		fields := parseFields(header)
 		s.inherit(&m, fields)
 		if fields["Nats-Expected-Last-Msg-Id"] != "" {
 			return 0, jsapi.CodeAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")

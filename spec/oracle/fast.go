@@ -129,9 +129,8 @@ func (t *fastTalk) ping(place command.Fast) []string {
 // message stores the next message, unless it is a duplicate or refused.
 func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s, b := t.stream, t.batch
-	header := asStored(d.Header)
+	header, fields := s.receive(d.Header)
 	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
-	fields := parseFields(header)
 	s.inherit(&m, fields)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)
@@ -148,7 +147,7 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 		return t.end()
 	}
 	if want := fields["Nats-Expected-Last-Msg-Id"]; err == nil && want != "" && want != s.lastID {
-		err = jsapi.CodeStreamWrongLastMsgID.With(s.shownID)
+		err = s.wrongLastID(fields)
 	}
 	if err == nil {
 		err = s.checkMember(now, &m, fields, nil)

@@ -22,8 +22,8 @@ type PubAck struct {
 func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
 	sent := payload
 	header, payload, from := s.capture(header, payload)
-	header, subject = asStored(header), s.rename(subject)
-	fields := parseFields(header)
+	header, fields := s.receive(header)
+	subject = s.rename(subject)
 	if fields["Weir-Chunks-Sent"] != "" && s.Version.Has(rules.MetadataNeedsChunks) {
 		header = withoutField(header, "Weir-Chunks-Sent")
 	}
@@ -160,7 +160,7 @@ func (s *Stream) checkExpected(m Message, fields map[string]string) *jsapi.Error
 // checkStore makes the checks of a message that is no duplicate: last message id, rollup, and the room that there is.
 func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if want := fields["Nats-Expected-Last-Msg-Id"]; want != "" && want != s.lastID {
-		return jsapi.CodeStreamWrongLastMsgID.With(s.shownID)
+		return s.wrongLastID(fields)
 	}
 	if rollup := strings.ToLower(fields["Nats-Rollup"]); rollup != "" {
 		if !s.Config.AllowRollup || s.Config.DenyPurge {
@@ -223,9 +223,24 @@ func parseFields(header string) map[string]string {
 	return fields
 }
 
-// asStored returns what a stream keeps of a header block: no status, and not the field that a service import adds.
-func asStored(header string) string {
-	return withoutField(withoutStatus(header), "Nats-Request-Info")
+// receive returns what a stream keeps of a header block, and all of its fields. It keeps no status, and no field about the sender.
+func (s *Stream) receive(header string) (stored string, fields map[string]string) {
+	header = withoutStatus(header)
+	stored = withoutField(header, "Nats-Request-Info")
+	if s.Version.Has(rules.LastIDHidden) {
+		stored = withoutField(stored, "Weir-Hide-Last-Msg-Id")
+	}
+	return stored, parseFields(header)
+}
+
+// wrongLastID returns the error for a wrong expected ID. Importers and marked publishers are not told the right one.
+func (s *Stream) wrongLastID(fields map[string]string) *jsapi.Error {
+	_, imported := fields["Nats-Request-Info"]
+	_, marked := fields["Weir-Hide-Last-Msg-Id"]
+	if (imported || marked) && s.Version.Has(rules.LastIDHidden) {
+		return jsapi.CodeStreamWrongLastMsgID.With("")
+	}
+	return jsapi.CodeStreamWrongLastMsgID.With(s.shownID)
 }
 
 // withoutField removes all fields of a name. A block that has no others becomes empty.

@@ -95,7 +95,10 @@ func (s *Shadow) full(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) b
 	if s.stream.Version.Has(rules.SourcingConsumersCountApart) {
 		alike = counted
 		if config.Direct || config.Sourcing {
-			alike, limit = len(s.stream.Consumers)-counted, max(limit, jsapi.ConsumersDefaultMax)
+			alike = len(s.stream.Consumers) - counted
+			if !s.stream.Version.Has(rules.CopiesMeetAccountLimit) {
+				limit = max(limit, jsapi.ConsumersDefaultMax)
+			}
 		}
 	}
 	if c.Tier != 0 {

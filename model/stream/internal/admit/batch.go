@@ -100,16 +100,14 @@ func (c *Checker) Fast(p *Message) (original uint64, err *jsapi.Error) {
 		return original, nil
 	}
 	if len(p.Fields.expectedLastMsgID) > 0 && !c.window.IsLastID(p.Fields.expectedLastMsgID) {
-		return 0, jsapi.CodeStreamWrongLastMsgID.With(c.window.VisibleLastID())
+		return 0, c.wrongLastID(p)
 	}
 	return 0, c.checkMember(p, &Batch{single: true})
 }
 
 // checkMember makes the checks that both kinds of batches share.
 func (c *Checker) checkMember(p *Message, before *Batch) *jsapi.Error {
-	if p.Fields.requestInfo {
-		p.Header = header.Delete(p.Header, header.RequestInfo)
-	}
+	p.dropSenderFields()
 	if err := c.checkMemberForm(p); err != nil {
 		return err
 	}

@@ -82,6 +82,18 @@ type Fields struct {
 	// tombstone is set for a delete marker and for a key-value purge. Any occurrence of their fields counts, not only the first; existing
 	// logs replay by that rule.
 	tombstone bool
+	// hideLastID is set if the header has header.HideLastMsgID.
+	hideLastID bool
+}
+
+// dropSenderFields removes the fields with which servers describe the sender of the message.
+func (p *Message) dropSenderFields() {
+	if p.Fields.requestInfo {
+		p.Header = header.Delete(p.Header, header.RequestInfo)
+	}
+	if p.Fields.hideLastID {
+		p.Header = header.Delete(p.Header, header.HideLastMsgID)
+	}
 }
 
 // parseFields extracts the fields from a header in one pass.
@@ -92,6 +104,7 @@ func parseFields(hdr []byte, v rules.Version) (f Fields) {
 			if f.chunksSent == nil && string(name) == header.ChunksSent && v.Has(rules.MetadataNeedsChunks) {
 				f.chunksSent = value
 			}
+			f.hideLastID = f.hideLastID || string(name) == header.HideLastMsgID && v.Has(rules.LastIDHidden)
 			continue
 		}
 		if field := f.slot(name); field != nil {

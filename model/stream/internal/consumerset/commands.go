@@ -168,8 +168,10 @@ func (s *Set) Full(config *jsapi.ConsumerConfig, limit uint64, version rules.Ver
 	case !version.Has(rules.SourcingConsumersCountApart):
 		return true
 	case config.Direct || config.Sourcing:
-		// Any client can ask for such a consumer, so they need some bound.
-		return uint64(len(s.byID)-s.counted()) >= max(limit, jsapi.ConsumersDefaultMax)
+		if !version.Has(rules.CopiesMeetAccountLimit) {
+			limit = max(limit, jsapi.ConsumersDefaultMax)
+		}
+		return uint64(len(s.byID)-s.counted()) >= limit
 	}
 	return uint64(s.counted()) >= limit
 }

@@ -1,0 +1,106 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/model/jsapi"
+	"weir/node/auth"
+	"weir/node/broker/exports"
+	"weir/node/engine"
+	"weir/spec/ident"
+)
+
+func TestLastMessageIDIsQuotedOnlyToReaders(t *testing.T) {
+	users := []struct {
+		name, account string
+		subscribe     auth.Rules
+		reads         bool
+	}{
+		{name: "admin", account: "A", reads: true},
+		{name: "reader", account: "A", subscribe: auth.Rules{Allow: []string{"_INBOX.>", "s.>"}}, reads: true},
+		{name: "writer", account: "A", subscribe: auth.Rules{Allow: []string{"_INBOX.>", "s.own"}}},
+		{name: "denied", account: "A", subscribe: auth.Rules{Deny: []string{"s.other"}}},
+		{name: "importer", account: "B"},
+	}
+	r := newRig(t, func(c *engine.Config) {
+		var config auth.Config
+		for _, u := range users {
+			permissions, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: u.subscribe})
+			if err != nil {
+				t.Fatal(err)
+			}
+			config.Users = append(config.Users, auth.User{Name: u.name, Account: u.account, Permissions: permissions})
+		}
+		var err error
+		if c.Auth, err = auth.New(config); err != nil {
+			t.Fatal(err)
+		}
+		c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B"}}
+		c.Shared = []exports.Account{
+			{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: "s.own"}}},
+			{Name: "B", Imports: []exports.Import{{Kind: exports.Service, Account: "A", Subject: "s.own"}}},
+		}
+	})
+	ask := func(conn ident.Conn, to, fields, body string) string {
+		hdr := "NATS/1.0\r\n" + fields + "\r\n"
+		r.send(conn, fmt.Sprintf("HPUB %s _INBOX.%d %d %d\r\n%s%s\r\n", to, conn, len(hdr), len(hdr)+len(body), hdr, body))
+		return r.read(conn)
+	}
+
+	const admin = 1
+	for i, u := range users {
+		conn := ident.Conn(admin + i)
+		r.open(conn, `"headers":true,"user":"`+u.name+`"`)
+		r.send(conn, fmt.Sprintf("SUB _INBOX.%d 1\r\n", conn))
+		if conn == admin {
+			ask(admin, "$JS.API.STREAM.CREATE.S", "", `{"name":"S","subjects":["s.>"],"allow_direct":true}`)
+		}
+		id := "secret-" + u.name
+		ask(admin, "s.other", "Nats-Msg-Id: "+id+"\r\n", "")
+
+		got := ask(conn, "s.own", "Nats-Expected-Last-Msg-Id: wrong\r\n", "")
+		if !strings.Contains(got, `"err_code":10070`) || strings.Contains(got, id) != u.reads {
+			t.Errorf("%s expects a wrong ID, and gets %q", u.name, got)
+		}
+		if got := ask(conn, "s.own", "Nats-Expected-Last-Msg-Id: "+id+"\r\n", ""); !strings.Contains(got, `"seq":`+itoa(2*i+2)) {
+			t.Errorf("%s expects the right ID, and gets %q", u.name, got)
+		}
+		if got := ask(admin, "$JS.API.DIRECT.GET.S.s.own", "", ""); !strings.Contains(got, id) || strings.Contains(got, "Weir-") {
+			t.Errorf("the message of %s is stored as %q", u.name, got)
+		}
+	}
+}
+
+func TestConsumersOfCopiesMeetOnlyTheAccountsLimit(t *testing.T) {
+	const asked = 5
+	for name, c := range map[string]struct{ account, stream, applications, copies int }{
+		"account": {account: 2, stream: -1, applications: 2, copies: 2},
+		"both":    {account: 3, stream: 1, applications: 1, copies: 3},
+		"stream":  {account: -1, stream: 1, applications: 1, copies: asked},
+	} {
+		for _, option := range []string{`"sourcing":true`, `"direct":true`} {
+			r := newRig(t, func(config *engine.Config) { config.JetStream.Limits.Account.MaxConsumers = c.account })
+			r.open(1, `"headers":true`)
+			r.send(1, "SUB in 1\r\n")
+			r.pub(1, "$JS.API.STREAM.CREATE.S", "in", fmt.Sprintf(`{"name":"S","max_consumers":%d}`, c.stream))
+			r.read(1)
+
+			// The requests arrive together, so only the state machine can count them.
+			create := func(prefix, option string) (created int) {
+				var requests string
+				for i := range asked {
+					body := fmt.Sprintf(`{"stream_name":"S","config":{"deliver_subject":"out.%s%d",%s}}`, prefix, i, option)
+					requests += fmt.Sprintf("PUB $JS.API.CONSUMER.CREATE.S.%s%d in %d\r\n%s\r\n", prefix, i, len(body), body)
+				}
+				r.send(1, requests)
+				return asked - strings.Count(r.read(1), `"error"`)
+			}
+			copies, applications := create("copy", option), create("app", `"ack_policy":"none"`)
+			if copies != c.copies || applications != c.applications {
+				t.Errorf("limit of %s: %d consumers with %s, and %d others", name, copies, option, applications)
+			}
+		}
+	}
+}
