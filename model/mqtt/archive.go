@@ -147,7 +147,7 @@ func (s *Session) appendRecord(dst []byte) []byte {
 
 	dst = appendUvarints(dst, uint64(len(s.subscriptions)))
 	for _, sub := range s.subscriptions {
-		dst = sub.reader.append(appendUvarints(sub.Options.Append(sub.Filter.Append(dst)), uint64(sub.shared)))
+		dst = sub.Reader.Append(appendUvarints(sub.Options.Append(sub.Filter.Append(dst)), uint64(sub.shared)))
 	}
 
 	dst = appendUvarints(dst, uint64(len(s.unreleased)))
@@ -269,7 +269,7 @@ func (t *Table) restoreSession(r *fields.Reader) {
 }
 
 func (t *Table) restoreSubscription(r *fields.Reader, s *Session) {
-	sub := &Subscription{session: s, Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), reader: readReader(r)}
+	sub := &Subscription{session: s, Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), Reader: ReadReader(r)}
 	at, repeated := s.findSubscription(sub.Filter)
 
 	numbered := sub.shared == 0

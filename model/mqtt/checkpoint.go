@@ -154,10 +154,7 @@ func (u *upkeep) append(dst []byte) []byte {
 
 func (t *Table) appendSession(s *Session, dst []byte) []byte {
 	packed := t.has(rules.MQTTPackedQueues)
-	dst = fields.AppendBool(s.appendScalars(dst), s.will != nil)
-	if s.will != nil {
-		dst = s.will.append(dst)
-	}
+	dst = appendWill(s.appendScalars(dst), s.will, s.willAuthor)
 	dst = appendUvarints(dst, uint64(len(s.subscriptions)))
 	for _, sub := range s.subscriptions {
 		dst = sub.append(dst, packed)
@@ -215,7 +212,7 @@ func (l *lifetime) append(dst []byte) []byte {
 func (s *Subscription) append(dst []byte, packed bool) []byte {
 	dst = appendUvarints(s.Options.Append(s.Filter.Append(dst)), uint64(s.shared), s.chosen)
 	if packed {
-		dst = fields.AppendBool(s.reader.append(dst), s.suspended)
+		dst = fields.AppendBool(s.Reader.Append(dst), s.suspended)
 	}
 	return dst
 }
@@ -263,16 +260,16 @@ func (t *Table) rehash(s *Session) {
 	t.sum += s.hash
 }
 
-func (t *Table) hashWill(will *Message) uint64 {
+func (t *Table) hashWill(will *Message, author string) uint64 {
 	if will == nil {
 		return 0
 	}
-	t.scratch = will.append(t.scratch[:0])
+	t.scratch = append(will.append(t.scratch[:0]), author...)
 	return hashBytes(t.scratch)
 }
 
 func (t *Table) hashSubscription(sub *Subscription) uint64 {
-	t.scratch = sub.append(t.scratch[:0], sub.reader != Reader{} || sub.suspended)
+	t.scratch = sub.append(t.scratch[:0], sub.Reader != Reader{} || sub.suspended)
 	return hashBytes(t.scratch)
 }
 

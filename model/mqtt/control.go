@@ -19,10 +19,12 @@ const (
 	// These need rules.MQTTKeepsAcknowledged.
 	controlShorten
 	controlSweep
+	// This needs rules.MQTTChecksUsers.
+	controlWithdrawWill
 )
 
-// Control applies a control. It returns how many sessions or retained messages that has removed, the work done, and false if the control
-// is malformed, as a part of an archive may be.
+// Control applies a control. It returns how many sessions, wills or retained messages that has removed, the work done, and false if the
+// control is malformed, as a part of an archive may be.
 func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
 	t.stream.Changed(headSection) // the first command makes it exist
 
@@ -36,6 +38,8 @@ func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
 		t.evict(&r, MemoryShort)
 	case controlSweep:
 		t.sweepNamed(&r)
+	case controlWithdrawWill:
+		removed = t.withdrawWill(&r)
 	case controlEndSession:
 		removed = t.endByRequest(string(r.Rest()))
 	case controlRemoveRetained:

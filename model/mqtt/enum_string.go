@@ -48,11 +48,12 @@ func _() {
 	_ = x[Fenced-5]
 	_ = x[TakenOver-6]
 	_ = x[Occupied-7]
+	_ = x[Contested-8]
 }
 
-const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOverOccupied"
+const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOverOccupiedContested"
 
-var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49, 57}
+var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49, 57, 66}
 
 func (i Outcome) String() string {
 	if i < 0 || i > 7 {

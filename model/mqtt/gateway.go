@@ -51,6 +51,9 @@ const (
 	TakenOver
 	// Occupied means that a TryConnect has had no effect.
 	Occupied
+	// Contested means that a Connect has had no effect, because its Claim does not cover the subscriptions of the session. The Token of the
+	// notice is for Table.Contested.
+	Contested
 )
 
 // Notice tells a gateway of an outcome other than Done. It is kept until the gateway confirms it, so that a new leader can repeat it.
@@ -70,7 +73,7 @@ func (n *Notice) Append(dst []byte) []byte {
 // ReadNotice decodes the output of Notice.Append.
 func ReadNotice(r *fields.Reader) Notice {
 	n := Notice{Outcome: Outcome(r.Byte()), Op: r.Uvarint(), Conn: ident.Conn(r.Uvarint()), Token: r.Uvarint()}
-	if n.Outcome > Occupied {
+	if n.Outcome > Contested {
 		r.Fail()
 	}
 	return n
@@ -193,12 +196,14 @@ func (t *Table) applyOps(g *Gateway, b *Batch, ops []byte) {
 
 // applyOp applies the next operation of a gateway.
 func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
-	if op.Kind == TryConnect {
-		if s := t.byClientID[op.Login.ClientID]; s != nil && s.gateway != nil && s.will != nil {
+	if op.Kind.Connects() {
+		switch s := t.byClientID[op.Login.ClientID]; {
+		case s == nil:
+		case t.contests(s, op.Login.Claim):
+			return Contested, s.token()
+		case op.Kind == TryConnect && s.gateway != nil && s.will != nil:
 			return Occupied, 0
 		}
-	}
-	if op.Kind.Connects() {
 		return t.connect(g, op.Conn, op.Login, full), 0
 	}
 	if op.Kind == Import {
@@ -224,7 +229,7 @@ func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64)
 	case Disconnect:
 		s.expiry = op.SessionExpiry
 		if op.DiscardWill {
-			t.setWill(s, nil)
+			t.setWill(s, nil, "")
 		}
 		t.disconnect(s)
 		return Done, 0

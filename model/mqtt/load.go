@@ -97,8 +97,8 @@ func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 	s.dequeued = r.Uvarint()
 	s.advanceAt = int64(r.Uvarint())
 	offered := r.Uvarint()
-	if r.Bool() {
-		t.setWill(s, new(readMessage(r)))
+	if will, author := readWill(r, r.Byte()); will != nil {
+		t.setWill(s, will, author)
 		s.willAt = willAt
 	}
 	for range r.Count() {
@@ -106,7 +106,7 @@ func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 			session: s, Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), chosen: r.Uvarint(),
 		}
 		if t.loading.packed {
-			sub.reader, sub.suspended = readReader(r), r.Bool()
+			sub.Reader, sub.suspended = ReadReader(r), r.Bool()
 		}
 		s.subscriptions = append(s.subscriptions, sub)
 	}

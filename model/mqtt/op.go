@@ -139,6 +139,10 @@ type Login struct {
 	// Will is nil without one. It is published WillDelay seconds after the connection has ended, or when the session ends.
 	Will      *Message
 	WillDelay uint32
+	// WillAuthor is an opaque description of the user, or empty if the will is never checked again. Claim is nil if the user may have any
+	// session. Both need rules.MQTTChecksUsers.
+	WillAuthor string
+	Claim      *Claim
 }
 
 // NeverExpires is the expiry interval of a session that is kept for ever.
@@ -194,9 +198,9 @@ func (o *Op) Append(dst []byte) []byte {
 		if o.Reader == (Reader{}) {
 			return append(dst, byte(o.Retained))
 		}
-		return o.Reader.append(append(dst, byte(o.Retained|readerFollows)))
+		return o.Reader.Append(append(dst, byte(o.Retained|readerFollows)))
 	case Withhold:
-		dst = o.Reader.append(fields.AppendBytes(dst, o.Message.Subject))
+		dst = o.Reader.Append(fields.AppendBytes(dst, o.Message.Subject))
 	case Unsubscribe, Suspend:
 		return o.Filter.Append(dst)
 	case Import:
@@ -225,10 +229,10 @@ func (o *Op) Read(r *fields.Reader) {
 		o.Retained = RetainedPolicy(r.Byte())
 		if o.Retained&readerFollows != 0 {
 			o.Retained &^= readerFollows
-			o.Reader = readReader(r)
+			o.Reader = ReadReader(r)
 		}
 	case Withhold:
-		o.Message.Subject, o.Reader, o.PacketID = r.Bytes(), readReader(r), uint16(r.Uvarint())
+		o.Message.Subject, o.Reader, o.PacketID = r.Bytes(), ReadReader(r), uint16(r.Uvarint())
 		if !subject.Storable(o.Message.Subject) {
 			r.Fail()
 		}
@@ -283,11 +287,44 @@ func unpackWindow(packed uint64) (messages uint16, bytes uint32) {
 func (l *Login) append(dst []byte) []byte {
 	dst = fields.AppendBool(fields.AppendText(dst, l.ClientID), l.Clean)
 	dst = appendUvarints(dst, uint64(l.SessionExpiry), packWindow(l.Window, l.WindowBytes), uint64(l.QueueMax), uint64(l.WillDelay))
-	dst = fields.AppendBool(dst, l.Will != nil)
-	if l.Will != nil {
-		dst = l.Will.append(dst)
+	if l.Claim != nil {
+		dst = l.Claim.append(append(dst, claimFollows))
 	}
-	return dst
+	return appendWill(dst, l.Will, l.WillAuthor)
+}
+
+// The byte before a will says what follows. In a Login, a claim may come first.
+const (
+	noWill = iota
+	willFollows
+	willAndAuthorFollow
+	claimFollows
+)
+
+// appendWill appends a will, which may be nil, and its author.
+func appendWill(dst []byte, will *Message, author string) []byte {
+	switch {
+	case will == nil:
+		return append(dst, noWill)
+	case author == "":
+		return will.append(append(dst, willFollows))
+	}
+	return fields.AppendText(will.append(append(dst, willAndAuthorFollow)), author)
+}
+
+// readWill decodes the output of appendWill after its first byte.
+func readWill(r *fields.Reader, first byte) (will *Message, author string) {
+	switch first {
+	case noWill:
+	case willFollows:
+		will = new(readMessage(r))
+	case willAndAuthorFollow:
+		will = new(readMessage(r))
+		author = string(r.Bytes())
+	default:
+		r.Fail()
+	}
+	return will, author
 }
 
 func readLogin(r *fields.Reader) *Login {
@@ -295,9 +332,12 @@ func readLogin(r *fields.Reader) *Login {
 	l.Window, l.WindowBytes = unpackWindow(r.Uvarint())
 	l.QueueMax = uint32(r.Uvarint())
 	l.WillDelay = uint32(r.Uvarint())
-	if r.Bool() {
-		l.Will = new(readMessage(r))
+	next := r.Byte()
+	if next == claimFollows {
+		l.Claim = readClaim(r)
+		next = r.Byte()
 	}
+	l.Will, l.WillAuthor = readWill(r, next)
 	if l.Window == 0 || l.QueueMax == 0 {
 		r.Fail()
 	}

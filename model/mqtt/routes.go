@@ -22,6 +22,8 @@ const (
 type Subscription struct {
 	Filter  Filter
 	Options Options
+	// Reader has made it.
+	Reader Reader
 
 	session *Session
 	route   *route
@@ -29,8 +31,7 @@ type Subscription struct {
 	shared uint32
 	// chosen is the Table.serial at which it last got a message of its shared subscription.
 	chosen uint64
-	// reader has made it. suspended is set for a shared one that the current connection may not have.
-	reader    Reader
+	// suspended is set for a shared one that the current connection may not have.
 	suspended bool
 }
 
@@ -155,10 +156,10 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 	if existed {
 		sub := s.subscriptions[at]
 		s.parts -= t.hashSubscription(sub)
-		sub.Options, sub.reader, sub.suspended = op.Options, sub.nextReader(op.Reader), false
+		sub.Options, sub.Reader, sub.suspended = op.Options, sub.nextReader(op.Reader), false
 		s.parts += t.hashSubscription(sub)
 	} else {
-		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, reader: op.Reader}
+		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, Reader: op.Reader}
 		if !t.admitsSubscription(sub) {
 			return Refused
 		}

@@ -26,6 +26,8 @@ type Session struct {
 	will      *Message
 	willDelay uint32
 	willAt    int64
+	// willAuthor is empty without a will.
+	willAuthor string
 
 	// subscriptions are sorted by their filters.
 	subscriptions []*Subscription
@@ -92,11 +94,11 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 		return Refused
 	}
 	s := t.byClientID[l.ClientID]
-	growth := willBytes(l.Will)
+	growth := willBytes(l.Will) + len(l.WillAuthor)
 	if s == nil {
 		growth += sessionBytes + len(l.ClientID)
 	} else {
-		growth -= willBytes(s.will)
+		growth -= willBytes(s.will) + len(s.willAuthor)
 	}
 	if g.sessions[conn] != nil || !t.fits(growth) {
 		return Refused
@@ -116,7 +118,7 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	s.connections++
 	s.expiry = l.SessionExpiry
 	s.endAt, s.leftAt, s.handOverAt = 0, 0, 0
-	t.setWill(s, l.Will) // a will that still waits for its delay is dropped
+	t.setWill(s, l.Will, l.WillAuthor) // a will that still waits for its delay is dropped
 	s.willDelay = l.WillDelay
 	t.schedule(s)
 	s.window, s.queueMax = l.Window, l.QueueMax
@@ -245,10 +247,10 @@ func (t *Table) remove(s *Session) {
 }
 
 // setWill replaces the will of a session by a copy of another, or by none.
-func (t *Table) setWill(s *Session, will *Message) {
-	t.bytes += willBytes(will) - willBytes(s.will)
-	s.parts += t.hashWill(will) - t.hashWill(s.will)
-	s.will = nil
+func (t *Table) setWill(s *Session, will *Message, author string) {
+	t.bytes += willBytes(will) + len(author) - willBytes(s.will) - len(s.willAuthor)
+	s.parts += t.hashWill(will, author) - t.hashWill(s.will, s.willAuthor)
+	s.will, s.willAuthor = nil, author
 	s.willAt = 0
 	if will != nil {
 		s.will = new(*will)
@@ -269,7 +271,7 @@ func willBytes(will *Message) int {
 func (t *Table) publishWill(s *Session) {
 	t.touch(s)
 	will := s.will
-	t.setWill(s, nil)
+	t.setWill(s, nil, "")
 	if t.stream.Writable() {
 		will.Retain = will.Retain && t.mayRetain(will)
 		t.publish(s, will, t.routes.match(will.Subject))

@@ -145,7 +145,10 @@ func drawOp(t *rapid.T) Op {
 			Window: rapid.Uint16Range(1, 3).Draw(t, "window"), QueueMax: bounds.Draw(t, "queue"), WillDelay: rapid.Uint32Range(0, 3).Draw(t, "delay"),
 		}
 		if rapid.Bool().Draw(t, "will") {
-			op.Login.Will = new(drawMessage(t))
+			op.Login.Will, op.Login.WillAuthor = new(drawMessage(t)), rapid.SampledFrom([]string{"", "author"}).Draw(t, "author")
+		}
+		if rapid.IntRange(0, 7).Draw(t, "claim") == 0 {
+			op.Login.Claim = &Claim{Reader: Reader{User: 1, Permissions: 1}}
 		}
 	case Disconnect:
 		op.SessionExpiry, op.DiscardWill = expiries.Draw(t, "expiry"), rapid.Bool().Draw(t, "discard")

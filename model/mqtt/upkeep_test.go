@@ -101,7 +101,7 @@ func (f *fixture) lasting() (lines []string) {
 			add(s.expiry, s.lastNumber, slices.Sorted(maps.Keys(s.unreleased)))
 		}
 		for _, sub := range s.subscriptions {
-			add(sub.Filter, sub.Options, sub.reader)
+			add(sub.Filter, sub.Options, sub.Reader)
 		}
 		for _, d := range s.flight {
 			if d.QoS > 0 {

@@ -18,7 +18,7 @@ func (a *Authenticator) finish(identity Identity, way ConnType) (Identity, error
 		if account.defaultsErr != nil {
 			return Identity{}, loginError(account.defaultsErr)
 		}
-		identity.Permissions = account.defaults
+		identity.Permissions, identity.defaulted = account.defaults, true
 	}
 
 	if account.limits != nil {

@@ -11,7 +11,7 @@ func (e *Engine) reload(r *event.Reload) {
 		e.releaseAt = step.Earliest(e.releaseAt, e.step.Mono+int64(releaseDelay))
 	}
 	if r.Accounts != nil {
-		e.broker.Reload(r)
+		e.reloadClients(r)
 		return
 	}
 
@@ -24,7 +24,15 @@ func (e *Engine) reload(r *event.Reload) {
 	e.limitStorage(r.Storage)
 	e.groups.CheckSpace() // an operator who has freed space reloads in order to restore the default limit
 	e.jetstream.SetPendingBytes(r.PendingBytes)
+	e.reloadClients(r)
+}
+
+// reloadClients applies a reload to the connections, and to the MQTT wills that have outlived theirs.
+func (e *Engine) reloadClients(r *event.Reload) {
 	e.broker.Reload(r)
+	if r.Users != nil {
+		e.mqtt.UsersChanged(r.Accounts)
+	}
 }
 
 // SetLimits applies the server-wide JetStream limits of a reloaded configuration. Data beyond a lowered limit stays, and further

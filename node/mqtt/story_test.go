@@ -298,9 +298,13 @@ func (s *story) runOnCluster(words []string) bool {
 			if words[0] == "limit" {
 				server.config.MQTT.MaxQueued = number(words[1])
 			}
+			server.config.Auth = storyUsers(s.t, words[0] == "restrict")
+			if server.node == nil {
+				continue // it reads the users when it starts
+			}
 			limits := &server.config.Limits
 			server.inputs = append(server.inputs, event.Input{Kind: event.Reloaded, Reload: &event.Reload{
-				Users: storyUsers(s.t, words[0] == "restrict"), ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
+				Users: server.config.Auth, ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
 				Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, MQTT: server.config.MQTT,
 			}})
 		}

@@ -44,20 +44,6 @@ func (p *policy) limitPull(m *subs.Message, need *rights.Need) {
 	}
 }
 
-// unmetInAnyStream is unmet for a message whose stream may not exist yet. It holds the user to the subjects that the header fields name.
-func (p *policy) unmetInAnyStream(to, hdr []byte) *rights.Need {
-	if p.permissions == nil {
-		return nil
-	}
-	for _, n := range rights.AppendNeeds(nil, to, nil, hdr, nil) {
-		writes := n.Right == rights.Write || n.Right == rights.Cancel
-		if writes && !p.MayPublish(n.Subject) || n.Right == rights.Read && !p.MaySubscribe(n.Subject) {
-			return &n
-		}
-	}
-	return nil
-}
-
 // refuseUnmet refuses a message whose sender lacks a right. It also answers a request, because clients do not connect an -ERR with one.
 func (p *publisher) refuseUnmet(to, reply, payload []byte, need *rights.Need, t *msgtrace.Trace) {
 	s, rule := p.session, need.Rule()

@@ -108,6 +108,9 @@ func tooNewOperation(ops []byte) string {
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
 		}
+		if l := op.Login; l != nil && (l.Claim != nil || l.WillAuthor != "") {
+			return "an MQTT login that describes its user"
+		}
 	}
 	return ""
 }

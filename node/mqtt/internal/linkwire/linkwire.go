@@ -107,7 +107,8 @@ const (
 	Applied EventKind = iota + 1
 	// Expelled says that the gateway's epoch has ended.
 	Expelled
-	// Noticed carries a notice: Number, Notice, and the Subscriptions of a session that is resumed.
+	// Noticed carries a notice: Number, Notice, and the Subscriptions of a session that is resumed or contested. Only the latter have
+	// their Reader.
 	Noticed
 	// Deliver is a delivery for a connection: Conn, Number, Delivery.
 	Deliver
@@ -166,6 +167,9 @@ func (e *Event) Append(dst []byte) []byte {
 		dst = binary.AppendUvarint(e.Notice.Append(dst), uint64(len(e.Subscriptions)))
 		for _, sub := range e.Subscriptions {
 			dst = sub.Options.Append(sub.Filter.Append(dst))
+			if e.Notice.Outcome == mqtt.Contested {
+				dst = sub.Reader.Append(dst)
+			}
 		}
 	case Delivered:
 		dst = Question{Conn: e.Conn, Key: e.Key}.Append(dst)
@@ -197,7 +201,11 @@ func (e *Event) Read(r *fields.Reader) {
 	case Noticed:
 		e.Notice = mqtt.ReadNotice(r)
 		for range r.Count() {
-			e.Subscriptions = append(e.Subscriptions, &mqtt.Subscription{Filter: mqtt.ReadFilter(r), Options: mqtt.ReadOptions(r)})
+			sub := &mqtt.Subscription{Filter: mqtt.ReadFilter(r), Options: mqtt.ReadOptions(r)}
+			if e.Notice.Outcome == mqtt.Contested {
+				sub.Reader = mqtt.ReadReader(r)
+			}
+			e.Subscriptions = append(e.Subscriptions, sub)
 		}
 	case Delivered:
 		q := ReadQuestion(r)

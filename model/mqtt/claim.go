@@ -1,0 +1,75 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+
+	"weir/model/fields"
+)
+
+// Whoever gets a session can drop its messages. So a user gets the session of a client id only if it has made the session's subscriptions,
+// or may subscribe to them itself.
+//
+// The table knows who has made a subscription, but only the gateway knows what its user may do. The table therefore answers a Connect that
+// meets the subscriptions of another user with Contested. The gateway checks those subscriptions, and repeats the Connect with their
+// checksum, which fits only as long as they are the same.
+
+// Claim is what a Login says about its user.
+type Claim struct {
+	Reader Reader
+	// Approved is the Checksum of the foreign subscriptions that the gateway has found permitted, or 0.
+	Approved uint64
+}
+
+func (c *Claim) append(dst []byte) []byte {
+	return binary.AppendUvarint(c.Reader.Append(dst), c.Approved)
+}
+
+func readClaim(r *fields.Reader) *Claim { return &Claim{Reader: ReadReader(r), Approved: r.Uvarint()} }
+
+// Foreign yields the filters of the subscriptions that were made by another user, and under other permissions. An unknown user is another.
+func (r Reader) Foreign(subscriptions []*Subscription) iter.Seq[Filter] {
+	return func(yield func(Filter) bool) {
+		for _, sub := range subscriptions {
+			own := sub.Reader != Reader{} && (sub.Reader.User == r.User || sub.Reader.Permissions == r.Permissions)
+			if !own && !yield(sub.Filter) {
+				return
+			}
+		}
+	}
+}
+
+// Checksum identifies a list of filters. It is 0 only for an empty list. It is part of the log format.
+func Checksum(filters iter.Seq[Filter]) (sum uint64) {
+	for f := range filters {
+		sum = hashOf(sum, hashBytes([]byte(f.Pattern)), hashBytes([]byte(f.Group))) | 1
+	}
+	return sum
+}
+
+// contests reports whether a claim, which may be nil, has to be checked against the subscriptions of a session first.
+func (t *Table) contests(s *Session, c *Claim) bool {
+	expired := s.endAt != 0 && s.endAt <= t.stream.Now() // its Tick may not have come yet
+	if c == nil || expired {
+		return false
+	}
+
+	t.steps += len(s.subscriptions)
+	foreign := Checksum(c.Reader.Foreign(s.subscriptions))
+	return foreign != 0 && foreign != c.Approved
+}
+
+// token is the Token of a Contested notice. It has the slot of the session, and enough of the serial to tell it from the slot's next user.
+func (s *Session) token() uint64 { return s.serial<<32 | uint64(s.slot) }
+
+// Contested returns the present subscriptions of the session that the Token of a Contested notice names. It returns none if that session
+// has ended. The caller must not modify them.
+func (t *Table) Contested(token uint64) []*Subscription {
+	if slot := token & math.MaxUint32; slot < uint64(len(t.sessions.items)) {
+		if s := t.sessions.items[slot]; s != nil && s.token() == token {
+			return s.subscriptions
+		}
+	}
+	return nil
+}
