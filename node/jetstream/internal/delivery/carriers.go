@@ -14,8 +14,8 @@ import (
 //
 // The end of a session shows such a loss, but the reader can be back sooner, through another server. So before the leader delivers by
 // another way, the former carriers must answer a round trip, and must not be leaving. A reader moves only after its server has failed it.
-// Hence any round trip that began after the reader's connection had appeared is proof enough. Workers that share a consumer so wait for
-// each other's routes once for each connection, and not for each fetch.
+// Hence any round trip that began after the new way had appeared is proof enough, and workers that share a consumer share their round trips.
+// One round trip for each connection would not do, because a reader with a pool of connections moves to one that the leader already knows.
 
 // CarrierEnv is the part of Env that concerns the servers of readers.
 type CarrierEnv interface {
@@ -33,8 +33,6 @@ type CarrierEnv interface {
 type way struct {
 	servers []Session
 	since   moment
-	// connected is since when the leader has known the reader's connection. It is since, unless that connection has sent earlier requests.
-	connected moment
 	// spelled is the most bytes of the inbox that a subscription has spelled out, and deserted says that only wider ones are left.
 	spelled  int
 	deserted bool
@@ -62,14 +60,6 @@ func (k *carriers) forget() { k.latest, k.recent = k.latest[:0], k.recent[:0] }
 // continues reports whether a reader at the end of a way cannot have left the latest carriers.
 func (k *carriers) continues(w *way) bool {
 	return w.since == k.waySince || len(w.servers) == 1 && slices.Equal(w.servers, k.latest)
-}
-
-// leftBy returns a moment by which a reader at the end of a way had left the latest carriers, if it has ever used them.
-func (k *carriers) leftBy(w *way) moment {
-	if len(k.latest) > 1 {
-		return w.since // the server that has kept a reader's old request still carries for the reader's new connection
-	}
-	return w.connected
 }
 
 // atRisk returns the carriers whose loss calls for a repetition.
@@ -109,7 +99,6 @@ func (c *activeConsumer) wayOf(r *request) *way {
 	if !slices.Equal(w.servers, c.sessions) {
 		w.servers = append(w.servers[:0], c.sessions...)
 		w.since = c.trips.now()
-		w.connected = w.since
 	}
 	return w
 }
@@ -119,13 +108,9 @@ func (c *activeConsumer) prepareWay(r *request) {
 	if !c.repeatsAfterFailure() {
 		return
 	}
-	w := c.wayOf(r)
-	if r.client != 0 && len(w.servers) == 1 {
-		w.connected = c.connections.note(connection{w.servers[0], r.client}, w.since)
-	}
-	if !c.carriers.continues(w) && len(c.atRisk()) > 0 {
+	if w := c.wayOf(r); !c.carriers.continues(w) && len(c.atRisk()) > 0 {
 		for _, s := range c.carriers.recent {
-			c.trips.ask(s, c.carriers.leftBy(w))
+			c.trips.ask(s, w.since)
 		}
 	}
 }
@@ -151,7 +136,7 @@ func (o *outbox) mayCarry(it *item) bool {
 		pending := false
 		for _, former := range c.atRisk() {
 			// The answer of a leaving server is awaited too, because the pull requests that it has taken arrive before that.
-			result, peer := c.trips.ask(former, k.leftBy(w)), c.env.Peer(former.Server)
+			result, peer := c.trips.ask(former, w.since), c.env.Peer(former.Server)
 			if result == tripFailed || result == tripAnswered && (peer.Leaving || peer.Silent) {
 				c.repeatAfterLossOf(former)
 				return false

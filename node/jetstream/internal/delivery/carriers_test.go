@@ -238,8 +238,8 @@ func TestWorkersShareTheirRoundTrips(t *testing.T) {
 	}
 }
 
-// sharedWorld has two workers that have each fetched before: client 1 on server A, which has the latest delivery, and client 2 on server B.
-func sharedWorld(t *testing.T) *routedWorld {
+// pooledWorld has a reader that has fetched on two connections: client 1 on server A, which has the latest delivery, and client 2 on server B.
+func pooledWorld(t *testing.T) *routedWorld {
 	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
 	for i, on := range []consumer.Outlet{serverA, serverB, serverA} {
 		w.fetchAs(uint64(1+i%2), on)
@@ -256,20 +256,10 @@ func (w *routedWorld) fetchAs(client uint64, on consumer.Outlet) {
 	w.store()
 }
 
-func TestWorkerDoesNotWaitForAColleaguesRoute(t *testing.T) {
-	w := sharedWorld(t)
-	for i, on := range []consumer.Outlet{serverB, serverA, serverB} {
-		w.fetchAs(uint64(2-i%2), on)
-		w.expect(fmt.Sprint(6+i, "/1"))
-	}
-	if len(w.trips) > 0 {
-		t.Errorf("%d round trips are under way", len(w.trips))
-	}
-}
-
-func TestNewConnectionBesideKnownOnesWaitsForTheFormerCarrier(t *testing.T) {
-	w := sharedWorld(t)
-	w.fetchAs(3, serverB)
+// The server of one connection has failed unnoticed, and the reader goes on with another connection that it has used before.
+func TestReaderWithAPoolOfConnectionsWaitsForTheFormerCarrier(t *testing.T) {
+	w := pooledWorld(t)
+	w.fetchAs(2, serverB)
 	w.expect("")
 	w.endSession(serverA)
 	w.expect("1/2")
@@ -277,15 +267,16 @@ func TestNewConnectionBesideKnownOnesWaitsForTheFormerCarrier(t *testing.T) {
 
 func TestKnownConnectionRepeatsAfterANoticedFailure(t *testing.T) {
 	for _, fail := range []func(*Peer){leave, fallSilent} {
-		w := sharedWorld(t)
+		w := pooledWorld(t)
 		w.change(serverA, fail)
 		w.fetchAs(2, serverB)
+		w.endTrips(true)
 		w.expect("1/2")
 	}
 }
 
 func TestKnownConnectionWaitsForTheServerOfItsOldRequest(t *testing.T) {
-	w := sharedWorld(t)
+	w := pooledWorld(t)
 	w.client = 1
 	w.subscribed[w.read(serverA, 1)] = []ident.Server{serverA.Server, serverB.Server}
 	w.store()
@@ -295,16 +286,6 @@ func TestKnownConnectionWaitsForTheServerOfItsOldRequest(t *testing.T) {
 
 	w.fetchAs(2, serverB)
 	w.expect("")
-}
-
-func TestConnectionsAreForgottenAtTheirBound(t *testing.T) {
-	var cs connections
-	for i := range uint64(connectionsMax + 1) {
-		cs.note(connection{client: i}, 1)
-	}
-	if since := cs.note(connection{client: 0}, 2); since != 2 || len(cs.seen) > connectionsMax {
-		t.Errorf("the first of %d connections is known since %d", len(cs.seen), since)
-	}
 }
 
 func TestSubscriberOfEverythingKeepsNoRequestAlive(t *testing.T) {
