@@ -25,6 +25,16 @@ func (s *State) ReaderAt() uint64 {
 	return min(cmp.Or(s.readerAt, s.floor.Consumer), s.delivered.Consumer)
 }
 
+// PendingDeliveries returns the sum of the delivery counts of the pending messages. It costs O(pending).
+func (s *State) PendingDeliveries() (sum uint64) {
+	for _, e := range s.pending.entries[s.pending.head:] {
+		if e.phase != gone {
+			sum += uint64(e.deliveries)
+		}
+	}
+	return sum
+}
+
 // repeat queues the first RepeatMax pending messages from a sequence on, as far as they need that, ahead of all other redeliveries.
 func (s *State) repeat(b *Batch, from uint64) {
 	examined := 0

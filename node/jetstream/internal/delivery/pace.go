@@ -67,13 +67,13 @@ func (c *activeConsumer) followReader(state *consumer.State) (held int) {
 func (c *activeConsumer) needsPacing(state *consumer.State) bool {
 	// The client of a pull consumer limits its buffer by itself.
 	windowed := c.push != nil && c.window() > 0 && c.ackWait > 0
-	return windowed && (state.NumQueued() > 0 || c.followReader(state) > state.NumAckPending())
+	return windowed && (state.NumQueued() > 0 || c.followReader(state) > state.NumAckPending() || c.overdrawn(state))
 }
 
 // pacedRoom returns how many deliveries may be proposed in the phase repeatPacing. If none may, the consumer is pumped again.
 func (c *activeConsumer) pacedRoom(state *consumer.State) int {
 	// The one place beyond the window lets a reader that has lost everything show that at once, with its ack.
-	room := int(c.window()) + 1 - c.followReader(state) - c.promised()
+	room := int(c.window()) + 1 + c.repetition.overdraft.places - c.followReader(state) - c.promised()
 	if room <= 0 {
 		c.backOff() // the ack of a repeat changes no pending message, and so wakes nobody
 	}
