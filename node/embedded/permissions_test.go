@@ -16,9 +16,12 @@ func TestTopLevelPermissionsCoverTheGlobalAccount(t *testing.T) {
 		login  nats.Option
 		denied bool
 	}{
-		"token":        {`accounts { A {} }, authorization { token: t, ` + deny + ` }`, nats.Token("t"), true},
-		"anonymous":    {`accounts { A {} }, authorization { ` + deny + ` }`, nats.Name("anybody"), true},
-		"account user": {`accounts { A { users: [ {user: a, password: a} ] } }, authorization { ` + deny + ` }`, nats.UserInfo("a", "a"), false},
+		"token":     {`accounts { A {} }, authorization { token: t, ` + deny + ` }`, nats.Token("t"), true},
+		"anonymous": {`accounts { A {} }, authorization { ` + deny + ` }`, nats.Name("anybody"), true},
+		"account user": {
+			`accounts { A { users: [ {user: a, password: a} ] } }, authorization { users: [ {user: g, password: g} ], ` + deny + ` }`,
+			nats.UserInfo("a", "a"), false,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
