@@ -146,6 +146,9 @@ func TestExpiredOperatorKeepsItsConnectedClients(t *testing.T) {
 	trust.Expires[m.signer.public] -= 2 * 3600
 	expired.trust = &trust
 	expired.setAccounts(expired.accounts)
+	if !admissionDiffers(p.current.Load(), &expired) {
+		t.Error("a reload would ignore a file of the operator that differs only in its expiry")
+	}
 	p.current.Store(&expired)
 	p.host.Reload(must(p.change(&expired, true)))
 
