@@ -37,6 +37,7 @@ import (
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
 //	stall-next SERVER  its disk completes one more batch of operations, and then stalls
 //	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
+//	             "rekeyed" gets those permissions together with another password
 //	permit       a reload undoes that; "limit N" also sets max_queued
 //	damage SERVER  the checkpoint of the stream that was created after that of the sessions becomes unreadable
 //	clog FROM TO  frames wait on that route, until "unclog"
@@ -133,8 +134,10 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 	})
 	demoted := auth.User{Name: "demoted", Password: "demoted", Account: "A"}
 	removed := auth.User{Name: "removed", Password: "removed", Account: "A"}
+	rekeyed := auth.User{Name: "rekeyed", Password: "rekeyed", Account: "A"}
 	if restricted {
 		demoted.Permissions = limited
+		rekeyed.Permissions, rekeyed.Password = limited, "another"
 		removed.Name = "replacement"
 	}
 	users, err := auth.New(auth.Config{Users: []auth.User{
@@ -144,7 +147,7 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "agent", Password: "agent", Account: "A", Permissions: permissions(auth.PermissionsConfig{
 			Publish: auth.Rules{Allow: []string{"ask"}}, Responses: &auth.DefaultResponses,
 		})},
-		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,
+		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed, rekeyed,
 		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
 		{Name: "visitor", Password: "visitor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.secret.>"}}})},
 		{Name: "sys", Password: "sys", Account: "$SYS"},
