@@ -3,6 +3,7 @@ package consumers
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 
@@ -15,9 +16,10 @@ import (
 type checker struct {
 	*History
 	deliveries []*delivery // by consumer sequence
-	messages   []*message  // by sequence
-	bySeq      map[uint64]*message
-	infos      []info // by return
+	// messages are sorted by sequence. They include those that the consumer has delivered or may owe, and those that an ack names.
+	messages []*message
+	bySeq    map[uint64]*message
+	infos    []info // by return
 	// lastConsumerSeq and end are the highest consumer sequence and the latest return of any delivery or info.
 	lastConsumerSeq uint64
 	end             int64
@@ -48,9 +50,7 @@ type info struct {
 
 func newChecker(h *History) *checker {
 	c := &checker{History: h, bySeq: map[uint64]*message{}}
-	for _, m := range h.Stream.Messages {
-		c.add(m)
-	}
+	c.addMessages(h.Stream.Indexed().index)
 	c.indexDeliveries()
 	c.indexInfos()
 	slices.SortFunc(c.messages, func(a, b *message) int { return cmp.Compare(a.Seq, b.Seq) })
@@ -71,6 +71,36 @@ func newChecker(h *History) *checker {
 		}
 	}
 	return c
+}
+
+// addMessages adds the messages of the stream that a rule can ask about. A stream may have thousands of consumers that each get a few.
+func (c *checker) addMessages(stream *streamIndex) {
+	addKnown := func(seq uint64) {
+		if m := stream.at(seq); m != nil {
+			c.add(*m)
+		}
+	}
+	reached, firstSeen := uint64(0), history.Never
+	for _, d := range c.Deliveries {
+		reached, firstSeen = max(reached, d.Seq), min(firstSeen, d.Return)
+		addKnown(d.Seq)
+	}
+	for _, in := range c.Infos {
+		reached, firstSeen = max(reached, in.Floor), min(firstSeen, in.Return)
+	}
+	for _, a := range c.Acks {
+		addKnown(a.Seq) // A cumulative ack covers earlier messages even if the consumer does not owe this one.
+	}
+
+	if c.Drained {
+		reached = math.MaxUint64
+	}
+	if len(c.Deliveries)+len(c.Infos) == 0 {
+		firstSeen = c.end
+	}
+	for _, m := range stream.owable(c.Filter, reached, c.OwedFrom, firstSeen) {
+		c.add(*m)
+	}
 }
 
 // add returns the message with the sequence of m, which is m unless that sequence is known already.

@@ -43,6 +43,8 @@ type Stream struct {
 	Messages []Message
 	// RemovableFrom returns the earliest time at which anything but this consumer's ack can have removed a message, or history.Never.
 	RemovableFrom func(seq uint64) int64
+
+	index *streamIndex // see Indexed
 }
 
 // Message is a stored message. Here and in a Delivery, a Subject of "" and a Value of 0 are not known.

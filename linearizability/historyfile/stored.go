@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"strings"
 
 	"weir/linearizability/consumers"
 	"weir/linearizability/history"
@@ -23,7 +24,10 @@ type stored struct {
 	sentBy []int64
 	// unplaced has, by subject and in order, the calls of the unanswered publishes that may have taken any other sequence.
 	unplaced map[string][]int64
-	// removals are the purges, deletes, rollups and updates.
+	// deletes has the deletes by their sequence, and trims the purges and rollups of one subject by that subject. removals are the updates
+	// and the remaining requests, which may concern any message.
+	deletes  map[uint64][]*witness.Op
+	trims    map[string][]*witness.Op
 	removals []*witness.Op
 	// largest bounds the bytes of a message.
 	largest  int64
@@ -56,7 +60,7 @@ func (s *Stream) Stored() consumers.Stream {
 	updated := slices.ContainsFunc(x.removals, func(op *witness.Op) bool { return op.Kind == history.Update })
 	limited := evicts || updated || r.MaxAge > 0 || r.MaxMsgsPerSubject > 0 || s.hasUnknownLimit()
 
-	var messages []consumers.Message
+	messages := make([]consumers.Message, 0, len(x.seqs))
 	var latest int64
 	for _, seq := range x.seqs {
 		w := x.writers[seq]
@@ -75,7 +79,7 @@ func (s *Stream) Stored() consumers.Stream {
 			known[seq] = x.removableFrom(seq)
 		}
 		return known[seq]
-	}}
+	}}.Indexed()
 }
 
 func (x *stored) findWriters() {
@@ -94,14 +98,12 @@ func (x *stored) findWriters() {
 		}
 	}
 
-	x.writers = map[uint64]*witness.Op{}
+	x.writers, x.deletes, x.trims = map[uint64]*witness.Op{}, map[uint64][]*witness.Op{}, map[string][]*witness.Op{}
 	for _, op := range x.Ops {
 		if op.Outcome == history.Rejected || op.Duplicate {
 			continue
 		}
-		if op.Kind == history.Purge || op.Kind == history.DeleteMsg || op.Kind == history.Update || op.Rollup || op.RollupAll {
-			x.removals = append(x.removals, op)
-		}
+		x.noteRemoval(op)
 		if op.Kind != history.Publish {
 			continue
 		}
@@ -118,6 +120,18 @@ func (x *stored) findWriters() {
 	}
 }
 
+func (x *stored) noteRemoval(op *witness.Op) {
+	purgesOneSubject := op.Kind == history.Purge && op.Subject != "" && !strings.ContainsAny(op.Subject, "*>")
+	switch {
+	case op.Kind == history.DeleteMsg && op.At != 0:
+		x.deletes[op.At] = append(x.deletes[op.At], op)
+	case purgesOneSubject || op.Rollup && !op.RollupAll:
+		x.trims[op.Subject] = append(x.trims[op.Subject], op)
+	case op.Kind == history.Purge || op.Kind == history.DeleteMsg || op.Kind == history.Update || op.RollupAll:
+		x.removals = append(x.removals, op)
+	}
+}
+
 func (x *stored) removableFrom(seq uint64) (from int64) {
 	if x.readBack[seq] {
 		from = cmp.Or(x.Rules.ReadBackAt, history.Never)
@@ -126,7 +140,8 @@ func (x *stored) removableFrom(seq uint64) (from int64) {
 	if from == history.Never || w == nil || x.removesUnseen || x.Rules.Unread[seq] {
 		return from
 	}
-	return max(from, min(x.limitReached(seq, w), x.removalRequested(seq, w)))
+	requested := min(removalRequested(x.deletes[seq], seq, w), removalRequested(x.trims[w.Subject], seq, w), removalRequested(x.removals, seq, w))
+	return max(from, min(x.limitReached(seq, w), requested))
 }
 
 // limitReached returns the earliest time at which a limit can remove the message that w has stored at seq.
@@ -189,9 +204,9 @@ func (x *stored) assignedFrom(seq uint64) int64 {
 }
 
 // removalRequested returns the earliest call of a request that can remove the message that w has stored at seq.
-func (x *stored) removalRequested(seq uint64, w *witness.Op) int64 {
+func removalRequested(requests []*witness.Op, seq uint64, w *witness.Op) int64 {
 	from := history.Never
-	for _, op := range x.removals {
+	for _, op := range requests {
 		var removes bool
 		switch {
 		case op.Kind == history.Update:
