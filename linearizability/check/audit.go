@@ -12,8 +12,7 @@ import (
 func (j *judge) purges() {
 	// Only the few observations that the index suspects are compared with each purge.
 	var reads []*history.Record
-	for i := range j.records {
-		r := &j.records[i]
+	for _, r := range j.records {
 		if w := j.bySeq[r.Seq]; w != nil && r.Reads() && r.Kind != history.Info && r.Seq != 0 && j.removed.suspects(w, r.Call) {
 			reads = append(reads, r)
 		}
@@ -107,7 +106,7 @@ func (j *judge) mayBeRemoved(w *history.Record) bool {
 // limits checks that no more messages are left than the limits allow.
 func (j *judge) limits(bySubject map[string][]uint64) {
 	// Only the search can tell whether markers have used the overdraft. A stream that discards old messages needs none.
-	hasMarkers := slices.ContainsFunc(j.records, func(r history.Record) bool { return r.Overdraft })
+	hasMarkers := slices.ContainsFunc(j.records, func(r *history.Record) bool { return r.Overdraft })
 	mayBeOverdrawn := hasMarkers && j.rules.Discard != models.DiscardOld
 	if limit := j.rules.MaxMsgs; limit != 0 && len(j.final.Messages) > limit && !mayBeOverdrawn {
 		j.fail(Limit, 0, "%d messages are left, max_msgs is %d", len(j.final.Messages), limit)
@@ -124,9 +123,9 @@ func (j *judge) limits(bySubject map[string][]uint64) {
 }
 
 // highestShown returns the highest sequence that answers have shown by each time.
-func highestShown(records []history.Record) (highest maxima[uint64]) {
-	for i := range records {
-		if r := &records[i]; r.Outcome == history.OK {
+func highestShown(records []*history.Record) (highest maxima[uint64]) {
+	for _, r := range records {
+		if r.Outcome == history.OK {
 			highest.add(r.Return, r.Seq)
 		}
 	}
@@ -166,8 +165,7 @@ func (j *judge) messageIDs() {
 		}
 		acked[w.MsgID] = seq
 	}
-	for i := range j.records {
-		r := &j.records[i]
+	for _, r := range j.records {
 		if r.Kind != history.Publish || !r.Duplicate || r.Outcome != history.OK {
 			continue
 		}

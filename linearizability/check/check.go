@@ -106,13 +106,13 @@ type Rules struct {
 func (r *Rules) vanishes() bool { return r.Vanishes || r.MaxAge != 0 || r.MaxBytes != 0 }
 
 // leavesInAnyOrder reports whether acks or TTLs remove messages in a history.
-func (r *Rules) leavesInAnyOrder(records []history.Record) bool {
-	return r.AcksRemove || slices.ContainsFunc(records, func(op history.Record) bool { return op.TTL != 0 })
+func (r *Rules) leavesInAnyOrder(records []*history.Record) bool {
+	return r.AcksRemove || slices.ContainsFunc(records, func(op *history.Record) bool { return op.TTL != 0 })
 }
 
 // simplified returns rules for the checks that know nothing of acks, TTLs, updates and rollups of all subjects. To them, any message of
 // such a stream may vanish.
-func (r *Rules) simplified(records []history.Record) *Rules {
+func (r *Rules) simplified(records []*history.Record) *Rules {
 	if !r.leavesInAnyOrder(records) && !slices.ContainsFunc(records, evictsAnySubject) {
 		return r
 	}
@@ -121,12 +121,12 @@ func (r *Rules) simplified(records []history.Record) *Rules {
 	return &simple
 }
 
-func evictsAnySubject(r history.Record) bool { return r.Kind == history.Update || r.RollupAll }
+func evictsAnySubject(r *history.Record) bool { return r.Kind == history.Update || r.RollupAll }
 
 // judge holds one history while it is judged.
 type judge struct {
 	rules   *Rules
-	records []history.Record
+	records []*history.Record
 	final   *history.Final
 	// bySeq maps a sequence to the publish that is known to have written it.
 	bySeq map[uint64]*history.Record
@@ -150,7 +150,7 @@ func Check(records []history.Record, final *history.Final, rules *Rules) []Viola
 }
 
 // applyRules returns the violations that show without a search.
-func applyRules(records []history.Record, final *history.Final, rules *Rules) []Violation {
+func applyRules(records []*history.Record, final *history.Final, rules *Rules) []Violation {
 	j := newJudge(records, final, rules.simplified(records))
 	j.values()
 	j.stream()
@@ -165,21 +165,15 @@ func applyRules(records []history.Record, final *history.Final, rules *Rules) []
 }
 
 // ofStream returns the records of one stream. The result may be the argument itself.
-func ofStream(records []history.Record, name string) []history.Record {
-	foreign := func(r history.Record) bool { return r.Stream != name }
+func ofStream(records []*history.Record, name string) []*history.Record {
+	foreign := func(r *history.Record) bool { return r.Stream != name }
 	if !slices.ContainsFunc(records, foreign) {
 		return records
 	}
-	var own []history.Record
-	for i := range records {
-		if records[i].Stream == name {
-			own = append(own, records[i])
-		}
-	}
-	return own
+	return slices.DeleteFunc(slices.Clone(records), foreign)
 }
 
-func newJudge(records []history.Record, final *history.Final, rules *Rules) *judge {
+func newJudge(records []*history.Record, final *history.Final, rules *Rules) *judge {
 	own := ofStream(records, rules.Name)
 	complete := rules.MaxMsgs == 0 && rules.MaxMsgsPerSubject == 0 && !rules.vanishes()
 	if final == nil {
@@ -187,12 +181,11 @@ func newJudge(records []history.Record, final *history.Final, rules *Rules) *jud
 		final, complete = &history.Final{Last: math.MaxUint64}, false
 	}
 	j := &judge{
-		rules: rules, final: final, records: history.Resolve(own, final, complete),
+		rules: rules, final: final, records: history.ResolveShared(own, final, complete),
 		bySeq: make(map[uint64]*history.Record), byID: make(map[uint64]*history.Record),
 		bySubject: make(map[string][]*history.Record), writes: make(map[string][]*history.Record),
 	}
-	for i := range j.records {
-		r := &j.records[i]
+	for _, r := range j.records {
 		switch {
 		case r.Kind == history.Purge || r.Kind == history.DeleteMsg || r.Rollup:
 			if r.Outcome != history.Rejected {
@@ -224,8 +217,7 @@ func (j *judge) fail(class Class, at int64, format string, args ...any) {
 
 // values checks that every message that was read carries what its publisher wrote.
 func (j *judge) values() {
-	for i := range j.records {
-		r := &j.records[i]
+	for _, r := range j.records {
 		if !r.Reads() || r.Kind == history.Info || r.Seq == 0 {
 			continue
 		}
@@ -245,9 +237,8 @@ func (j *judge) value(seq, value uint64, at int64) {
 
 // stream judges the order of everything: one call of package seqlin for the stream, its subjects and its filters.
 func (j *judge) stream() {
-	var ops []seqlin.Op
-	for i := range j.records {
-		r := &j.records[i]
+	ops := make([]seqlin.Op, 0, len(j.records))
+	for _, r := range j.records {
 		op := seqlin.Op{Rev: r.Seq, Call: r.Call, Return: r.Return, ID: r.ID}
 		counts := true
 		switch r.Kind {

@@ -9,32 +9,32 @@ import (
 	"weir/linearizability/models"
 )
 
-func ofConsumer(r history.Record) bool {
+func ofConsumer(r *history.Record) bool {
 	return r.Delivers() || r.Kind == history.Ack || r.Kind == history.ConsumerInfo || r.Kind == history.ResetConsumer
 }
 
 // hindsight gathers what the model needs to know of a whole history. records are resolved, and show no sequence above highest.
-func (r *Rules) hindsight(records []history.Record, highest uint64) *models.Hindsight {
+func (r *Rules) hindsight(records []*history.Record, highest uint64) *models.Hindsight {
 	h := &models.Hindsight{}
 	if r.AcksRemove {
 		h.Acked = map[uint64]int64{}
-		for i := range records {
-			if op := &records[i]; op.Kind == history.Ack && op.Outcome != history.Rejected {
+		for _, op := range records {
+			if op.Kind == history.Ack && op.Outcome != history.Rejected {
 				keepEarliest(h.Acked, op.At, op.Call)
 			}
 		}
 	}
-	if slices.ContainsFunc(records, func(op history.Record) bool { return op.Via != nil && (op.Via.LastPerSubject || op.Via.UpdatesOnly) }) {
+	if slices.ContainsFunc(records, func(op *history.Record) bool { return op.Via != nil && (op.Via.LastPerSubject || op.Via.UpdatesOnly) }) {
 		h.StoredFrom = storedFrom(records, highest)
 	}
 	return h
 }
 
 // storedFrom computes models.Hindsight.StoredFrom.
-func storedFrom(records []history.Record, highest uint64) []int64 {
+func storedFrom(records []*history.Record, highest uint64) []int64 {
 	times := slices.Repeat([]int64{math.MinInt64}, int(highest)+2)
-	for i := range records {
-		switch op := &records[i]; {
+	for _, op := range records {
+		switch {
 		case op.Stored():
 			times[op.Seq] = max(times[op.Seq], op.Call)
 		case op.Kind == history.Info && op.Outcome == history.OK:
@@ -49,9 +49,9 @@ func storedFrom(records []history.Record, highest uint64) []int64 {
 
 // mayBeginWithUpdates returns the first deliveries of the watches that may have left out older messages on purpose: their deliver policy
 // is not known, and their first message may be newer than they are.
-func mayBeginWithUpdates(records []history.Record) (firsts []*history.Record) {
-	for i := range records {
-		if r := &records[i]; r.Kind == history.Watch && r.At == 0 && r.Seq > 1 && r.Via != nil && r.Via.MayBeUpdatesOnly {
+func mayBeginWithUpdates(records []*history.Record) (firsts []*history.Record) {
+	for _, r := range records {
+		if r.Kind == history.Watch && r.At == 0 && r.Seq > 1 && r.Via != nil && r.Via.MayBeUpdatesOnly {
 			firsts = append(firsts, r)
 		}
 	}

@@ -29,10 +29,13 @@ const (
 	DefaultBytes = 384 << 20
 )
 
+// stepsPerOperation is what each operation adds to DefaultSteps. An operation that overlaps no other needs less than half of that.
+const stepsPerOperation = 1000
+
 // Options say how to search. The zero value is the default budget.
 type Options struct {
 	// Steps and Bytes bound the work and the memory of the search. Both are counted and not measured, so that a verdict is the same on
-	// every machine.
+	// every machine. Bytes is for what the search keeps in order to backtrack, and not for the history itself.
 	Steps, Bytes int
 	// Picture asks for Result.HTML even if the history has no violation. The picture of a NoOrder violation then does not repeat
 	// Result.HTML, but shows only the operation in question and the last writes before it.
@@ -72,10 +75,18 @@ func (r Result) String() string {
 // Decide decides whether the history of one stream is linearizable. records are in any order and are not changed; final is the complete
 // read-back after the last of them, or nil if there is none.
 func Decide(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
-	records = ofStream(records, rules.Name)
-	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
+	return DecideShared(history.Pointers(records), final, rules, options)
+}
 
-	// Nothing here may use the records after the decision, or the collector could not free those of a long history during it.
+// DecideShared is Decide for records that are part of other data, and saves the caller a copy of them.
+func DecideShared(records []*history.Record, final *history.Final, rules *Rules, options Options) Result {
+	records = ofStream(records, rules.Name)
+	operations := len(records)
+	if final != nil {
+		operations += len(final.Messages)
+	}
+	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps+stepsPerOperation*operations), cmp.Or(options.Bytes, DefaultBytes)
+
 	beginningOpen := len(mayBeginWithUpdates(records)) > 0
 	result := decideWithCounters(records, final, rules, options)
 	if beginningOpen {
@@ -86,8 +97,8 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 
 // decideWithCounters leaves out what the additions without a total add, if that lets the search get further. To find the unanswered
 // additions that make up a total is the subset sum problem.
-func decideWithCounters(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
-	if !slices.ContainsFunc(records, func(r history.Record) bool { return r.Adds }) {
+func decideWithCounters(records []*history.Record, final *history.Final, rules *Rules, options Options) Result {
+	if !slices.ContainsFunc(records, func(r *history.Record) bool { return r.Adds }) {
 		return decideForEitherPolicy(records, final, rules, options)
 	}
 	withTotals := decideForEitherPolicy(records, final, rules, options)
@@ -96,8 +107,11 @@ func decideWithCounters(records []history.Record, final *history.Final, rules *R
 	}
 
 	records = slices.Clone(records)
-	for i := range records {
-		records[i].Adds, records[i].Incr = false, 0
+	for i, r := range records {
+		if r.Adds {
+			records[i] = new(*r)
+			records[i].Adds, records[i].Incr = false, 0
+		}
 	}
 	withoutTotals := decideForEitherPolicy(records, final, rules, options)
 	if withTotals.Verdict == Linearizable && withoutTotals.exhausted() {
@@ -118,8 +132,8 @@ func (r *Result) remark(clause string) {
 	}
 }
 
-func decideForEitherPolicy(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
-	mayExceedLimit := func(r history.Record) bool { return r.Limits != nil && r.Limits.MaxMsgs > 0 || r.Overdraft }
+func decideForEitherPolicy(records []*history.Record, final *history.Final, rules *Rules, options Options) Result {
+	mayExceedLimit := func(r *history.Record) bool { return r.Limits != nil && r.Limits.MaxMsgs > 0 || r.Overdraft }
 	if rules.Discard != "" || !slices.ContainsFunc(records, mayExceedLimit) {
 		return decideWithinBudget(records, final, rules, options)
 	}
@@ -136,16 +150,13 @@ func decideForEitherPolicy(records []history.Record, final *history.Final, rules
 	return result
 }
 
-// decideWithinBudget leaves out the deliveries of a history that is too long or too hard with them, because the rest may still be decided.
-func decideWithinBudget(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
-	result := Result{Verdict: Undecided}
-	dispensable := func(r history.Record) bool { return ofConsumer(r) && (r.Kind != history.Ack || !rules.AcksRemove) }
+// decideWithinBudget leaves out the deliveries of a history that is too hard with them, because the rest may still be decided.
+func decideWithinBudget(records []*history.Record, final *history.Final, rules *Rules, options Options) Result {
+	dispensable := func(r *history.Record) bool { return ofConsumer(r) && (r.Kind != history.Ack || !rules.AcksRemove) }
 	if !rules.Complete || !slices.ContainsFunc(records, dispensable) {
 		return decide(records, final, rules, options)
 	}
-	if options.admits(records) {
-		result = decide(records, final, rules, options)
-	}
+	result := decide(records, final, rules, options)
 	if result.Verdict == Undecided && !result.NotSearched {
 		result = decide(slices.DeleteFunc(slices.Clone(records), dispensable), final, rules, options)
 		if result.Verdict == Linearizable {
@@ -155,21 +166,10 @@ func decideWithinBudget(records []history.Record, final *history.Final, rules *R
 	return result
 }
 
-// admits reports whether the budget of memory can suffice for a history.
-func (o Options) admits(records []history.Record) bool {
-	return len(records) <= o.Bytes/search.BytesPerOperation
-}
-
-func decide(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
+func decide(records []*history.Record, final *history.Final, rules *Rules, options Options) Result {
 	result := Result{Stream: rules.Name, Verdict: Undecided, Unchecked: uncheckedLosses(records, final, rules)}
-	if !options.admits(records) {
-		// The rules work on a copy. They come last here, so that the collector can free the records meanwhile.
-		result.Reason = fmt.Sprintf("%d operations are too many for the search's budget of memory", len(records))
-		result.Violations = applyRules(records, final, rules)
-	} else {
-		result.Violations = applyRules(records, final, rules)
-		result.search(records, final, rules, options)
-	}
+	result.Violations = applyRules(records, final, rules)
+	result.search(records, final, rules, options)
 
 	if len(result.Violations) > 0 {
 		result.Verdict, result.Reason, result.Unchecked = Violated, "", nil
@@ -178,7 +178,7 @@ func decide(records []history.Record, final *history.Final, rules *Rules, option
 }
 
 // search adds Porcupine's opinion to the violations of the rules.
-func (r *Result) search(records []history.Record, final *history.Final, rules *Rules, options Options) {
+func (r *Result) search(records []*history.Record, final *history.Final, rules *Rules, options Options) {
 	if len(r.Violations) > 0 {
 		// The search can only add a picture now, which needs no proof that every other order fails too.
 		options.Steps = min(options.Steps, 1_000_000+1000*len(records))

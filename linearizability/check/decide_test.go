@@ -133,7 +133,7 @@ func longHistory(subject string, messages uint64) (records []history.Record) {
 
 func TestAnExhaustedBudgetNeitherAcquitsNorAccuses(t *testing.T) {
 	records := longHistory("a", 100)
-	for part, options := range map[string]check.Options{"steps": {Steps: 1000}, "memory": {Bytes: 150_000}, "too many": {Bytes: 1}} {
+	for part, options := range map[string]check.Options{"steps": {Steps: 1000}, "memory": {Bytes: 150_000}} {
 		got := check.Decide(records, nil, &check.Rules{}, options)
 		if got.Verdict != check.Undecided || len(got.Violations) > 0 || !strings.Contains(got.Reason, part) {
 			t.Errorf("%s: %v", part, got)
@@ -156,6 +156,22 @@ func TestTheCostOfASearchIsLinear(t *testing.T) {
 		if got := check.Decide(records, nil, &check.Rules{}, budget); got.Verdict != check.Linearizable {
 			t.Error(got)
 		}
+	}
+}
+
+func TestADecisionLeavesTheRecordsAsTheyAre(t *testing.T) {
+	watch := history.Record{Kind: history.Watch, Seq: 2, Via: &history.Consumer{CreatedAfter: 7, CreatedBy: 8, MayBeUpdatesOnly: true}}
+	addition := put("b", 3)
+	addition.Adds, addition.Incr = true, 1
+	records := unanswered(1, inTurn(put("a", 1), put("a", 2), history.Record{Kind: history.Deliver, Seq: 1}, watch, addition, info(0, 3, 0)))
+	before := slices.Clone(records)
+	for _, complete := range []bool{false, true} {
+		for _, steps := range []int{0, 1} {
+			check.Decide(records, nil, &check.Rules{Complete: complete}, check.Options{Steps: steps})
+		}
+	}
+	if !slices.Equal(records, before) || watch.Via.UpdatesOnly {
+		t.Errorf("got %+v, want %+v", records, before)
 	}
 }
 

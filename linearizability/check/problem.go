@@ -27,7 +27,7 @@ var (
 )
 
 // newProblem translates the history of one stream for the search. It fails if the model does not apply, or if publishes are missing.
-func newProblem(records []history.Record, final *history.Final, rules *Rules) (search.Problem, error) {
+func newProblem(records []*history.Record, final *history.Final, rules *Rules) (search.Problem, error) {
 	p := search.Problem{Limits: rules.limits(), LastSeq: math.MaxUint64, RemovedAfter: rules.RemovedAfter}
 
 	// With an endless read-back, Resolve drops no publish. Which ones took effect is for the search to find.
@@ -35,11 +35,11 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	if final != nil {
 		endless.Messages, highest = final.Messages, final.Last
 	}
-	records = history.Resolve(records, &endless, false)
+	records = history.ResolveShared(records, &endless, false)
 
 	var stored, optional uint64
-	for i := range records {
-		r := &records[i]
+	p.Records = make([]*history.Record, 0, len(records))
+	for i, r := range records {
 		if r.Kind == history.ResetStream && r.Outcome != history.Rejected {
 			return p, errReset
 		}
@@ -47,7 +47,13 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 			continue
 		}
 
-		rules.fillIn(r)
+		// The records are the caller's. Only those that change are copied, and deliveries change further below.
+		filled := *r
+		rules.fillIn(&filled)
+		if filled != *r || r.Delivers() {
+			r = new(filled)
+			records[i] = r
+		}
 		if r.Kind == history.Watch {
 			delivery := *r
 			delivery.Kind, delivery.At = history.Deliver, 0
@@ -74,8 +80,10 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	}
 
 	for _, first := range mayBeginWithUpdates(records) {
-		first.Via = new(*first.Via)
-		first.Via.UpdatesOnly = true
+		if rules.constrains(first) {
+			first.Via = new(*first.Via)
+			first.Via.UpdatesOnly = true
+		}
 	}
 	p.Records, p.Limits.Hindsight = backdateDeliveries(p.Records), rules.hindsight(records, highest)
 	if rules.leavesInAnyOrder(records) {

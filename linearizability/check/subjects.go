@@ -19,8 +19,8 @@ func (j *judge) writesOn(filter string) []*history.Record {
 	writes := j.bySubject[filter]
 	if strings.ContainsAny(filter, "*>") {
 		writes = nil
-		for i := range j.records {
-			if r := &j.records[i]; r.Stored() && models.Covers(filter, r.Subject) {
+		for _, r := range j.records {
+			if r.Stored() && models.Covers(filter, r.Subject) {
 				writes = append(writes, r)
 			}
 		}
@@ -78,8 +78,7 @@ func overlaps(a, b string) bool {
 // subjects checks that a publish which was accepted against an expected subject sequence followed exactly that message
 // in the order of the subject.
 func (j *judge) subjects() {
-	for i := range j.records {
-		w := &j.records[i]
+	for _, w := range j.records {
 		if !w.Stored() || !w.ExpectSubject.Set {
 			continue
 		}

@@ -20,15 +20,20 @@ const StepsMax = 300_000
 // model of a key covers. steps bounds each search. Streams whose messages vanish by age or bytes have no model and are
 // refused with an empty result.
 func SearchOrder(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.simplified(ofStream(records, rules.Name)).vanishes() {
+	if rules.simplified(ofStream(history.Pointers(records), rules.Name)).vanishes() {
 		return nil
 	}
-	j := newJudge(records, final, rules)
+	j := newJudge(history.Pointers(records), final, rules)
 	j.found = nil
 	limits := models.Limits{MaxMsgs: rules.MaxMsgs, MaxMsgsPerSubject: rules.MaxMsgsPerSubject, Forgets: rules.Forgets}
 	limits.Discard, limits.Remembers = rules.Discard, rules.Remembers
 	budget := &models.Budget{Limit: steps}
-	own := slices.DeleteFunc(slices.Clone(j.records), ofConsumer)
+	var own []history.Record
+	for _, r := range j.records {
+		if !ofConsumer(r) {
+			own = append(own, *r)
+		}
+	}
 	j.search("stream", models.Stream(own, limits, budget), own, budget)
 	j.searchKeys(steps)
 	return j.found
@@ -37,10 +42,10 @@ func SearchOrder(records []history.Record, final *history.Final, rules *Rules, s
 // SearchKeys is SearchOrder without the search of the stream as a whole, for histories that are too long for that: only
 // each subject is searched. steps bounds each search.
 func SearchKeys(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.simplified(ofStream(records, rules.Name)).vanishes() {
+	if rules.simplified(ofStream(history.Pointers(records), rules.Name)).vanishes() {
 		return nil
 	}
-	j := newJudge(records, final, rules)
+	j := newJudge(history.Pointers(records), final, rules)
 	j.found = nil
 	j.searchKeys(steps)
 	return j.found
@@ -76,8 +81,7 @@ func (j *judge) literals() []string {
 
 func (j *judge) ofKey(subject string) []history.Record {
 	var own []history.Record
-	for i := range j.records {
-		r := &j.records[i]
+	for _, r := range j.records {
 		covered := r.Kind == history.Purge && (r.Subject == "" || models.Covers(r.Subject, subject))
 		if r.Kind != history.Purge && r.Subject == subject || covered && r.Outcome != history.Rejected {
 			own = append(own, *r)

@@ -1,5 +1,7 @@
 package history
 
+import "slices"
+
 // Final is a complete read-back of one stream after the run. It resolves unknown outcomes.
 type Final struct {
 	// Messages are all messages that were there, by ascending sequence.
@@ -34,10 +36,31 @@ type Message struct {
 // complete means that no stream limit removed messages, so the read-back lacks only those that operations in the history removed. The
 // stream's first message had the sequence 1.
 func Resolve(records []Record, final *Final, complete bool) []Record {
+	kept := make([]Record, 0, len(records))
+	for _, r := range ResolveShared(Pointers(records), final, complete) {
+		kept = append(kept, *r)
+	}
+	return kept
+}
+
+// Pointers returns the address of each record.
+func Pointers(records []Record) []*Record {
+	pointers := make([]*Record, len(records))
+	for i := range records {
+		pointers[i] = &records[i]
+	}
+	return pointers
+}
+
+// ResolveShared is Resolve without a copy of the history. The result is a new list, and shares the records that need no change.
+func ResolveShared(records []*Record, final *Final, complete bool) []*Record {
+	if !slices.ContainsFunc(records, func(r *Record) bool { return r.Outcome == Unknown }) {
+		return slices.Clone(records)
+	}
+
 	seen := make(map[uint64]uint64, len(final.Messages))
 	removals := false
-	for i := range records {
-		r := &records[i]
+	for _, r := range records {
 		if r.Kind == Publish && r.Outcome == OK && !r.Duplicate {
 			seen[r.ID] = r.Seq
 		}
@@ -50,9 +73,8 @@ func Resolve(records []Record, final *Final, complete bool) []Record {
 		seen[final.Messages[i].Value] = final.Messages[i].Seq
 	}
 	settled := complete && !removals || sequences(seen) == final.Last
-	kept := make([]Record, 0, len(records))
-	for i := range records {
-		r := records[i]
+	kept := make([]*Record, 0, len(records))
+	for _, r := range records {
 		if r.Outcome != Unknown {
 			kept = append(kept, r)
 			continue
@@ -62,6 +84,7 @@ func Resolve(records []Record, final *Final, complete bool) []Record {
 		}
 		if r.Kind == Publish {
 			if seq, ok := seen[r.ID]; ok {
+				r = new(*r)
 				r.Seq = seq
 			} else if settled {
 				continue

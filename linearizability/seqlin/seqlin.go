@@ -97,8 +97,13 @@ func Check(ops []Op) *Violation {
 
 // split returns the writes by revision and the observations that limit later writes by the revision that they limit.
 func split(ops []Op) ([]placed, []Op) {
-	var writes []placed
-	var observations []Op
+	count := 0
+	for i := range ops {
+		if ops[i].Write {
+			count++
+		}
+	}
+	writes, observations := make([]placed, 0, count), make([]Op, 0, len(ops)-count)
 	for i := range ops {
 		switch {
 		case ops[i].Write:

@@ -51,10 +51,30 @@ func (s *Search) tooLate(f *frontier, i int) bool {
 	return overtakers > s.horizon
 }
 
+// reachesFreeSequence reports whether the operations of a piece can take the stream from the sequence last to where an optional publish may
+// come next.
+func (s *Search) reachesFreeSequence(last uint64, positions []int) bool {
+	for _, i := range positions {
+		if s.isFree(last + 1) {
+			return true
+		}
+		if s.Records[i].Stored() {
+			last++
+		}
+	}
+	return s.isFree(last + 1)
+}
+
+// isFree reports whether a sequence can have been assigned, and has no known writer.
+func (s *Search) isFree(seq uint64) bool {
+	_, taken := s.writers[seq]
+	return !taken && seq <= s.LastSeq
+}
+
 // mayHaveWritten reports whether the answers allow that a publish has stored the message at a sequence.
 func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 	c := s.clues
-	if _, taken := s.writers[seq]; taken || seq > s.LastSeq {
+	if !s.isFree(seq) {
 		return false
 	}
 	if subject, known := c.subjects[seq]; known && subject != r.Subject {

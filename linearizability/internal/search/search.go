@@ -6,7 +6,8 @@
 // And Porcupine gets the history in pieces, because with each state it keeps one bit for every operation that it was given. A piece ends with
 // a marker at the time of the next call, which Porcupine can place only after all operations that have returned by then. The marker's step
 // is legal if the next piece can be ordered from the state at hand, together with the operations that are still in progress. If it cannot,
-// Porcupine backtracks as after any other step, so the pieces do not change the verdict.
+// Porcupine backtracks as after any other step, so the pieces do not change the verdict. Nor do the segments (segments.go), by which the
+// memory of a search does not grow with the length of the order.
 package search
 
 import (
@@ -30,10 +31,11 @@ type Problem struct {
 	LastSeq uint64
 	// RemovedAfter is as in check.Rules.
 	RemovedAfter map[uint64]uint64
-	// Steps and Bytes are the budget. Both are counted and not measured, so the result is the same on every machine.
+	// Steps and Bytes are the budget. Both are counted and not measured, so the result is the same on every machine. Bytes is for what the
+	// search keeps in order to backtrack, and not for the history and one state of the stream.
 	Steps, Bytes int
-	// PieceLength is the least number of new operations in each piece; 0 is a good default.
-	PieceLength int
+	// PieceLength and SegmentLength are the least numbers of new operations in each piece and in each segment; 0 is a good default.
+	PieceLength, SegmentLength int
 }
 
 // Costs for the budget. One step is an operation that Porcupine proposes and the pruning refuses.
@@ -43,8 +45,6 @@ const (
 	stepsPerEdit  = 50
 	stepsPerState = 50
 
-	// BytesPerOperation is what a search needs at least for each operation.
-	BytesPerOperation = bytesPerEntry + bytesPerState
 	bytesPerEntry     = 350
 	bytesPerState     = 350
 	bytesPerTreeLevel = 100
@@ -67,9 +67,12 @@ type Search struct {
 	writers  map[uint64]int
 	attached []bool // see followsWriter
 	clues    *clues
-	// failed holds the frontiers from which a piece had no order, by their hashes.
-	failed   map[uint64][]*frontier
-	furthest *frontier
+	// failed holds starts and exits of segments from which the rest of the history has no order.
+	failed  frontierSet
+	segment segment
+	// segmented says that the search has gone beyond its first segment.
+	segmented bool
+	furthest  *frontier
 	// horizon is how many later operations may be placed before an optional one takes effect. states counts the frontiers that were made.
 	horizon, states int
 	// guided says that optional operations may remove only what RemovedAfter allows.
@@ -78,7 +81,7 @@ type Search struct {
 
 // Run searches a history.
 func Run(p Problem) *Search {
-	p.PieceLength = cmp.Or(p.PieceLength, 64)
+	p.PieceLength, p.SegmentLength = cmp.Or(p.PieceLength, 64), cmp.Or(p.SegmentLength, 4096)
 	slices.SortStableFunc(p.Records, func(a, b *history.Record) int { return cmp.Compare(a.Call, b.Call) })
 
 	s := &Search{Problem: p}
@@ -105,7 +108,10 @@ func Run(p Problem) *Search {
 
 	// The search got lost among the unanswered writes. Most of them take effect soon or never, which leaves far fewer orders to try. An
 	// order that is found under this assumption is as good as any, but a failure proves nothing.
-	s.Steps = full.Steps
+	if !full.segmented {
+		// Otherwise the search has got its memory back again and again, and would have left no steps.
+		s.Steps = full.Steps
+	}
 	for _, horizon := range []int{8, 64, 512} {
 		narrow := s.attempt(horizon, false)
 		if narrow.Found {
@@ -120,9 +126,9 @@ func Run(p Problem) *Search {
 func (s *Search) attempt(horizon int, guided bool) *Search {
 	a := *s
 	a.horizon, a.guided = horizon, guided
-	a.failed, a.furthest = map[uint64][]*frontier{}, &frontier{state: models.NewState(s.Limits)}
-	a.Found = a.searchPiece(*a.furthest)
-	a.failed = nil
+	a.failed, a.furthest = frontierSet{}, &frontier{state: models.NewState(s.Limits)}
+	a.Found = a.searchSegments(a.furthest)
+	a.failed, a.segment = nil, segment{}
 	return &a
 }
 
@@ -147,17 +153,15 @@ func (s *Search) Stuck() (*history.Record, *models.State) {
 	return r, s.furthest.state
 }
 
-// searchPiece reports whether the rest of the history can be ordered from a frontier at the end of a piece.
+// searchPiece reports whether an order of the whole history can be completed within the segment, from a frontier at the end of a piece.
 func (s *Search) searchPiece(start frontier) bool {
-	// Carrying operations over must not cost more than the new ones do.
-	positions := slices.Concat(start.optional, start.open)
-	start.end = min(start.next+max(s.PieceLength, 2*len(positions)), len(s.Records))
-	for s.followsWriter(start.end) {
-		start.end++
+	// Unanswered publishes pile up in a long history, and Porcupine would propose each of them at every step.
+	others := slices.DeleteFunc(slices.Clone(start.optional), func(i int) bool { return s.Records[i].Kind == history.Publish })
+	positions := s.fillPiece(&start, others)
+	if len(others) < len(start.optional) && s.reachesFreeSequence(start.state.Last(), positions) {
+		positions = s.fillPiece(&start, start.optional)
 	}
-	for i := start.next; i < start.end; i++ {
-		positions = append(positions, i)
-	}
+	s.Steps -= len(start.optional)
 
 	ops := make([]porcupine.Operation, 0, len(positions)+1)
 	for _, i := range positions {
@@ -183,6 +187,20 @@ func (s *Search) searchPiece(start frontier) bool {
 		Equal: func(a, b any) bool { return a.(*frontier).state.Equal(b.(*frontier).state) },
 		Hash:  func(state any) uint64 { return state.(*frontier).state.Hash() },
 	}, ops)
+}
+
+// fillPiece sets the end of a piece that carries some optional operations over, and returns the positions of all its operations.
+func (s *Search) fillPiece(start *frontier, optional []int) []int {
+	// Carrying operations over must not cost more than the new ones do.
+	positions := slices.Concat(optional, start.open)
+	start.end = min(start.next+max(s.PieceLength, 2*len(positions)), len(s.Records))
+	for s.followsWriter(start.end) {
+		start.end++
+	}
+	for i := start.next; i < start.end; i++ {
+		positions = append(positions, i)
+	}
+	return positions
 }
 
 // step returns the frontier after the operation at a position, or nil if that operation is not to come next.
@@ -222,14 +240,15 @@ func (s *Search) step(f *frontier, i int) *frontier {
 }
 
 func (s *Search) nextPiece(f *frontier) *frontier {
-	hash := f.hash()
-	if slices.ContainsFunc(s.failed[hash], f.equal) {
+	switch {
+	case s.segment.tried.has(f) || s.failed.has(f):
 		return nil
-	}
-	if s.searchPiece(*f) {
+	case f.end >= s.segment.end:
+		s.reachExit(f)
+	case s.searchPiece(*f):
 		return s.furthest
 	}
-	s.failed[hash] = append(s.failed[hash], f)
+	s.segment.tried.add(f)
 	return nil
 }
 

@@ -72,7 +72,7 @@ func listing(limits models.Limits, records []history.Record) string {
 	return text
 }
 
-func TestPruningAndPiecesDoNotChangeTheVerdict(t *testing.T) {
+func TestPruningPiecesAndSegmentsDoNotChangeTheVerdict(t *testing.T) {
 	verdicts := map[bool]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		for range rounds {
@@ -82,7 +82,7 @@ func TestPruningAndPiecesDoNotChangeTheVerdict(t *testing.T) {
 
 			p := search.Problem{Limits: s.limits, LastSeq: math.MaxUint64, Steps: math.MaxInt, Bytes: math.MaxInt}
 			p.Limits.StaysExpired = p.Limits.ExpiresOutOfOrder && rapid.Bool().Draw(t, "stays expired")
-			p.PieceLength = rapid.IntRange(0, 4).Draw(t, "piece")
+			p.PieceLength, p.SegmentLength = rapid.IntRange(0, 4).Draw(t, "piece"), rapid.IntRange(0, 4).Draw(t, "segment")
 			for i := range records {
 				p.Records = append(p.Records, &records[i])
 			}

@@ -19,8 +19,13 @@ type server struct {
 	expiredBeforeOlder bool
 }
 
-// drawHistory runs operations one after the other, draws an interval around each, and loses some requests and answers.
+// drawHistory returns a history that is short enough for a search without pruning.
 func drawHistory(t *rapid.T) (*server, []history.Record) {
+	return drawHistoryOf(t, rapid.SampledFrom([]int{12, 10, 6, 3}).Draw(t, "operations"))
+}
+
+// drawHistoryOf runs operations one after the other, draws an interval around each, and loses some requests and answers.
+func drawHistoryOf(t *rapid.T, operations int) (*server, []history.Record) {
 	pick := func(name string, values ...int) int { return rapid.SampledFrom(values).Draw(t, name) }
 	s := &server{ids: map[string]uint64{}, limits: models.Limits{
 		MaxMsgs: pick("max_msgs", 0, 0, 1, 3), MaxMsgsPerSubject: pick("per subject", 0, 1, 2),
@@ -28,7 +33,7 @@ func drawHistory(t *rapid.T) (*server, []history.Record) {
 	}}
 	s.limits.ExpiresOutOfOrder = s.limits.MaxAge > 0 && pick("out of order", 0, 0, 1) == 1
 
-	records := make([]history.Record, pick("operations", 12, 10, 6, 3))
+	records := make([]history.Record, operations)
 	for i := range records {
 		now := int64(100 + 10*i)
 		for k := 0; k < len(s.messages) && s.limits.MaxAge > 0; {
