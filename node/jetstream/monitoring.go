@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/model/jsapi"
 	"weir/node/internal/limits"
+	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
 
@@ -12,8 +13,10 @@ func (s *Service) FillStreamInfo(stream ident.Group, info *jsapi.StreamInfo) {
 	info.Sources = s.copies.mirrors.Sources(stream)
 }
 
-// FillConsumerInfo adds what only a stream's leader knows: the waiting, bound and pinned clients of a consumer.
+// FillConsumerInfo adds what a consumer's state lacks: its pause at the info's timestamp, and its waiting, bound and pinned clients, which
+// only the stream's leader knows.
 func (s *Service) FillConsumerInfo(stream ident.Group, consumer uint64, info *jsapi.ConsumerInfo) {
+	api.FillPause(info)
 	info.NumWaiting, info.PushBound = s.deliveries.dispatcher.Activity(stream, consumer)
 	info.PriorityGroups = info.Config.GroupStates(s.deliveries.pin(stream, consumer))
 }

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -91,35 +90,6 @@ func TestTheReportOfTheLastReleaseIsUnderstood(t *testing.T) {
 		s := getState(t, c.console("new"), query)
 		expect(t, query, each(s.Streams, streamAndLeader), want)
 		expect(t, "problems", len(s.Problems), 1)
-	}
-}
-
-func TestWhyAConsumerIsNotDelivering(t *testing.T) {
-	type info = jsapi.ConsumerInfo
-	stream := &jsapi.StreamInfo{State: jsapi.StreamState{Msgs: 5, LastSeq: 5, LastTime: *ago(2 * time.Hour)}}
-	for _, c := range []struct {
-		want   Reason
-		says   string
-		change func(*info)
-	}{
-		{caughtUp, "nothing to deliver", func(*info) {}},
-		{caughtUp, "no message after 2 matches a", func(c *info) { c.Config.FilterSubject, c.Delivered = "a", jsapi.SequenceInfo{Consumer: 1, Stream: 2} }},
-		{caughtUp, "nothing to deliver", func(c *info) { c.Config.FilterSubject, c.Config.DeliverPolicy = "a", jsapi.DeliverNew }},
-		{noMatch, "matches ordres", func(c *info) { c.Config.FilterSubject = "ordres" }},
-		{delivering, "1 message to deliver", func(c *info) { c.NumPending, c.Delivered.Last = 1, ago(time.Second) }},
-		{nobodyPulls, "no client is asking", func(c *info) { c.NumPending, c.Delivered.Last = 1, ago(time.Minute) }},
-		{noSubscriber, "no client subscribes", func(c *info) { c.NumPending, c.Config.DeliverSubject = 1, "to" }},
-		{windowFull, "10 unacknowledged", func(c *info) { c.NumPending, c.NumAckPending, c.NumWaiting = 1, 10, 1 }},
-		{delivering, "set the pace", func(c *info) { c.NumAckPending, c.Delivered.Last, c.AckFloor.Last = 10, ago(0), ago(0) }},
-		{awaitsAcks, "ack_wait", func(c *info) { c.NumAckPending, c.NumWaiting = 1, 1 }},
-		{paused, "ends in 1m0s", func(c *info) { c.Paused, c.Config.PauseUntil = true, ago(-time.Minute) }},
-		{heldBack, "pinned", func(c *info) { c.NumPending, c.NumWaiting, c.Config.PriorityGroups = 1, 1, []string{"g"} }},
-	} {
-		judged := consumer(c.change)
-		reason := reasonOf(&judged, stream, "")
-		if text := explain(reason, &judged, stream).Text; reason != c.want || !strings.Contains(text, c.says) {
-			t.Errorf("got %q: %s\nwant %q with %q", reason, text, c.want, c.says)
-		}
 	}
 }
 

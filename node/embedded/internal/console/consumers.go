@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
-	"weir/node/monitor"
 )
 
 // Consumer is a row of the list of consumers.
@@ -18,9 +17,7 @@ type Consumer struct {
 	AckPending  int    `json:"ack_pending"`
 	Redelivered int    `json:"redelivered"`
 	// Rate is the number of deliveries a second.
-	Rate float64 `json:"rate"`
-	// Status is "stuck", "unread", "paused" or empty. Earlier releases show it in place of Reason.
-	Status     string   `json:"status,omitempty"`
+	Rate       float64  `json:"rate"`
 	Reason     Reason   `json:"reason,omitempty"`
 	Trouble    bool     `json:"trouble,omitempty"`
 	Filters    []string `json:"filters,omitempty"`
@@ -69,15 +66,6 @@ func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, deadLe
 	bySubject := func(c jsapi.SubjectCount, subject string) int { return strings.Compare(c.Subject, subject) }
 	if i, found := slices.BinarySearchFunc(deadLetters, info.Config.DeadLetterSubject(), bySubject); found {
 		r.DeadLetters = deadLetters[i].Msgs
-	}
-
-	switch {
-	case info.Paused:
-		r.Status = "paused"
-	case trouble == monitor.ProblemConsumerStuck:
-		r.Status = "stuck"
-	case trouble == monitor.ProblemConsumerUnread:
-		r.Status = "unread"
 	}
 	v.consumers = append(v.consumers, r)
 }

@@ -121,14 +121,15 @@ func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Ex
 	case heldBack:
 		e.Text = work + ", and a client is waiting. " + brake(config)
 	}
+	if config.OrdersPerSubject() && c.NumAckPending > 0 {
+		e.Text += " With weir.order_per_subject, a message that waits for the ack of the previous one on its subject counts as unacknowledged."
+	}
 	return e
 }
 
 // brake names the option that can keep messages from a client that is waiting.
 func brake(config *jsapi.ConsumerConfig) string {
 	switch {
-	case config.OrdersPerSubject():
-		return "With weir.order_per_subject, a message waits for the ack of the previous one on its subject."
 	case len(config.PriorityGroups) > 0:
 		return "With priority groups, a pull gets nothing while another client is pinned, or while the backlog is below the pull's threshold."
 	case config.ReplayPolicy == jsapi.ReplayOriginal:

@@ -8,12 +8,14 @@ import {bytes, duration, whole} from './text.js';
 const DURATION = /(_age|_window|_wait|_ttl|_expires|_heartbeat|_threshold|_timeout|_interval|_deadline|backoff)$/;
 const SIZE = /(_bytes|_size|max_payload|max_pending|max_memory|max_storage)$/;
 const ZERO_IS_NO_LIMIT = /max_(age|streams|consumers|ack_pending|stream_bytes)$/;
+const TIMESTAMP = /^(created|last_active|pause_until)$|(_ts|_time)$/;
 const TIME = /^(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)[.\d]*Z$/;
 
 /** @type {(name: string, value: unknown) => string} */
 function format(name, value) {
   if (Array.isArray(value)) return value.map(element => format(name, element)).join(', ');
-  if (typeof value !== 'number') return String(value).replace(TIME, (_, day, time) => day === '0001-01-01' ? 'never' : `${day} ${time} UTC`);
+  if (TIMESTAMP.test(name)) return String(value).replace(TIME, (_, day, time) => day === '0001-01-01' ? 'never' : `${day} ${time} UTC`);
+  if (typeof value !== 'number') return String(value);
 
   if (value === -1 || value === 0 && ZERO_IS_NO_LIMIT.test(name)) return 'no limit';
   if (name === 'num_replicas' && value === 0) return 'as the stream';

@@ -48,7 +48,7 @@
 /**
  * @typedef {{
  *   account: string, account_id: string, stream: string, name: string, backlog: number, ack_pending: number, redelivered: number,
- *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string,
+ *   rate: number, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string,
  *   dead_letters?: number, unknown?: boolean
  * }} Consumer
  */

@@ -79,7 +79,7 @@ export const STREAMS = [
 /** @type {Column<Consumer>[]} */
 export const CONSUMERS = [
   {title: 'Consumer', kind: 'name', order: 'name', cell: c => link(consumerRoute(c.account_id, c.stream, c.name), c.name)},
-  {title: 'Status', cell: c => badge(consumerTone(c), c.unknown ? 'stream unavailable' : c.reason ?? c.status ?? 'unknown')},
+  {title: 'Status', cell: c => badge(consumerTone(c), c.unknown ? 'stream unavailable' : c.reason ?? 'unknown')},
   {title: 'Stream', kind: 'name', cell: c => link(streamRoute(c.account_id, c.stream), c.stream, 'plain')},
   ACCOUNT,
   {title: 'Delivered', kind: 'number', order: 'rate', cell: c => c.unknown ? unknown() : rate(c.rate)},
