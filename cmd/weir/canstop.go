@@ -89,8 +89,7 @@ func getStopz(ctx context.Context, u *url.URL) (*monitor.Stopz, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusForbidden {
-		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<10)) // the status alone is an answer too
-		return nil, fmt.Errorf("%s answers %s: %q", u.Redacted(), response.Status, strings.TrimSpace(string(reason)))
+		return nil, forbidden(u, response)
 	}
 	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusServiceUnavailable {
 		return nil, fmt.Errorf("%s answers %s; is it the monitoring port of a Weir server that has /stopz?", u.Redacted(), response.Status)
@@ -100,6 +99,12 @@ func getStopz(ctx context.Context, u *url.URL) (*monitor.Stopz, error) {
 		return nil, fmt.Errorf("answer of %s: %w", u.Redacted(), err)
 	}
 	return doc, nil
+}
+
+// forbidden returns the error for an answer with the status 403, in which a monitoring port says whom it serves.
+func forbidden(u *url.URL, response *http.Response) error {
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, 1<<10)) // the status alone is an answer too
+	return fmt.Errorf("%s answers %s: %q", u.Redacted(), response.Status, strings.TrimSpace(string(reason)))
 }
 
 func printStopz(w io.Writer, doc *monitor.Stopz) {

@@ -58,6 +58,9 @@ func askHealth(ctx context.Context, u *url.URL, insecure bool) error {
 		return explainSilence(err)
 	}
 	defer response.Body.Close()
+	if response.StatusCode == http.StatusForbidden {
+		return forbidden(u, response)
+	}
 	var health struct {
 		Status, Error string
 		Errors        []struct{ Error string }

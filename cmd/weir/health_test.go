@@ -38,3 +38,26 @@ func TestHealthExitsWithTheAnswerOfTheServer(t *testing.T) {
 		t.Errorf("weir health of a stopped server: exit code %d, %q", code, out)
 	}
 }
+
+// The handler answers as a monitoring port without an address answers another machine.
+func TestCommandsSayWhyAMonitoringPortTellsAnotherMachineNothing(t *testing.T) {
+	const refusal = "the port for monitoring serves only its own machine"
+	fenced := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/healthz" || r.URL.Query().Has("account") {
+			http.Error(w, refusal, http.StatusForbidden)
+			return
+		}
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"status":"unavailable"}`)
+	}))
+	defer fenced.Close()
+	for args, want := range map[string]string{
+		"can-stop " + fenced.URL:              refusal,
+		"health " + fenced.URL + "?account=A": refusal,
+		"health " + fenced.URL:                "unavailable: the server tells the reason only to its own machine",
+	} {
+		if out, code := command(t, strings.Fields(args)...); code == 0 || !strings.Contains(out, want) {
+			t.Errorf("weir %s: exit code %d, %q; want a failure with %q", args, code, out, want)
+		}
+	}
+}
