@@ -77,7 +77,7 @@ func (w *WebSockets) foreignPage(r *http.Request, local, remote net.Addr) string
 		ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
 		return err == nil && (ip.IsLoopback() || ip == own)
 	}
-	if page, err := url.Parse(origin); err == nil && isOwn(page.Hostname()) {
+	if page, err := url.Parse(origin); err == nil && (isOwn(page.Hostname()) || dialsOwnSiteSecurely(page, r)) {
 		return ""
 	}
 
@@ -93,6 +93,12 @@ func (w *WebSockets) foreignPage(r *http.Request, local, remote net.Addr) string
 		return strings.Clone(origin[:min(len(origin), originBytesMax)])
 	}
 	return ""
+}
+
+// dialsOwnSiteSecurely reports whether a page that came over TLS has dialed its own host. A browser lets it do that only over TLS, so this
+// server or its proxy has the certificate of that site, which a site that points its name at the visitor's machine cannot arrange.
+func dialsOwnSiteSecurely(page *url.URL, r *http.Request) bool {
+	return page.Scheme == "https" && r.Host != "" && (strings.EqualFold(r.Host, page.Host) || strings.EqualFold(r.Host, page.Hostname()))
 }
 
 // originBytesMax bounds what is kept of an origin for the log.

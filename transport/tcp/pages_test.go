@@ -73,19 +73,23 @@ func TestAPageIsForeignOnlyOnItsVisitorsOwnMachine(t *testing.T) {
 		local, remote           string
 		foreign                 bool
 	}{
-		"another site":                 {origin: site, host: "localhost:80", local: loopback, remote: loopback, foreign: true},
-		"a sandboxed frame":            {origin: "null", host: "localhost:80", local: loopback, remote: loopback, foreign: true},
-		"rebinding":                    {origin: "http://other.test", host: "other.test", local: loopback, remote: "[::1]:1", foreign: true},
-		"the machine's public address": {origin: site, host: own, local: own, remote: own, foreign: true},
-		"a container":                  {origin: site, host: "localhost:80", local: own, remote: other, foreign: true},
-		"a proxy for a local visitor":  {origin: site, host: "h", forwarded: "::1", local: loopback, remote: loopback, foreign: true},
-		"a proxy for a remote visitor": {origin: site, host: loopback, forwarded: "192.0.2.7, 127.0.0.1", local: loopback, remote: loopback},
-		"a remote visitor":             {origin: site, host: hostname(), local: own, remote: other},
-		"a program":                    {host: "h", local: loopback, remote: loopback},
-		"a page on localhost":          {origin: "http://localhost:5173", host: "h", local: loopback, remote: loopback},
-		"a page on the same address":   {origin: "http://192.0.2.1:5173", host: own, local: own, remote: own},
-		"a listed page":                {how: WebSockets{Origins: dashboard}, origin: "https://dash.example", local: loopback, remote: loopback},
-		"same_origin":                  {how: WebSockets{SameOrigin: true}, origin: "http://h", host: "h", local: loopback, remote: loopback},
+		"another site":                  {origin: site, host: "localhost:80", local: loopback, remote: loopback, foreign: true},
+		"a sandboxed frame":             {origin: "null", host: "localhost:80", local: loopback, remote: loopback, foreign: true},
+		"rebinding":                     {origin: "http://other.test", host: "other.test", local: loopback, remote: "[::1]:1", foreign: true},
+		"the machine's public address":  {origin: site, host: own, local: own, remote: own, foreign: true},
+		"a container":                   {origin: site, host: "localhost:80", local: own, remote: other, foreign: true},
+		"a proxy for a local visitor":   {origin: site, host: "h", forwarded: "::1", local: loopback, remote: loopback, foreign: true},
+		"a proxy for a remote visitor":  {origin: site, host: loopback, forwarded: "192.0.2.7, 127.0.0.1", local: loopback, remote: loopback},
+		"a proxy with the site's name":  {origin: site, host: "other.test", local: loopback, remote: loopback},
+		"a proxy that omits its port":   {origin: site + ":8443", host: "other.test", local: loopback, remote: loopback},
+		"the site's name, another port": {origin: site, host: "other.test:8080", local: loopback, remote: loopback, foreign: true},
+		"a proxy of another site":       {origin: site, host: "shop.test", local: loopback, remote: loopback, foreign: true},
+		"a remote visitor":              {origin: site, host: hostname(), local: own, remote: other},
+		"a program":                     {host: "h", local: loopback, remote: loopback},
+		"a page on localhost":           {origin: "http://localhost:5173", host: "h", local: loopback, remote: loopback},
+		"a page on the same address":    {origin: "http://192.0.2.1:5173", host: own, local: own, remote: own},
+		"a listed page":                 {how: WebSockets{Origins: dashboard}, origin: "https://dash.example", local: loopback, remote: loopback},
+		"same_origin":                   {how: WebSockets{SameOrigin: true}, origin: "http://h", host: "h", local: loopback, remote: loopback},
 	} {
 		r := &http.Request{Host: c.host, Header: http.Header{"Origin": {c.origin}, "X-Forwarded-For": {c.forwarded}}}
 		if got := c.how.foreignPage(r, endpoint(c.local), endpoint(c.remote)); (got != "") != c.foreign {
