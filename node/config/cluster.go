@@ -226,7 +226,9 @@ func (c *Config) checkCluster(r *refusals) {
 	}
 	k.checkRouteHashes(r)
 	// Each server would keep streams of its own under the same names, and clients would see those of whichever server they reach.
-	if k.Port == 0 && len(k.Routes) > 0 && c.JetStream.Enabled {
+	// A route to port 0 names no server, but comes from a template in which all cluster ports are turned off.
+	namesServer := func(route Route) bool { return !strings.HasSuffix(route.Address, ":0") }
+	if k.Port == 0 && slices.ContainsFunc(k.Routes, namesServer) && c.JetStream.Enabled {
 		r.add("cluster.routes", "the cluster block has routes but no port; to join the cluster, set \"listen\" in that block, "+
 			"and to run alone, remove the routes")
 	}

@@ -41,6 +41,11 @@ func TestRoutesWithoutAPortAreRefusedWithJetStream(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), `routes but no port; to join the cluster, set "listen"`) {
 		t.Errorf("the error is %v", err)
 	}
+
+	turnedOff := `cluster { name: C, listen: "127.0.0.1:0", routes: ["nats://127.0.0.1:0"] }`
+	if _, _, err := Check(Options{StoreDir: t.TempDir(), Config: turnedOff}); err != nil {
+		t.Errorf("a route that names no server is refused: %v", err)
+	}
 }
 
 func TestStorageLimitsMayBeTheLargestNumber(t *testing.T) {
