@@ -58,6 +58,8 @@ type Proof struct {
 	// ForeignPage is the origin of a web page of another site that has connected to its visitor's own machine, or "". Such a page is never
 	// admitted as a guest.
 	ForeignPage string
+	// Stranger, unless empty, refuses the client if it proves no secret.
+	Stranger Stranger
 	// Nonce is the text that the client was asked to sign.
 	Nonce string
 	// ClientID is the id of an MQTT client, which a callout service is told.
@@ -85,3 +87,8 @@ type Limits struct {
 	// Subscriptions and PayloadBytes bound the client, Connections all clients of its account on one server.
 	Subscriptions, PayloadBytes, Connections int64
 }
+
+// Stranger is the refusal for a client of another machine, at a port that admits only its own machine without a login.
+type Stranger string
+
+func (s Stranger) Error() string { return string(s) }

@@ -109,7 +109,7 @@ func (r *AuthResult) SignerUnknown() bool { return errors.Is(r.proof.Refusal, er
 func (r *AuthResult) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
 	return r != nil && r.decided && r.by == a && r.connect == a.credentials(c, p) && r.proof.ConnType == p.ConnType && r.proof.Nonce == p.Nonce &&
 		r.proof.Address == p.Address && r.proof.Certificate == p.Certificate && r.proof.ClientID == p.ClientID &&
-		r.proof.ForeignPage == p.ForeignPage && r.proof.Connected == p.Connected
+		r.proof.ForeignPage == p.ForeignPage && r.proof.Stranger == p.Stranger && r.proof.Connected == p.Connected
 }
 
 // Outdates reports whether r is made by other users than an earlier result, as it is after a reload.

@@ -43,6 +43,9 @@ var errNeedsCertificate = errors.New("the mqtt or leafnodes block demands a cert
 
 // checkSecretless returns why a connection may not get in without a password, token or key, or nil if it may.
 func (d *policy) checkSecretless(p *Proof) error {
+	if p.Stranger != "" {
+		return p.Stranger
+	}
 	if d.needsSecret && p.Certificate == nil {
 		return errNeedsCertificate
 	}

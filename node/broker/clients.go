@@ -50,7 +50,8 @@ func (b *Broker) connect(in *event.Input) {
 	b.clients[in.Conn] = c
 	c.session = session.New(session.Params{
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
-		InProcess: in.InProcess, Proxied: in.Proxied, ForwardedFor: in.ForwardedFor, ForeignPage: in.ForeignPage, Uplink: in.Uplink,
+		InProcess: in.InProcess, Proxied: in.Proxied, ForwardedFor: in.ForwardedFor, ForeignPage: in.ForeignPage, Stranger: in.Stranger,
+		Uplink: in.Uplink,
 	}, &b.config.Sessions, b.step, (*sessionHost)(b))
 	b.handlers.Monitor.Opened()
 	// A WebSocket is refused in secured, which knows the protocol that its client understands.
@@ -167,7 +168,9 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		return
 	}
 	c.session.Disconnected(reason)
-	if line := closedLine(c.session, b.config.Sessions.PendingBytesMax); line.Text != "" {
+	refusal := c.session.StrangerRefusal()
+	isRepeated := refusal != "" && !b.step.StrangerWarnings.Due(b.step.Mono, "", refusal)
+	if line := closedLine(c.session, b.config.Sessions.PendingBytesMax); line.Text != "" && !isRepeated {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)

@@ -62,11 +62,23 @@ func (c *Config) completeHosts() {
 }
 
 // LocalOnly reports whether a port of a complete configuration serves only its own machine, because it has neither a login nor a written
-// address. It is false for a port that is turned off.
+// address. It is false for a port that is turned off. OffersLogin gives the exception.
 func (c *Config) LocalOnly(port Port) bool {
 	o := c.portOptions(port)
 	isWritten := *o.host != "" && !(port == ClientPort && c.hostIsDefault)
 	return o.number != 0 && !isWritten && !c.HasLogin(port) && !c.clientAddressOpens(port)
+}
+
+// OffersLogin reports whether there are credentials with which somebody could log in at a port, even if others get in without. If such a
+// port is LocalOnly, other machines can still use it with those credentials.
+func (c *Config) OffersLogin(port Port) bool {
+	switch port {
+	case ClientPort, MQTTPort, LeafPort:
+		return c.HasUsers()
+	case WebSocketPort:
+		return c.HasUsers() || c.MQTT.Port != 0 && c.MQTT.Overrides() || c.LeafNodes.Port != 0 && c.LeafNodes.hasUsers()
+	}
+	return false
 }
 
 // clientAddressOpens reports whether the operator has opened the client port to strangers, who gain nothing from another port then.
@@ -85,6 +97,10 @@ func (c *Config) PortName(port Port) string { return "the port for " + c.portOpt
 // StrangerRefusal returns the sentence with which a port that is LocalOnly refuses other machines. It has no apostrophe, because the
 // protocol puts errors in single quotes.
 func (c *Config) StrangerRefusal(port Port) string {
+	if c.OffersLogin(port) {
+		return fmt.Sprintf("%s serves only its own machine and users with a login, because no address is set for it; send a login, or set %s",
+			c.PortName(port), c.portOptions(port).address)
+	}
 	advice := "to open it,"
 	if c.portOptions(port).login == "" {
 		advice = "ask from that machine, or"
@@ -118,7 +134,11 @@ func (c *Config) CutOffRefusals(evidence string, ports ...Port) (p Problems) {
 		if c.positions.nearest(option).Line == 0 {
 			option = "cluster"
 		}
-		p = append(p, c.Refusal(option, "%s, but %s would serve only this machine, %s; %s", evidence, c.PortName(port), whyLocal, c.remedies(port)))
+		why := ", " + whyLocal
+		if c.OffersLogin(port) {
+			why = " and users with a login, because it needs no login and no address is set for it"
+		}
+		p = append(p, c.Refusal(option, "%s, but %s would serve only this machine%s; %s", evidence, c.PortName(port), why, c.remedies(port)))
 	}
 	return p
 }

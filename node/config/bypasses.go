@@ -55,7 +55,7 @@ func (c *Config) checkClusterLogin(r *refusals) {
 // clientsNeedLogin reports whether a login protects anything from other machines, apart from the system account. It does not if they can
 // use the client port without credentials, and then reach all data.
 func (c *Config) clientsNeedLogin() bool {
-	if c.HasLogin(ClientPort) || c.TLS.demandsCertificate() || c.NoAuthUser != "" && !c.guestReachesEverything() {
+	if c.HasLogin(ClientPort) || c.TLS.Verifies() || c.NoAuthUser != "" && !c.guestReachesEverything() {
 		return true
 	}
 	if !c.LocalOnly(ClientPort) && !IsLoopback(c.Host) && !c.HostNamesLoopback {
@@ -95,7 +95,7 @@ func (c *Config) checkCertificateLogins(r *refusals) {
 		{MQTTPort, "mqtt.tls", c.MQTT.TLS, c.MQTT.Port != 0},
 		{LeafPort, "leafnodes.tls", c.LeafNodes.TLS, c.LeafNodes.Port != 0},
 	} {
-		if !p.open || !p.tls.demandsCertificate() || p.tls.SelectsCertificates() || c.HasLogin(p.port) ||
+		if !p.open || !p.tls.Verifies() || p.tls.SelectsCertificates() || c.HasLogin(p.port) ||
 			c.positions[p.option+".ca_file"].unreadable {
 			continue
 		}
@@ -109,7 +109,7 @@ func (c *Config) checkCertificateLogins(r *refusals) {
 
 	// Where certificates stand for users, a client without one is nobody, or the no_auth_user that the operator has chosen.
 	mapsUsers := c.TLS.mapsUsers() && c.HasUsers() && !c.OnlySystemHasUsers()
-	if c.TLS.demandsCertificate() && c.acceptsPlainClients() && !mapsUsers && !c.demandsSecret(auth.Standard, false, "") {
+	if c.TLS.Verifies() && c.acceptsPlainClients() && !mapsUsers && !c.demandsSecret(auth.Standard, false, "") {
 		r.add("allow_non_tls", "a certificate is the only login of clients, but allow_non_tls admits clients without one; remove "+
 			`allow_non_tls, or add users; if everybody is meant to get in, write "verify: optional"`)
 	}
@@ -122,7 +122,7 @@ func (c *Config) clientCertificatesAdmitServers() bool {
 	if k.Port == 0 || k.TLS == nil || k.TLS.CAFile == "" || !c.HasUsers() || IsLoopback(k.Host) {
 		return false
 	}
-	sharesAuthority := func(t *TLS) bool { return t.demandsCertificate() && t.CAFile == k.TLS.CAFile }
+	sharesAuthority := func(t *TLS) bool { return t.Verifies() && t.CAFile == k.TLS.CAFile }
 	return !k.TrustedNetwork && k.Password == "" && !k.ChecksCertificateNames() && len(k.TLS.Pinned) == 0 &&
 		slices.ContainsFunc([]*TLS{c.TLS, c.WebSocket.TLS, c.MQTT.TLS, c.LeafNodes.TLS}, sharesAuthority)
 }
@@ -132,6 +132,3 @@ func (c *Config) clientCertificatesAdmitServers() bool {
 func (c *Config) acceptsPlainClients() bool {
 	return c.TLS == nil || c.AllowNonTLS && (!c.TLS.HandshakeFirst || c.TLS.FallbackNanos > 0)
 }
-
-// demandsCertificate reports whether a tls block, which may be nil, requires a certificate from clients.
-func (t *TLS) demandsCertificate() bool { return t != nil && t.Verify }

@@ -113,13 +113,7 @@ func leadsHere(ctx context.Context, address string, k *config.Cluster) bool {
 }
 
 // isLocal reports whether an address is known to belong to this machine.
-func isLocal(ip net.IP) bool {
-	own, _ := net.InterfaceAddrs() // none are known after an error
-	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(own, func(a net.Addr) bool {
-		n, ok := a.(*net.IPNet)
-		return ok && n.IP.Equal(ip)
-	})
-}
+func isLocal(ip net.IP) bool { return ip.IsLoopback() || ip.IsUnspecified() || tcp.IsOwnAddress(ip) }
 
 // hostCluster returns the host's settings for connecting to other servers, or nil without a cluster.
 func hostCluster(c *config.Config) (*cluster.Options, error) {

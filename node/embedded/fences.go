@@ -31,7 +31,7 @@ type fences [config.PortCount]*tcp.Fence
 func newFences(c *config.Config) (f fences) {
 	for port := range config.PortCount {
 		if c.LocalOnly(port) {
-			f[port] = &tcp.Fence{Refusal: c.StrangerRefusal(port), IsOwn: fromOwnMachine}
+			f[port] = &tcp.Fence{Refusal: c.StrangerRefusal(port), AdmitsLogins: c.OffersLogin(port), IsOwn: fromOwnMachine}
 		}
 	}
 	return f
@@ -55,7 +55,11 @@ func (p *process) announceFences(s *settings) {
 	var names []string
 	for port := range config.PortCount {
 		if addr, listens := addrs[port].(*net.TCPAddr); listens && s.fences[port] != nil && !addr.IP.IsLoopback() {
-			names = append(names, s.PortName(port))
+			name := s.PortName(port)
+			if s.fences[port].AdmitsLogins {
+				name += " without a login"
+			}
+			names = append(names, name)
 		}
 	}
 	if len(names) > 0 {

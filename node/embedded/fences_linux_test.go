@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/transport/tcp"
 )
 
 // inFile returns options with a configuration file, which gives the defaults of `weir serve`.
@@ -96,6 +98,65 @@ func TestReloadsOpenAndCloseThePorts(t *testing.T) {
 	log.await(t, "the cluster port serves only its own machine", 1)
 	log.await(t, "Refused 127.0.0.1", int(config.PortCount))
 	must(0, errors.Join(local.FlushTimeout(patience), inside.FlushTimeout(patience)))
+}
+
+func TestOnlyASecretAdmitsAnotherMachineBesideAGuest(t *testing.T) {
+	const (
+		ports = "port: -1, websocket { port: -1, no_tls: true }\n"
+		users = "authorization { timeout: 30, users: [{ user: u, password: p }, { user: guest }, { user: named }] }\n"
+	)
+	o := inFile(t, ports+users+"no_auth_user: guest")
+	log := newLogLines()
+	o.Logger = slog.New(log)
+	s := start(t, o)
+	p := s.process.Load()
+	remote := addressOf(p, config.ClientPort, publicAddress)
+	for _, port := range []config.Port{config.ClientPort, config.WebSocketPort} {
+		for _, name := range []string{"", "guest", "named"} {
+			err := testedPorts[port].enter(addressOf(p, port, publicAddress), visitor{user: name})
+			if !strings.Contains(fmt.Sprint(err), "and users with a login") {
+				t.Errorf("%v: the user %q gets %v", port, name, err)
+			}
+		}
+		log.await(t, p.StrangerRefusal(port), 1)
+	}
+
+	early := open(t, must(net.Dial("tcp", remote)))
+	if early.info["auth_required"] != true {
+		t.Errorf("another machine is not asked for a login: %v", early.info)
+	}
+	if _, isOpen := early.exchange("SUB > 1\r\n"); isOpen {
+		t.Error("another machine subscribes without a CONNECT")
+	}
+
+	// A reload keeps a user for as long as it has a login.
+	user := open(t, must(net.Dial("tcp", remote))).logIn(login{User: "u", Pass: "p"})
+	for _, step := range []struct {
+		text  string
+		stays bool
+	}{{users + "no_auth_user: named", true}, {"", false}} {
+		writeFile(t, o.ConfigFile, ports+step.text)
+		must(0, s.Reload())
+		if _, isOpen := user.exchange(""); isOpen != step.stays {
+			t.Errorf("after a reload to %q, the user is connected: %v", step.text, isOpen)
+		}
+	}
+}
+
+func TestDevicesOfOtherMachinesLogInAtAWebSocketPortWithoutALogin(t *testing.T) {
+	o := inFile(t, "port: -1, websocket { port: -1, no_tls: true }, mqtt { port: -1, authorization { user: u, password: p } }")
+	o.StoreDir = t.TempDir()
+	p := start(t, o).process.Load()
+	address := addressOf(p, config.WebSocketPort, publicAddress)
+	conn, _, err := tcp.RequestWebSocket(must(net.Dial("tcp", address)), &url.URL{Host: address, Path: "/mqtt"}, false, false)
+	must(0, err)
+	defer conn.Close()
+	if err := connectDevice(conn, visitor{user: "u", password: "p"}); err != nil {
+		t.Errorf("the device gets %v", err)
+	}
+	if err := testedPorts[config.WebSocketPort].enter(address, visitor{user: "u", password: "p"}); err == nil {
+		t.Error("another machine gets in as a NATS client, whose credentials nobody checks")
+	}
 }
 
 // A page can point its site's name at any address of the visitor's machine, and the fence lets that visitor pass.

@@ -2,8 +2,10 @@ package embedded
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +20,9 @@ import (
 	"time"
 
 	paho5 "github.com/eclipse/paho.golang/paho"
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"weir/node/config"
 	"weir/transport/mqttwire"
@@ -40,6 +44,8 @@ func init() {
 type visitor struct {
 	user, password, token string
 	tls                   *tls.Config // nil for a plain port
+	jwt                   string      // a bearer token
+	nkey                  key
 }
 
 // testedPort says how a port is configured, where it listens, and how to get in.
@@ -65,6 +71,7 @@ const (
 	anybody       = 'A' // from every machine, without a login
 	withLogin     = 'L' // from every machine, with the login only
 	ownMachine    = 'M' // from this machine; others are told why not
+	ownOrLogin    = 'G' // from this machine, and from others with the login; without it, they are told why not
 	loopback      = 'm' // from this machine; others find no listener
 	loopbackLogin = 'l' // the same, and with the login only
 )
@@ -89,6 +96,19 @@ func TestWhoGetsIn(t *testing.T) {
 	certificate := newAuthority(t).issue("any")
 	encrypts, verifies := "tls { "+certificate.options+" }", "tls { verify: true, "+certificate.options+" }"
 	byPassword := visitor{user: "u", password: "p"}
+	nkey, issuer, operator, account := newKey(nkeys.CreateUser), newKey(nkeys.CreateAccount), newRealm(), newAccount()
+	byNkey := fmt.Sprintf("authorization { timeout: 30, users: [{ nkey: %s }, { user: u, password: p, allowed_connection_types: [MQTT] }] }",
+		nkey.public)
+	callout := fmt.Sprintf("authorization { timeout: 30, users: [{ user: s, password: s }], auth_callout { issuer: %s, auth_users: [s] } }",
+		issuer.public)
+	admitByPassword := func(request *jwt.AuthorizationRequestClaims) string {
+		if request.ConnectOptions.Password != "p" {
+			return ""
+		}
+		user := jwt.NewUserClaims(request.UserNkey)
+		user.Audience = config.GlobalAccount
+		return issuer.signs(user)
+	}
 
 	for _, row := range []struct {
 		login  string
@@ -100,10 +120,10 @@ func TestWhoGetsIn(t *testing.T) {
 			[...]string{"MMMMMMM", "mMMMMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
 		{"TLS without a login", logins{encrypts, encrypts, encrypts, encrypts}, byPassword,
 			[...]string{"MMMMMMM", "mMMMMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
-		{"only the system account", logins{"accounts { SYS { users: [{ user: u, password: p }] } }, system_account: SYS"}, visitor{},
-			[...]string{"MMMMMMM", "mMMMMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
+		{"only the system account", logins{"accounts { SYS { users: [{ user: u, password: p }] } }, system_account: SYS"}, byPassword,
+			[...]string{"GGGGMMM", "mGGGMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
 		{"no_auth_user", logins{users + "no_auth_user: guest"}, byPassword,
-			[...]string{"MMMMMMM", "mMMMMmm", "AAAAMMM", "AAAAAAA", "AAAAAAA"}},
+			[...]string{"GGGGMMM", "mGGGMmm", "AAAAMMM", "AAAAAAA", "AAAAAAA"}},
 		{"users", logins{users, config.ClusterPort: own}, byPassword,
 			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
 		{"users, and none for routes", logins{users}, byPassword,
@@ -111,9 +131,16 @@ func TestWhoGetsIn(t *testing.T) {
 		{"users, and a trusted network", logins{users, config.ClusterPort: "trusted_network: true"}, byPassword,
 			[...]string{"LLLLAMM", "lLLLAmm", "LLLLAMM", "LLLLAAA", "LLLLAAA"}},
 		{"users, and a guest for WebSockets", logins{users, "no_auth_user: guest", config.ClusterPort: own}, byPassword,
-			[...]string{"LMLLLMM", "lMLLLmm", "LMLLLMM", "LALLLAA", "LALLLAA"}},
+			[...]string{"LGLLLMM", "lGLLLmm", "LGLLLMM", "LALLLAA", "LALLLAA"}},
 		{"a token", logins{"authorization { timeout: 30, token: p }", config.LeafPort: own, config.ClusterPort: own},
 			visitor{user: "u", password: "p", token: "p"},
+			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
+		{"an nkey, and a password for MQTT", logins{byNkey, config.ClusterPort: own}, visitor{user: "u", password: "p", nkey: nkey},
+			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
+		{"a callout", logins{callout, config.ClusterPort: own}, byPassword,
+			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
+		{"an operator", logins{operator.config(memoryResolver, operator.signer.signs(account.claims)), config.ClusterPort: own},
+			visitor{user: "u", password: "p", jwt: account.user(account.key, bearer).JWT},
 			[...]string{"LLLLLMM", "lLLLLmm", "LLLLLMM", "LLLLLAA", "LLLLLAA"}},
 		{"the other blocks", logins{"", own, own, own, own}, byPassword,
 			[...]string{"MLLLLMM", "mLLLLmm", "ALLLLAA", "ALLLLAA", "ALLLLAA"}},
@@ -133,7 +160,13 @@ func TestWhoGetsIn(t *testing.T) {
 					return
 				}
 
-				p := start(t, o).process.Load()
+				s := start(t, o)
+				if row.blocks[config.ClientPort] == callout {
+					service := must(inProcess(s, nats.UserInfo("s", "s")))
+					defer service.Close()
+					serveCallout(service, issuer, admitByPassword)
+				}
+				p := s.process.Load()
 				var got []byte
 				for port := range config.PortCount {
 					var without visitor
@@ -212,6 +245,8 @@ func whoGetsIn(t *testing.T, p *process, port config.Port, without, with visitor
 		return withLogin
 	case local == nil && isTold(remote) && isTold(remoteLogin):
 		return ownMachine
+	case local == nil && isTold(remote) && remoteLogin == nil:
+		return ownOrLogin
 	case local == nil && unreachable:
 		return loopback
 	case unreachable:
@@ -226,6 +261,12 @@ func enterAsClient(plain, secure string) func(string, visitor) error {
 		scheme, options := plain, []nats.Option{nats.Timeout(patience), nats.NoReconnect(), nats.UserInfo(v.user, v.password), nats.Token(v.token)}
 		if v.tls != nil {
 			scheme, options = secure, append(options, nats.Secure(v.tls))
+		}
+		if v.nkey.KeyPair != nil {
+			options = append(options, nats.Nkey(v.nkey.public, v.nkey.Sign))
+		}
+		if v.jwt != "" {
+			options = append(options, nats.UserJWT(func() (string, error) { return v.jwt, nil }, func([]byte) ([]byte, error) { return nil, nil }))
 		}
 		nc, err := nats.Connect(scheme+"://"+address, options...)
 		nc.Close()
@@ -242,11 +283,16 @@ func enterAsDevice(address string, v visitor) error {
 	if v.tls != nil {
 		conn = tls.Client(conn, v.tls)
 	}
+	return connectDevice(conn, v)
+}
+
+func connectDevice(conn net.Conn, v visitor) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	device := paho5.NewClient(paho5.ClientConfig{Conn: conn, PacketTimeout: patience})
 	answer, err := device.Connect(ctx, &paho5.Connect{
-		CleanStart: true, Username: v.user, UsernameFlag: v.user != "", Password: []byte(v.password), PasswordFlag: v.password != "",
+		CleanStart: true, Username: v.user, UsernameFlag: v.user != "",
+		Password: []byte(cmp.Or(v.jwt, v.password)), PasswordFlag: v.password != "",
 	})
 	switch {
 	case err == nil, answer == nil:
@@ -265,15 +311,25 @@ func enterAsLeaf(address string, v visitor) error {
 	defer conn.Close()
 	must(0, conn.SetDeadline(time.Now().Add(patience)))
 	lines := bufio.NewReader(conn)
-	if _, err := lines.ReadString('\n'); err != nil {
+	greeting, err := lines.ReadString('\n')
+	if err != nil {
 		return err
+	}
+	var signature []byte
+	if v.nkey.KeyPair != nil {
+		var info struct{ Nonce string }
+		must(0, json.Unmarshal([]byte(strings.TrimPrefix(greeting, "INFO ")), &info))
+		signature = must(v.nkey.Sign([]byte(info.Nonce)))
 	}
 	if v.tls != nil {
 		conn = tls.Client(conn, v.tls)
 		lines = bufio.NewReader(conn)
 	}
 	name := conn.LocalAddr().String()
-	connect := must(json.Marshal(map[string]string{"server_id": name, "name": name, "version": "2.12.0", "user": v.user, "pass": v.password}))
+	connect := must(json.Marshal(map[string]string{
+		"server_id": name, "name": name, "version": "2.12.0", "user": v.user, "pass": v.password, "jwt": v.jwt,
+		"nkey": v.nkey.public, "sig": base64.RawURLEncoding.EncodeToString(signature),
+	}))
 	if _, err := fmt.Fprintf(conn, "CONNECT %s\r\nPING\r\n", connect); err != nil {
 		return err
 	}

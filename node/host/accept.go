@@ -66,7 +66,7 @@ func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
 			failing = false
 			h.options.Log.Info("Clients are accepted again")
 		}
-		if fence := h.fenceAgainst(sock, way); fence != nil {
+		if fence := h.fenceAgainst(sock, way); fence != nil && !fence.AdmitsLogins {
 			h.refuseStranger(sock.(*net.TCPConn), way, fence)
 			continue
 		}
@@ -109,13 +109,17 @@ func (h *Host) addConnection(sock *net.TCPConn, way auth.ConnType) (*connection,
 	h.nextID++
 	id := h.nextID
 	c, err := h.newConnection(id, sock)
-	if err != nil || h.phase().ShuttingDown() || h.fenceAgainst(sock, way) != nil { // a reload may have put up the fence since the accept
+	fence := h.fenceAgainst(sock, way) // a reload may have put it up since the accept
+	if err != nil || h.phase().ShuttingDown() || fence != nil && !fence.AdmitsLogins {
 		// The client sees a closed connection; nothing was promised to it.
 		_ = sock.Close()
 		return nil, event.Input{}
 	}
 	start, _ := h.prepare(c.Conn, way)
 	c.port = way
+	if fence != nil {
+		c.stranger = auth.Stranger(fence.Refusal)
+	}
 	h.conns[id] = c
 	address := sock.RemoteAddr().String()
 	if way == auth.LeafNode {
@@ -123,7 +127,10 @@ func (h *Host) addConnection(sock *net.TCPConn, way auth.ConnType) (*connection,
 	} else {
 		h.tracer.Load().opened(clientName(id, address, way), id)
 	}
-	return c, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: newNonce(), Proxied: h.isProxied(way)}
+	return c, event.Input{
+		Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: newNonce(), Proxied: h.isProxied(way),
+		Stranger: c.stranger,
+	}
 }
 
 // prepare sets up the handshakes of a port on a new connection. It returns how they begin, and the TLS settings of the port. mu is held.

@@ -24,6 +24,8 @@ type connection struct {
 	feedback func(*event.LeafOrder)
 	// port is the type of the port that has accepted the connection.
 	port auth.ConnType
+	// stranger is set if the fence of that port has let the connection pass on condition that it logs in.
+	stranger auth.Stranger
 	// tls is the state after the TLS handshake of an accepted connection, or nil. Host.mu guards it.
 	tls *tls.ConnectionState
 	// mqttVersion is the mqttwire.Version of an MQTT client, for the protocol trace.

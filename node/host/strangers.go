@@ -16,7 +16,8 @@ import (
 )
 
 // Client libraries show an error only if it comes where their protocol has one. So a stranger at a fenced port gets the usual handshakes
-// and then the refusal. The node never hears of it, and it counts towards no limit of the real clients.
+// and then the refusal. The node never hears of it, and it counts towards no limit of the real clients. Only a fence that admits logins
+// passes strangers on to the node.
 
 // Fences holds the fences of the ports that serve only their own machine, by the type of the port.
 type Fences map[auth.ConnType]*tcp.Fence
@@ -70,15 +71,18 @@ func (h *Host) refuseStranger(sock *net.TCPConn, port auth.ConnType, fence *tcp.
 }
 
 // replaceFences applies the fences of a reload, and closes the connections that they stop. Without the login that has admitted them, these
-// would get all the rights of an anonymous client. mu is held.
+// would get all the rights of an anonymous client. Those that the node already knows as strangers cannot, and stay if they may log in.
+// mu is held.
 func (h *Host) replaceFences(next Fences) {
 	h.fences.Store(&next)
 	for _, c := range h.conns {
 		wasAccepted := c.feedback == nil && !c.InProcess()
-		if fence := next[c.port]; wasAccepted && fence.Stops(c.Ends()) {
-			h.options.Log.Info(fmt.Sprintf("%s - Closed by the reload: %s", connName(c), fence.Refusal))
-			c.Abandon(wire.AuthenticationFailure)
+		fence := next[c.port]
+		if !wasAccepted || !fence.Stops(c.Ends()) || fence.AdmitsLogins && c.stranger != "" {
+			continue
 		}
+		h.options.Log.Info(fmt.Sprintf("%s - Closed by the reload: %s", connName(c), fence.Refusal))
+		c.Abandon(wire.AuthenticationFailure)
 	}
 }
 
@@ -143,11 +147,9 @@ func (s *stranger) Ops(_ ident.Conn, ops []wire.Op) {
 // Packets implements tcp.MQTTHandler. Only version 5 has room for the sentence.
 func (s *stranger) Packets(_ ident.Conn, packets []mqttwire.Packet) {
 	if first := &packets[0]; first.Type == mqttwire.CONNECT {
-		reason := mqttwire.Properties(nil).AppendBytes(mqttwire.ReasonString, []byte(s.refusal))
-		answer := mqttwire.Packet{Type: mqttwire.CONNACK, Reason: mqttwire.NotAuthorized, Properties: reason}
-		if most, ok := first.Properties.Int(mqttwire.MaximumPacketSize); ok && mqttwire.Size(mqttwire.V5, &answer) > int(most) {
-			answer.Properties = nil
-		}
+		answer := mqttwire.Packet{Type: mqttwire.CONNACK, Reason: mqttwire.NotAuthorized}
+		most, _ := first.Properties.Int(mqttwire.MaximumPacketSize)
+		answer.Explain(s.refusal, int(most))
 		s.send(mqttwire.Append(nil, first.Connect.Version, &answer))
 	}
 	s.Part(wire.AuthenticationFailure)

@@ -90,7 +90,7 @@ func (h *Host) openWebSocket(c *connection, secured event.Input, foreignPage str
 	}
 	opened := event.Input{
 		Kind: event.Opened, Conn: secured.Conn, Text: secured.Text, Start: event.TLSFirst, ConnType: auth.WebSocket, Nonce: newNonce(),
-		ForwardedFor: c.ForwardedFor(), ForeignPage: foreignPage,
+		ForwardedFor: c.ForwardedFor(), ForeignPage: foreignPage, Stranger: c.stranger,
 	}
 	h.stepLocked(0, opened, secured)
 }

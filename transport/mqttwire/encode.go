@@ -229,3 +229,11 @@ func appendReasons(dst []byte, v Version, p *Packet) []byte {
 	}
 	return dst
 }
+
+// Explain gives a packet without properties a reason string, unless it would then exceed the receiver's limit. A limit of 0 is none.
+func (p *Packet) Explain(reason string, bytesMax int) {
+	p.Properties = Properties(nil).AppendBytes(ReasonString, []byte(reason))
+	if bytesMax > 0 && Size(V5, p) > bytesMax {
+		p.Properties = nil
+	}
+}

@@ -13,6 +13,8 @@ import (
 type Fence struct {
 	// Refusal is what strangers and the log are told.
 	Refusal string
+	// AdmitsLogins says that the port leaves strangers to its authentication, which must refuse those who have no login.
+	AdmitsLogins bool
 	// IsOwn reports whether a connection comes from this machine, as FromOwnMachine does.
 	IsOwn func(local, remote net.Addr) bool
 
@@ -57,8 +59,11 @@ func FromOwnMachine(local, remote net.Addr) bool {
 	case from.IP.IsLinkLocalUnicast(): // a neighbor may have the address that this machine has on another link
 		return false
 	}
-	return ownAddresses.contain(from.IP)
+	return IsOwnAddress(from.IP)
 }
+
+// IsOwnAddress reports whether a network interface of this machine is known to have an address.
+func IsOwnAddress(ip net.IP) bool { return ownAddresses.contain(ip) }
 
 // ownAddresses caches the addresses of the network interfaces, so that strangers cannot have them listed at any rate.
 var ownAddresses addressCache

@@ -71,6 +71,8 @@ type Params struct {
 	Proxied bool
 	// ForwardedFor and ForeignPage are those of event.Input.
 	ForwardedFor, ForeignPage string
+	// Stranger is auth.Proof.Stranger.
+	Stranger auth.Stranger
 	// Uplink is set if this server dialed the connection.
 	Uplink *event.Uplink
 }

@@ -57,14 +57,20 @@ func (l *Login) authenticate(connected bool) (identity auth.Identity, ok bool) {
 // anonymous returns the identity that the client has before its CONNECT, or false if it has none.
 func (l *Login) anonymous() (auth.Identity, bool) {
 	s := l.session
-	return s.config.Auth.Anonymous(auth.Proof{ConnType: s.params.Way, ForeignPage: s.params.ForeignPage})
+	return s.config.Auth.Anonymous(auth.Proof{ConnType: s.params.Way, ForeignPage: s.params.ForeignPage, Stranger: s.params.Stranger})
+}
+
+// refusedAsStranger returns the refusal of the last login if that failed only because the client is a stranger, and otherwise "".
+func (l *Login) refusedAsStranger() auth.Stranger {
+	refusal, _ := errors.AsType[auth.Stranger](l.session.refusal)
+	return refusal
 }
 
 func (l *Login) proof() auth.Proof {
 	s := l.session
 	proof := auth.Proof{
 		ConnType: s.params.Way, InProcess: s.params.InProcess, ForeignPage: s.params.ForeignPage, Nonce: s.params.Nonce,
-		Address: s.params.Address, Wall: s.step.Now().Wall,
+		Stranger: s.params.Stranger, Address: s.params.Address, Wall: s.step.Now().Wall,
 	}
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
