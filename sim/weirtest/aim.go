@@ -178,6 +178,7 @@ func (c *Cluster) beginAimed(f *aimedFault, l *conn, m message) {
 
 // beginAt puts a fault in force that has met its message on a connection. The connection is nil if it has ended since.
 func (c *Cluster) beginAt(f *Fault, l *conn) {
+	c.begun.addCertain()
 	switch {
 	case f.Kind != Disconnect:
 		c.begin(f)

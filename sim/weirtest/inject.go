@@ -102,6 +102,7 @@ func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.do(func() {
 		c.note("heal")
+		c.begun.heal(c.now)
 		c.faults, c.played = nil, slices.Repeat([]*Fault{nil}, len(c.played))
 		c.aimed = nil
 		c.apply()
@@ -123,6 +124,7 @@ func (c *Cluster) check(servers []int) {
 func (c *Cluster) inject(f Fault) {
 	c.t.Helper()
 	c.check(f.Servers)
+	c.begun.addCertain()
 	c.do(func() { c.begin(&f) })
 }
 

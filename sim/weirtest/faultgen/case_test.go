@@ -144,7 +144,10 @@ func (e ending) runWith(t *testing.T, runner string) {
 		weirtest.Simulate(t, 3, func(t *testing.T, c *weirtest.Cluster) { run(t, c) }, limit)
 		return
 	}
-	faultgen.Check(t, 1, during, rapid.Just(0), func(t faultgen.T, c *weirtest.Cluster, _ weirtest.Schedule, _ int) { run(t.(*rapid.T), c) }, limit)
+	faultgen.Check(t, 1, during, rapid.Just(0), func(t faultgen.T, c *weirtest.Cluster, _ weirtest.Schedule, _ int) {
+		c.PowerCut() // A property without any fault would fail.
+		run(t.(*rapid.T), c)
+	}, limit)
 }
 
 func TestParallelPropertiesShareNoTimer(t *testing.T) {
@@ -152,6 +155,7 @@ func TestParallelPropertiesShareNoTimer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			faultgen.Check(t, 1, during, rapid.Just(0), func(_ faultgen.T, c *weirtest.Cluster, _ weirtest.Schedule, _ int) {
+				c.PowerCut()
 				nc := c.Connect()
 				for range 100 {
 					must(nc.Request("$JS.API.INFO", nil, time.Second))

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -73,6 +74,26 @@ func TestCheckReportsACounterexampleThatDoesNotFailAgain(t *testing.T) {
 	}
 }
 
+func TestCheckFailsIfNoFaultBegins(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
+	atOnce := weirtest.Schedule{{Kind: weirtest.Pause}}
+	for name, property := range map[string]func(*weirtest.Cluster){ // order-free: subtests
+		"no_play":    func(*weirtest.Cluster) { time.Sleep(during) },
+		"play_last":  func(c *weirtest.Cluster) { time.Sleep(during); c.Play(atOnce) },
+		"heal_first": func(c *weirtest.Cluster) { c.Play(atOnce); c.Heal(); time.Sleep(during) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			if os.Getenv(child) != "" {
+				faultgen.Check(t, 1, during, rapid.Just(0), func(_ faultgen.T, c *weirtest.Cluster, _ weirtest.Schedule, _ int) { property(c) })
+			} else if out, err := runAsChild(t); err == nil || !strings.Contains(out, "no fault began in any of the") {
+				t.Errorf("got %v:\n%s", err, out)
+			}
+		})
+	}
+}
+
 func TestCheckSaysWhetherFaultsMetMessages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a process")
@@ -82,6 +103,7 @@ func TestCheckSaysWhetherFaultsMetMessages(t *testing.T) {
 			faultgen.Check(t, 1, during, rapid.Just(messages), func(_ faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, n int) {
 				nc := c.Connect()
 				c.Play(faults)
+				defer time.Sleep(during)
 				for range n {
 					_, _ = nc.Request("$JS.API.INFO", nil, during/10) // faults are in force
 				}

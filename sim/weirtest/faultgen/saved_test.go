@@ -44,6 +44,7 @@ func replayWithCheck(t *testing.T) (replayed string) {
 	faultgen.Check(t, 3, during, rapid.IntRange(1, 20), func(_ faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, input int) {
 		seed := reflect.ValueOf(c).Elem().FieldByName("options").FieldByName("seed").Uint()
 		replayed = fmt.Sprintf("%d %#v %#v", input, faults, seed)
+		c.PowerCut() // A property without any fault would fail.
 	})
 	return replayed
 }
