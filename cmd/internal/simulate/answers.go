@@ -208,6 +208,12 @@ func printSearched(w io.Writer, total *summary) {
 	if h.Linearizable+h.Violated+h.Undecided > 0 {
 		parts = append(parts, fmt.Sprintf("%d linearizable by Porcupine, %d not linearizable, %d undecided", h.Linearizable, h.Violated, h.Undecided))
 	}
+	if h.Unwritten > 0 {
+		parts = append(parts, english.Plural(h.Unwritten, "stream", "")+" had no publish")
+	}
+	if h.Unsearched > 0 {
+		parts = append(parts, english.Plural(h.Unsearched, "stream", "")+" not searched at all")
+	}
 	if reasons := slices.Sorted(maps.Keys(h.NotSearched)); len(reasons) > 0 {
 		parts = append(parts, fmt.Sprintf("%s not searched by Porcupine (%s)",
 			english.Plural(sumOf(h.NotSearched), "request", ""), strings.Join(reasons, ", ")))

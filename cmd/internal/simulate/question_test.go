@@ -40,6 +40,11 @@ func planFile(t *testing.T, text string) string {
 	return name
 }
 
+func TestTheCountOfHistoriesAccountsForEveryStream(t *testing.T) {
+	plan := planFile(t, "duration: 1s\nstreams:\n  - name: USED\n  - name: IDLE\nclients:\n  - publish: USED\n")
+	expectOutput(t, Options{Plan: plan, Seeds: 1, Dir: t.TempDir()}, 0, "Histories: 1 linearizable [^;]*; 1 stream had no publish\n")
+}
+
 func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	dir := t.TempDir()
