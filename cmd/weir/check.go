@@ -35,11 +35,12 @@ The chosen kinds of faults take turns, one at a time. --pause with --partition a
 still cut off. A killed process is restarted with its arguments, environment and user, unless a supervisor has done so. --partition uses
 the nftables table "inet weir_check_PID". At the end, or on Ctrl-C, the check undoes its fault, and waits up to a minute for all replicas.
 
-The checker Porcupine searches the three histories. Each is then linearizable, not linearizable, or undecided, which fails only with
---fail-undecided. With --history it checks a file instead, which --save or a test in any language has written.
+The checker Porcupine searches the three histories. Each is then linearizable, not linearizable, or undecided. The clients make about
+100,000 requests to each stream at most, so that the search can decide. With --history it checks a file instead, which --save or a test
+in any language has written.
 
-Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
-violations, and 2 if the check could not be completed. "weir help linearizability" has the details.`
+Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 1 for violations. It is 0 only
+if all that was asked for was tested and decided, and otherwise 2. "weir help linearizability" has the details.`
 
 const checkExamples = `  weir check --server localhost:4222
   weir check --server localhost:4222 --duration 5m --kill --pause
@@ -79,11 +80,11 @@ func checkCommand() *cobra.Command {
 			report.Command = commandWithoutSecrets(c.Flags())
 			if o.save != "" {
 				if err := report.Save(o.save); err != nil {
-					report.Incomplete, report.Notes = true, append(report.Notes, fmt.Sprintf("The histories were not saved: %v.", err))
+					report.LeaveOpen("the histories were not saved (%v); give --save another file", err)
 				}
 			}
 			if o.failUndecided {
-				report.RequireDecisions()
+				report.RequireSearches()
 			}
 			return concludeCheck(report, o.page, c.Flags().Changed("html"))
 		},
@@ -96,12 +97,12 @@ func checkCommand() *cobra.Command {
 	})
 	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
 	o.server.AddPrefixedFlags(f, "")
-	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
+	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C or until a history is full")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
 	f.StringVar(&o.save, "save", "", "write the histories to this `file`")
 	f.StringVar(&o.history, "history", "", "check the histories in this `file`, without a server; see weir help histories")
 	f.BoolVar(&o.failUndecided, "fail-undecided", false,
-		"exit with 2 if a history is undecided, not searched, or checked only in part, or if a replica stays down")
+		"also exit with 2 if a server that was down at the start stays down, or if a history is partial")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
@@ -112,7 +113,7 @@ func checkCommand() *cobra.Command {
 	f.BoolVar(&o.Faults.Kill, "kill", false, "kill a server and start it again")
 	f.BoolVar(&o.Faults.Pause, "pause", false, "freeze a server and let it resume")
 	f.BoolVar(&o.Faults.Partition, "partition", false, "cut a server off from the others; for processes this needs root and nftables")
-	f.BoolVar(&o.Faults.PowerCut, "power-cut", false, "kill all servers and destroy their unsynced appends, in every stream; for processes on ext4 or XFS")
+	f.BoolVar(&o.Faults.PowerCut, "power-cut", false, "kill all servers and destroy their unsynced appends, in every stream; for processes on ext4 or XFS; Weir needs --start, see --help-all")
 	f.StringToStringVar(&o.Faults.Containers, "container", nil, "`SERVER=CONTAINER` for each server, unless they are processes on this machine")
 	f.StringVar(&o.Faults.Engine, "engine", "docker", "program that manages the containers")
 	f.StringVar(&o.Faults.Command, "fault", "", "shell command that breaks the server named $LEADER")
@@ -249,7 +250,11 @@ func commandWithoutSecrets(flags *pflag.FlagSet) string {
 
 // concludeCheck prints the report, writes it to the named page if there are violations or if it is wanted, and returns the exit code.
 func concludeCheck(report *check.Report, page string, wanted bool) error {
-	fmt.Fprint(terminal.Stdout, report)
+	if len(report.Violations) == 0 && report.Incomplete() {
+		defer fmt.Fprint(terminal.Stdout, report) // Its last line says what to change, so the name of the page comes before it.
+	} else {
+		fmt.Fprint(terminal.Stdout, report)
+	}
 	if wanted && page != "" || len(report.Violations) > 0 {
 		file, err := os.Create(page)
 		if err != nil {
@@ -263,7 +268,7 @@ func concludeCheck(report *check.Report, page string, wanted bool) error {
 	switch {
 	case len(report.Violations) > 0:
 		return exitCode(1)
-	case report.Incomplete:
+	case report.Incomplete():
 		return exitCode(2)
 	}
 	return nil

@@ -37,9 +37,13 @@ func TestCheckFailsOnlyAServerThatDoesNotSync(t *testing.T) {
 	}
 }
 
-func TestPowerCutOfARunningServerHasACaveat(t *testing.T) {
+func TestPowerCutOfARunningWeirIsRefused(t *testing.T) {
 	s := startServer(t, t.TempDir())
-	servers := []faults.Server{{Name: "running", Address: strings.TrimPrefix(s.url, "nats://")}}
+	if out, code := command(t, "check", "--server", s.url, "--power-cut"); code != 2 || !strings.Contains(out, "add --start") {
+		t.Errorf("exit code %d, want 2 and a refusal:\n%s", code, out)
+	}
+
+	servers := []faults.Server{{Name: "another make", Address: strings.TrimPrefix(s.url, "nats://"), OnlyAppends: true}}
 	prepared := must(faults.Prepare(faults.Options{PowerCut: true}, servers))(t)
 	if caveat := prepared[0].Caveat; !strings.Contains(caveat, "could not undo overwrites") {
 		t.Errorf("the caveat is %q", caveat)

@@ -28,6 +28,7 @@ still answers. Each server has a network namespace of its own, or else the serve
 At the end all faults are healed, the streams are read back from every replica, and the history is checked: it is linearizable, nothing
 acknowledged is lost, no message ID is stored twice, and nothing is delivered again after a confirmed ack. Faults stop early if a server
 exits unexpectedly. The exit code is 1 if a check fails. The directory then keeps history.jsonl, the logs and Porcupine's pictures.
+The exit code is 2 if no fault was injected, or if a history was not decided. Beyond ten minutes, the clients slow down to keep it decidable.
 
 The seed determines the schedule of faults. Processes, network and disk are real, so two runs with one seed still differ.
 
@@ -50,7 +51,6 @@ func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, save, hostile := "", "", false
 	var linkMbits float64
-	var failUndecided bool
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
 		Short: "Inject random faults into a real cluster, and check what its clients saw",
@@ -116,7 +116,7 @@ func tortureCommand() *cobra.Command {
 			if len(report.Findings) > 0 {
 				return exitCode(1)
 			}
-			if failUndecided && len(report.Undecided)+len(report.Unchecked) > 0 {
+			if len(report.Gaps) > 0 {
 				return exitCode(2)
 			}
 			return nil
@@ -131,7 +131,7 @@ func tortureCommand() *cobra.Command {
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history")
-	f.BoolVar(&failUndecided, "fail-undecided", false, "exit with 2 if a history is undecided, or checked only in part")
+	f.Bool("fail-undecided", false, "changes nothing, because torture always demands a full verdict and an answer from every replica")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range

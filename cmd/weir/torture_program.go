@@ -13,7 +13,8 @@ import (
 )
 
 const programHelp = `With a PROGRAM, your program is the only client. It finds the servers in NATS_URL, and the faults aim at the streams that it creates.
-After --duration all faults are healed. The run ends when the program does, and with its exit code. See "weir help testing-applications".
+After --duration all faults are healed. The run ends when the program does, and with its exit code, or with 2 if the program succeeds
+before any fault was injected. See "weir help testing-applications".
 The fault lose-message breaks a connection of the program at a PubAck or an ack, which is lost. It is not part of "--faults all".
 With a program, the default also leaves out wipe, rot, scale and hostile, which could lose a stream with one replica, or change your setup.
 

@@ -52,9 +52,10 @@ type Result struct {
 	Reason     string
 	// NotSearched says that the model does not cover the history.
 	NotSearched bool
-	// Unchecked has a clause for each thing that a verdict other than Violated does not cover. Show them with the verdict.
+	// Unchecked has a clause for each thing that a verdict other than Violated should cover and does not. It ends with what to change.
+	// A history has passed only if it is Linearizable and this list is empty.
 	Unchecked []string
-	// Remarks has a clause for each further question that the history leaves open. Unlike Unchecked, they do not make a verdict incomplete.
+	// Remarks has a clause for each further question that the history does not ask, because it leaves out optional fields.
 	Remarks []string
 	// HTML is Porcupine's picture, or nil. Of a long history it shows the part where the search got stuck, or else the end.
 	HTML []byte
@@ -90,7 +91,7 @@ func DecideShared(records []*history.Record, final *history.Final, rules *Rules,
 	beginningOpen := len(mayBeginWithUpdates(records)) > 0
 	result := decideWithCounters(records, final, rules, options)
 	if beginningOpen {
-		result.remark(beginningUnchecked)
+		result.leaveOpen(beginningUnchecked)
 	}
 	return result
 }
@@ -117,7 +118,7 @@ func decideWithCounters(records []*history.Record, final *history.Final, rules *
 	if withTotals.Verdict == Linearizable && withoutTotals.exhausted() {
 		return withTotals // The deliveries were too much, and the totals were not.
 	}
-	withoutTotals.remark(totalsUnchecked)
+	withoutTotals.leaveOpen(totalsUnchecked)
 	return withoutTotals
 }
 
@@ -126,9 +127,9 @@ func (r *Result) exhausted() bool {
 	return r.Verdict == Undecided && !r.NotSearched || slices.Contains(r.Unchecked, DeliveriesUnchecked)
 }
 
-func (r *Result) remark(clause string) {
+func (r *Result) leaveOpen(clause string) {
 	if r.Verdict == Linearizable {
-		r.Remarks = append(r.Remarks, clause)
+		r.Unchecked = append(r.Unchecked, clause)
 	}
 }
 
@@ -199,6 +200,7 @@ func (r *Result) search(records []*history.Record, final *history.Final, rules *
 	switch {
 	case s.Found:
 		r.Verdict = Linearizable
+		r.Unchecked = append(r.Unchecked, uncheckedBeyond(s.BoundsReached())...)
 	case s.Exhausted != "":
 		op, _ := s.Stuck()
 		r.Reason = fmt.Sprintf("the search used up its budget of %s before it could explain (%s)", s.Exhausted, models.Describe(op))

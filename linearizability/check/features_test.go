@@ -256,8 +256,8 @@ func TestUnansweredAdditionsDoNotMakeAHistoryUndecided(t *testing.T) {
 		unanswered(i, records)
 	}
 	result := check.Decide(records, nil, &check.Rules{Complete: true}, check.Options{Steps: 100_000})
-	if result.Verdict != check.Linearizable || len(result.Remarks) != 1 {
-		t.Errorf("%v, with the remarks %q", result, result.Remarks)
+	if result.Verdict != check.Linearizable || len(result.Unchecked) != 1 {
+		t.Errorf("%v, unchecked %q", result, result.Unchecked)
 	}
 }
 

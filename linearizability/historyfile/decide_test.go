@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -60,11 +59,23 @@ func TestAVerdictSaysWhatItLeavesOpenAboutConsumers(t *testing.T) {
 		t.Errorf("without a delivery: %q", result.Remarks)
 	}
 
-	for kind, want := range map[string]string{"deliver": ConsumersUnchecked, "watch": "deliver_policy"} {
-		result := decideLines(t, beginning+`{"kind":"`+kind+`","id":3,"call":3,"return":3,"outcome":"ok","consumer":"c","at":0,"seq":2,"value":2}`)
-		remarked := slices.ContainsFunc(result.Remarks, func(clause string) bool { return strings.Contains(clause, want) })
-		if result.Verdict != check.Linearizable || result.Unchecked != nil || !remarked {
-			t.Errorf("%s: %v, unchecked %q, remarks %q", kind, result, result.Unchecked, result.Remarks)
+	const (
+		plain    = `{"kind":"deliver","id":3,"call":3,"return":3,"outcome":"ok","consumer":"c","seq":2,"value":2}` + "\n"
+		numbered = `{"kind":"deliver","id":4,"call":4,"return":4,"outcome":"ok","consumer":"c","seq":2,"value":2,"attempt":2,"consumer_seq":2}` + "\n"
+		reset    = `{"kind":"reset-consumer","id":5,"call":5,"return":5,"outcome":"ok","consumer":"c"}`
+		watch    = `{"kind":"watch","id":3,"call":3,"return":3,"outcome":"ok","consumer":"c","at":0,"seq":2,"value":2}`
+	)
+	for _, c := range []struct{ lines, unchecked, remark string }{
+		{lines: plain, remark: ConsumersUnnumbered},
+		{lines: plain + reset, remark: ConsumersUnnumbered},
+		{lines: plain + numbered, unchecked: partlyNumbered},
+		{lines: numbered + reset, unchecked: wasReset},
+		{lines: watch, unchecked: "deliver_policy"},
+	} {
+		result := decideLines(t, beginning+c.lines)
+		unchecked, remarks := strings.Join(result.Unchecked, ""), strings.Join(result.Remarks, "")
+		if result.Verdict != check.Linearizable || (unchecked == "") != (c.unchecked == "") || !strings.Contains(unchecked, c.unchecked) || remarks != c.remark {
+			t.Errorf("%s: %v, unchecked %q, remarks %q", c.lines, result, unchecked, remarks)
 		}
 	}
 }

@@ -18,6 +18,9 @@ func (s *State) addsUp(r *history.Record) bool {
 		return true
 	}
 	before := s.lastOn(r.Subject).totals()
+	if before == nil && s.work.totalsDropped {
+		s.work.reached.Totals = true
+	}
 	return before == nil || slices.Contains(before, r.Counter.Total-r.Counter.Incr)
 }
 
@@ -39,7 +42,11 @@ func (s *State) computeTotals(r *history.Record) (totals []int64) {
 		return nil
 	}
 
-	for previous := s.lastOn(r.Subject); previous.totals() != nil && len(totals) < totalsTracked; {
+	for previous := s.lastOn(r.Subject); previous.totals() != nil; {
+		if len(totals) >= totalsTracked {
+			s.work.totalsDropped = true
+			return nil
+		}
 		for _, total := range previous.totals() {
 			totals = append(totals, total+r.Incr)
 		}

@@ -114,13 +114,31 @@ func (s *State) skippedBy(watch *history.Record) *message {
 	return nil
 }
 
-// pendingChecked is the highest count of pending messages that is checked. Clients act on the small ones, which say that a watch has
-// caught up, and recounting the rest of a stream for each message of a replay would take quadratic time.
-const pendingChecked = 16
+// pendingRecounted is the highest number of pending messages that is always compared with the initial values that a watch still owes.
+// Clients act on the small numbers, which say that a watch has caught up. To recount the rest of a long stream for each message of a replay
+// would take quadratic time.
+const pendingRecounted = 16
 
 // countsPending checks only bounds, because a count may include copies of overwritten messages.
 func (s *State) countsPending(watch *history.Record) bool {
-	return watch.Messages > pendingChecked || watch.Messages <= s.last-watch.Seq && watch.Messages >= s.initialValuesLeft(watch)
+	if watch.Messages == history.NotRecorded {
+		return true
+	}
+	if watch.Messages > s.last-watch.Seq {
+		return false
+	}
+
+	_, _, all := s.candidates(watch.Via.Filter, 0)
+	_, _, passed := s.candidates(watch.Via.Filter, watch.Seq+1)
+	switch later := all - passed; {
+	case watch.Messages >= uint64(later):
+		return true
+	case watch.Messages > pendingRecounted && later > recounted:
+		s.work.reached.Pending = true
+		return true
+	default:
+		return watch.Messages >= s.initialValuesLeft(watch)
+	}
 }
 
 // initialValuesLeft counts the messages that a watch still owes of those that are older than itself.

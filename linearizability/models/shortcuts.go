@@ -136,7 +136,7 @@ const recounted = 256
 // mayFreeRoom reports whether enough messages are due to give a publish the room that it lacks.
 func (s *State) mayFreeRoom(r *history.Record, lacking int) bool {
 	if lacking > recounted {
-		lacking = 1
+		lacking, s.work.reached.Limits = 1, true
 	}
 	for m := range s.above(0, "") {
 		if !s.stays(r, m) {
@@ -152,6 +152,7 @@ func (s *State) mayFreeRoom(r *history.Record, lacking int) bool {
 // displace removes the messages that allButLast selects, because enough newer ones are there.
 func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
 	if top := s.topOfPile(r, keep, filter); top != nil && !s.staysAbove(r, top.seq, filter) {
+		s.work.reached.Limits = true
 		s.doubt([]*message{top}) // Earlier publishes have doubted the rest of the pile.
 	} else if s.limits.ExpiresOutOfOrder && !s.assumedInOrder(filter) {
 		s.displaceOutOfOrder(r, keep, filter, below)

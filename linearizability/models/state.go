@@ -38,7 +38,7 @@ func (m *message) sequence() uint64 {
 // can keep one for each operation of a long history. States that stem from one NewState must not be used concurrently.
 type State struct {
 	limits *Limits
-	work   *Work
+	work   *tally
 
 	last uint64
 	// batch is the last message's place in an atomic batch that has more members, and otherwise zero.
@@ -69,7 +69,7 @@ type Work struct{ Visits, Edits int }
 func NewState(limits Limits) *State {
 	limits.MaxBytes = max(limits.MaxBytes, 0)
 	limits.Hindsight = cmp.Or(limits.Hindsight, &Hindsight{})
-	return &State{limits: &limits, work: &Work{}, notBefore: always}
+	return &State{limits: &limits, work: &tally{}, notBefore: always}
 }
 
 // Last returns the last sequence that the stream has assigned.
@@ -79,7 +79,7 @@ func (s *State) Last() uint64 { return s.last }
 func (s *State) Holds(seq uint64) bool { return s.at(seq) != nil }
 
 // Work returns the sum over all states that stem from the same NewState.
-func (s *State) Work() Work { return *s.work }
+func (s *State) Work() Work { return s.work.Work }
 
 // Removed returns the sequences of the messages that the step to this state has removed.
 func (s *State) Removed() (seqs []uint64) {

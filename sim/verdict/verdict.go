@@ -45,7 +45,7 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 		h, final := plannedHistory(p, o, i), o.Finals[i]
 		ofWatches = append(ofWatches, h.checkWatches(o, i)...)
 		if !served(final) {
-			broken, _ := h.CheckConsumers()
+			broken, _, _ := h.CheckConsumers()
 			found = append(found, findingsOf(broken)...)
 			continue // The server says that it does not serve the stream; the caller decides whether it may.
 		}

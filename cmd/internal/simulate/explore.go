@@ -101,7 +101,7 @@ func saveHistories(name string, result *sim.Result, stdout io.Writer) error {
 	histories := verdict.Files(result.Plan, result.Seen)
 	if class := result.Class(); class != "" {
 		for _, h := range histories {
-			h.NotChecked = append(h.NotChecked, fmt.Sprintf("the rules that need more than this history; the simulated run has failed with %q", class))
+			h.NotChecked = append(h.NotChecked, fmt.Sprintf("the rules that need more than this history; the simulated run has failed with %q, so read its report", class))
 		}
 	}
 	if len(histories) == 0 {

@@ -132,6 +132,9 @@ func (s *Search) attempt(horizon int, guided bool) *Search {
 	return &a
 }
 
+// BoundsReached returns the bounds that have made the model lenient during the search.
+func (s *Search) BoundsReached() models.Bounds { return s.furthest.state.BoundsReached() }
+
 // Stuck returns the operation that no order got past, and the state of the stream in the order that got furthest. No order was found.
 func (s *Search) Stuck() (*history.Record, *models.State) {
 	i := s.byReturn[s.furthest.due]

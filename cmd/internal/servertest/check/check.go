@@ -118,8 +118,9 @@ func (s *session) addServer(address string) error {
 	defer nc.Close()
 	u, err := url.Parse(nc.ConnectedUrl())
 	if name := nc.ConnectedServerName(); err == nil && name != "" && !slices.ContainsFunc(s.servers, func(o server) bool { return o.Name == name }) {
-		s.servers = append(s.servers, server{faults.Server{Name: name, Address: nc.ConnectedAddr()}, u})
-		s.report.Servers = append(s.report.Servers, identify(nc))
+		checked := identify(nc)
+		s.servers = append(s.servers, server{faults.Server{Name: name, Address: checked.Address, OnlyAppends: checked.isOther}, u})
+		s.report.Servers = append(s.report.Servers, checked)
 	}
 	return err
 }
@@ -153,6 +154,11 @@ func (s *session) connect(servers ...string) (jetstream.JetStream, error) {
 
 // during runs work and the faults side by side until the time is over or one of them fails.
 func (s *session) during(ctx context.Context, work func(context.Context) error) error {
+	chosen, err := s.prepareFaults()
+	if err != nil {
+		return err
+	}
+
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if s.options.Duration > 0 {
@@ -162,14 +168,14 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 	faultErr := make(chan error, 1)
 	go func() {
 		defer stop()
-		faultErr <- s.injectFaults(ctx)
+		faultErr <- s.injectFaults(ctx, chosen)
 	}()
-	err := work(ctx)
+	err = work(ctx)
 	stop()
 	err = errors.Join(err, <-faultErr)
 	s.report.Ended = time.Now()
 	if s.log.Full() {
-		s.note("Recording stopped at the limit of %d operations.", record.OpsMax)
+		s.report.LeaveOpen("lost messages, and all that followed the limit of %d operations; record for a shorter time", record.OpsMax)
 	}
 	return err
 }
@@ -180,7 +186,7 @@ func (s *session) say(format string, args ...any) {
 	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(judge.ClockLayout), fmt.Sprintf(format, args...))
 }
 
-// note adds a limitation of the verdict to the report.
+// note adds a remark to the report. What was asked for and not done belongs in Report.LeaveOpen instead.
 func (s *session) note(format string, args ...any) {
 	s.report.Notes = append(s.report.Notes, fmt.Sprintf(format, args...))
 }

@@ -22,17 +22,18 @@ type Faults struct {
 // leaderMax bounds the wait for an answer that the check can do without.
 const leaderMax = 2 * time.Second
 
-// injectFaults injects faults until ctx ends, and heals the last one.
-func (s *session) injectFaults(ctx context.Context) error {
+// prepareFaults returns the chosen faults, in the order of their turns.
+func (s *session) prepareFaults() ([]faults.Fault, error) {
 	var servers []faults.Server
 	for _, server := range s.servers {
 		servers = append(servers, server.Server)
 	}
+	return faults.Prepare(s.options.Faults.Options, servers)
+}
+
+// injectFaults injects faults until ctx ends, and heals the last one.
+func (s *session) injectFaults(ctx context.Context, faults []faults.Fault) error {
 	options := &s.options.Faults
-	faults, err := faults.Prepare(options.Options, servers)
-	if err != nil {
-		return err
-	}
 	for round := 0; len(faults) > 0 && sleep(ctx, options.Every); round++ {
 		fault, victim := faults[round%len(faults)], s.victim(ctx)
 		if ctx.Err() != nil {
@@ -55,8 +56,10 @@ func (s *session) injectFaults(ctx context.Context) error {
 	}
 	<-ctx.Done()
 
-	if len(faults) > 0 && len(s.report.Faults) == 0 {
-		s.note("No fault was injected, because the check ended first. Raise --duration, or lower --every.")
+	for _, missed := range faults[min(len(s.report.Faults), len(faults)):] {
+		if missed.Flag != "" {
+			s.report.LeaveOpen("the fault %s, because the check ended before its turn; raise --duration, or lower --every and --hold", missed.Flag)
+		}
 	}
 	return nil
 }

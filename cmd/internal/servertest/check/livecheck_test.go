@@ -74,7 +74,7 @@ func TestHonestServersPass(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			c.Heal()
 		})
-		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 || strings.Count(report.String(), ": linearizable.") != len(Workloads) {
+		if len(report.Violations) > 0 || report.Incomplete() || report.OK < 500 || strings.Count(report.String(), ": linearizable.") != len(Workloads) {
 			t.Error(report)
 		}
 		checkSavedCopy(t, report)
@@ -136,8 +136,29 @@ func TestACheckSaysIfItEndedBeforeItsFirstFault(t *testing.T) {
 			Load: Load{Workloads: []string{streamWorkload}, Clients: 1, Keys: 1, Rate: 10},
 		}
 		o.Faults.Command, o.Faults.Every = "true", time.Minute
-		if report := must(Run(t.Context(), o)); !strings.Contains(report.summary(), "No fault was injected") {
+		if report := must(Run(t.Context(), o)); !report.Incomplete() || !strings.Contains(report.summary(), "Not checked: the fault --fault") {
 			t.Error(report)
 		}
 	})
+}
+
+func TestACheckThatIsTooShortForAnyRequestStillTestsEveryWorkload(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		report := must(Run(t.Context(), Options{
+			Servers: []string{c.URL()}, Connection: c.Options, Duration: time.Millisecond, Out: io.Discard,
+			Load: Load{Workloads: Workloads, Clients: 1, Keys: 3, Rate: 1},
+		}))
+		if report.Incomplete() || len(report.Violations) > 0 || strings.Count(report.String(), ": linearizable.") != len(Workloads) {
+			t.Error(report)
+		}
+	})
+}
+
+func TestALongCheckSpreadsItsRequests(t *testing.T) {
+	for duration, want := range map[time.Duration]int{0: 500, time.Minute: 500, time.Hour: 83} {
+		s := &session{options: Options{Duration: duration, Out: io.Discard, Load: Load{Workloads: Workloads, Rate: 500}}}
+		if s.limitRate(); s.options.Load.Rate != want {
+			t.Errorf("for %v the rate is %d, want %d", duration, s.options.Load.Rate, want)
+		}
+	}
 }

@@ -36,9 +36,9 @@ func (r *Report) headline() headline {
 	switch {
 	case len(r.Violations) > 0:
 		return headline{Class: "failed", Text: "The check has failed. " + r.listViolations()}
-	case r.Incomplete:
+	case r.Incomplete():
 		return headline{Class: "partial", Text: "The check is incomplete."}
-	case r.partlyDecided() || len(r.Notes) > 0:
+	case len(r.verdict.Undecided()) > 0 || len(r.Notes) > 0:
 		return headline{Class: "partial", Text: "The check has passed, with the reservations below."}
 	}
 	return headline{Class: "passed", Text: "The check has passed."}

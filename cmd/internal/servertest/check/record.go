@@ -73,8 +73,8 @@ func (s *session) readTraffic(name string, ops []*record.Op) *record.Final {
 	final := s.readBack(name, from)
 	rules := s.log.Rules(name)
 	if !rules.Known && from != math.MaxUint64 {
-		s.report.Incomplete = true
-		s.note("Stream %s was not checked for lost messages: it is gone, or belongs to another account or domain.", name)
+		s.report.LeaveOpen("whether stream %s has lost messages, because it is gone, or belongs to another account or domain; "+
+			"give the check a user of the application's account, and keep the stream until the check ends", name)
 		final = nil
 	} else if s.log.Full() { // Messages may have been purged since the recording stopped.
 		final = nil

@@ -70,7 +70,7 @@ func TestProxyAcceptsLegitimateRemovals(t *testing.T) {
 	must(js.PublishMsg(ctx, &nats.Msg{Subject: "$KV.K.b", Header: nats.Header{"Nats-Rollup": {"all"}}}))
 	report := finish()
 	checkSavedCopy(t, report)
-	if len(report.Violations) > 0 || report.Incomplete || report.OK < 95 {
+	if len(report.Violations) > 0 || report.Incomplete() || report.OK < 95 || !strings.Contains(report.String(), "because a proxy may not see") {
 		t.Error(report)
 	}
 }
@@ -106,7 +106,7 @@ func TestAcksThatAServicePassesOnAreNotLoss(t *testing.T) {
 	}
 	report := finish()
 	checkSavedCopy(t, report)
-	if len(report.Violations) > 0 || !strings.Contains(report.String(), "THERE was not checked") {
+	if len(report.Violations) > 0 || !strings.Contains(report.String(), "Not checked: whether stream THERE has lost") {
 		t.Error(report)
 	}
 }

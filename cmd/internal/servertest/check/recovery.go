@@ -17,6 +17,9 @@ const (
 	lastTryMax = 2*ackWait + time.Second
 )
 
+// repeatWithAllServers is what to change if the servers have not done something in time.
+const repeatWithAllServers = "make sure that all servers are running and that the account may use the whole API, and repeat the check"
+
 // noteDownServers records which servers of a stream are offline before the check begins. No fault of the check has stopped them, so there is
 // no reason to expect them back.
 func (s *session) noteDownServers(info *jetstream.StreamInfo) {
@@ -51,10 +54,7 @@ func (s *session) await(goal string, attempt func(context.Context) error) error 
 		err = attempt(context.Background())
 	}
 
-	if err != nil && !s.waitedInVain {
-		s.waitedInVain = true
-		s.note("The check is incomplete. Make sure that all servers are running, and repeat it.")
-	}
+	s.waitedInVain = s.waitedInVain || err != nil
 	return err
 }
 
@@ -69,8 +69,7 @@ func (s *session) readBack(name string, from uint64) (final *record.Final) {
 		return err
 	})
 	if err != nil {
-		s.report.Incomplete = true
-		s.note("Stream %s was not checked for lost messages, because it cannot be read back: %v.", name, err)
+		s.report.LeaveOpen("whether stream %s has lost messages, because it cannot be read back (%v); %s", name, err, repeatWithAllServers)
 	}
 	return final
 }

@@ -30,11 +30,11 @@ func TestServerThatWasDownBeforeIsAwaitedOnlyOnRequest(t *testing.T) {
 
 		report, progress, took := checkBriefly(t, c, false)
 		named := strings.Contains(progress, "is down") && strings.Contains(report.String(), "was down when the check began")
-		if report.Incomplete || len(report.Violations) > 0 || !named || took >= recoveryMax {
+		if report.Incomplete() || len(report.Violations) > 0 || !named || took >= recoveryMax {
 			t.Errorf("after %v:\n%s%s", took, progress, report)
 		}
 
-		if report, progress, _ := checkBriefly(t, c, true); !report.Incomplete {
+		if report, progress, _ := checkBriefly(t, c, true); !report.Incomplete() {
 			t.Errorf("with all replicas demanded:\n%s%s", progress, report)
 		}
 	}, weirtest.Servers(3))
@@ -46,7 +46,7 @@ func TestServerThatDiesDuringTheCheckIsAwaitedOnce(t *testing.T) {
 
 		report, progress, took := checkBriefly(t, c, false)
 		named := strings.Contains(progress, "waiting up to 60 seconds to read") && strings.Contains(report.String(), "has a replica, is down")
-		if !report.Incomplete || !named || took < recoveryMax || took >= 2*recoveryMax {
+		if !report.Incomplete() || !named || took < recoveryMax || took >= 2*recoveryMax {
 			t.Errorf("after %v:\n%s%s", took, progress, report)
 		}
 	}, weirtest.Servers(3))

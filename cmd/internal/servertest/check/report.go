@@ -29,12 +29,21 @@ type Report struct {
 	Began, Ended time.Time
 	// Checker names this program and Command its command line, without secrets. They are for the caller to set.
 	Checker, Command string
-	// Incomplete says that a part of the check could not be carried out. Notes name it, and other limits of the verdict.
-	Incomplete bool
-	Notes      []string
+	// Notes say more about what was asked for. They never change the verdict.
+	Notes []string
 
+	// gaps has a clause for each thing that was asked for, and was not tested or not decided.
+	gaps    []string
 	verdict *judge.Verdict
 }
+
+// LeaveOpen makes the check incomplete. The text continues the words "Not checked:", and ends with what to change.
+func (r *Report) LeaveOpen(format string, args ...any) {
+	r.gaps = append(r.gaps, fmt.Sprintf(format, args...))
+}
+
+// Incomplete reports whether something that was asked for was not tested, or not decided.
+func (r *Report) Incomplete() bool { return len(r.gaps) > 0 }
 
 // Injected is one fault.
 type Injected struct {
@@ -63,17 +72,18 @@ func (r *Report) summary() string {
 	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer%s.", r.OK, r.Refused, r.Unknown, faults)}
 	for _, h := range r.Histories {
 		lines = append(lines, fmt.Sprintf("Stream %s: %v.", h.Stream, h))
-		for _, clause := range h.Unchecked {
-			lines = append(lines, "  But "+clause+".")
-		}
 		for _, clause := range h.Remarks {
-			lines = append(lines, "  Not checked: "+clause+".")
+			lines = append(lines, "  Not asked for: "+clause+".")
 		}
 	}
 	lines = append(lines, r.Notes...)
+	for _, clause := range r.gaps {
+		// An error in a clause may have several lines.
+		lines = append(lines, "Not checked: "+strings.ReplaceAll(clause, "\n", ": ")+".")
+	}
 	if len(r.Violations) > 0 {
 		lines = append(lines, r.listViolations())
-	} else if !r.Incomplete {
+	} else if !r.Incomplete() {
 		lines = append(lines, "No violation was found.")
 	}
 	return strings.Join(lines, "\n")
@@ -89,15 +99,10 @@ func (r *Report) listViolations() string {
 	return "Violations: " + strings.Join(classes, ", ") + "."
 }
 
-func (r *Report) partlyDecided() bool {
-	return len(r.verdict.Undecided()) > 0 || len(r.verdict.Unchecked()) > 0
-}
-
-// RequireDecisions makes the check incomplete if a history is undecided, was not searched, or was checked only in part.
-func (r *Report) RequireDecisions() {
-	if r.partlyDecided() {
-		r.Incomplete = true
-		r.Notes = append(r.Notes, "The check is incomplete, because --fail-undecided demands a full verdict on every history.")
+// RequireSearches makes the check incomplete even if a history was not searched because it is partial.
+func (r *Report) RequireSearches() {
+	if !r.Incomplete() && len(r.verdict.Undecided()) > 0 {
+		r.LeaveOpen("whether the partial histories are linearizable, as --fail-undecided demands; record all writes, or leave that flag out")
 	}
 }
 
@@ -127,7 +132,8 @@ func (r *Report) count(outcome history.Outcome) {
 // conclude takes the verdict over, after the operations have been counted.
 func (r *Report) conclude(v *judge.Verdict) {
 	r.verdict, r.Violations, r.Histories = v, v.Explain(), v.Histories
+	r.gaps = append(r.gaps, v.Gaps()...)
 	if r.OK == 0 {
-		r.Incomplete, r.Notes = true, append(r.Notes, "There is nothing to judge: no JetStream operation succeeded.")
+		r.LeaveOpen("anything, because no JetStream operation succeeded; record clients that work")
 	}
 }

@@ -31,8 +31,8 @@ func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
 	manual := strings.ReplaceAll(string(must(os.ReadFile("../../../../docs/histories.md"))), "\n    ", "\n")
 	lines := regexp.MustCompile(`(?m)^\{"kind".*\n`).FindAllString(manual, -1)
 	withWorker := checkText(t, strings.Join(lines, ""))
-	withWorker.RequireDecisions()
-	if withWorker.Incomplete || !strings.Contains(withWorker.String(), "PRICES: linearizable.\n  Not checked: whether a consumer") {
+	withWorker.RequireSearches()
+	if withWorker.Incomplete() || !strings.Contains(withWorker.String(), "PRICES: linearizable.\n  Not asked for: whether a consumer") {
 		t.Errorf("with the worker:\n%s", withWorker)
 	}
 
@@ -65,17 +65,25 @@ func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
 	}
 }
 
-func TestAnUndecidedHistoryFailsOnlyOnRequest(t *testing.T) {
+func TestAFilePassesOnlyIfAllThatItAsksIsDecided(t *testing.T) {
 	const publish = `{"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}`
-	for stream, undecided := range map[string]bool{`{"kind":"stream","stream":"S"}`: false, `{"kind":"stream","stream":"S","partial":true}`: true} {
-		report := checkText(t, stream+"\n"+publish)
-		if report.Incomplete {
-			t.Errorf("without the demand:\n%s", report)
+	const passed = "No violation was found."
+	for _, c := range []struct{ fields, lastLine string }{
+		{fields: `"retention":"limits"`, lastLine: passed},
+		{fields: `"partial":true`, lastLine: passed},
+		{fields: `"retention":"interest","partial":true`, lastLine: passed},
+		{fields: `"retention":"interest"`, lastLine: `because acks remove its messages; declare the stream with "partial":true`},
+		{fields: `"retention":"other"`, lastLine: "Not checked: whether stream S is linearizable"},
+		{fields: `"not_checked":["the reads"]`, lastLine: "Not checked: in stream S, the reads."},
+	} {
+		report := checkText(t, `{"kind":"stream","stream":"S",`+c.fields+"}\n"+publish)
+		lines := strings.Split(report.summary(), "\n")
+		if report.Incomplete() != (c.lastLine != passed) || !strings.Contains(lines[len(lines)-1], c.lastLine) {
+			t.Errorf("%s:\n%s", c.fields, report)
 		}
 
-		report.RequireDecisions()
-		if report.Incomplete != undecided {
-			t.Errorf("with the demand:\n%s", report)
+		if report.RequireSearches(); report.Incomplete() != (c.fields != `"retention":"limits"`) {
+			t.Errorf("%s, with a search demanded:\n%s", c.fields, report)
 		}
 	}
 }
@@ -84,14 +92,13 @@ func TestTheReportSaysWhatAMissingFieldHasExcused(t *testing.T) {
 	report := checkText(t, `{"kind":"stream","stream":"S","max_age":1000000}
 {"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}
 {"kind":"final","stream":"S","last_seq":1,"contents":[]}`)
-	report.RequireDecisions()
-	if !strings.Contains(report.String(), "max_age may have removed them") || !report.Incomplete {
+	if !strings.Contains(report.String(), "max_age may have removed them") || !report.Incomplete() {
 		t.Error(report)
 	}
 }
 
 func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
-	if report := checkText(t, "\n"); !report.Incomplete {
+	if report := checkText(t, "\n"); !report.Incomplete() {
 		t.Error(report)
 	}
 }

@@ -45,12 +45,16 @@ func (s *stream) declareDurables(h *historyfile.Stream, d *Durables) {
 	}
 }
 
-// addWatches adds the watches of the stream to its history.
+// addWatches adds the watches of the stream to its history. They also show where unanswered publishes were stored, which a search would
+// have to guess if a limit has removed those messages since.
 func (s *stream) addWatches(h *historyfile.Stream, log *record.Log) {
-	hasPayload := map[uint64]bool{}
+	hasPayload, unanswered := map[uint64]bool{}, map[uint64]bool{}
+	h.Rules.StoredAt = map[uint64]uint64{}
 	for _, op := range s.ops {
 		if acknowledged(op) {
 			hasPayload[op.Seq] = !op.DeletesKey
+		} else if op.Kind == history.Publish && op.Outcome == history.Unknown {
+			unanswered[op.ID] = true
 		}
 	}
 
@@ -66,6 +70,9 @@ func (s *stream) addWatches(h *historyfile.Stream, log *record.Log) {
 		for _, u := range w.Updates() {
 			if u.Value == 0 && hasPayload[u.Seq] {
 				u.Value = history.Corrupt
+			}
+			if unanswered[u.Value] {
+				h.Rules.StoredAt[u.Value] = u.Seq
 			}
 			id++
 			h.Ops = append(h.Ops, &witness.Op{Consumer: via.Name, Record: history.Record{

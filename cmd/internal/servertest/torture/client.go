@@ -93,7 +93,9 @@ func (c *client) refresh(failed bool) error {
 }
 
 // think pauses.
-func (c *client) think() { time.Sleep(time.Duration(c.rng.Int64N(int64(thinkMax)))) }
+func (c *client) think() {
+	time.Sleep(c.run.options.paced(time.Duration(c.rng.Int64N(int64(thinkMax)))))
+}
 
 // api returns the connection as a client of the JetStream API.
 func (c *client) api() testbed.Admin { return testbed.Admin{Conn: c.JS.Conn()} }

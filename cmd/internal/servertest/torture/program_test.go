@@ -68,6 +68,26 @@ func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
 	t.Run(nemesis.LoseMessage, func(t *testing.T) { runUnder(t, nemesis.LoseMessage, "publisher") })
 }
 
+func TestAProgramThatMeetsNoFaultPassesOnlyIfNoneWasAskedFor(t *testing.T) {
+	for _, c := range []struct {
+		fault, script string
+		want          int
+	}{
+		{fault: "kill-leader", script: "exit 0", want: 2},
+		{fault: "kill-leader", script: "exit 7", want: 7},
+		{fault: "none", script: "exit 0", want: 0},
+	} {
+		code, err := RunProgram(t.Context(), ProgramOptions{
+			Program: []string{"sh", "-c", c.script}, Duration: time.Hour, Out: t.Output(),
+			Cluster: testbed.Options{Nodes: 1, Dir: t.TempDir(), Network: "off", Port: freePorts(t), Command: []string{os.Args[0], "server"}},
+			Nemesis: nemesis.Options{Faults: []string{c.fault}, Quiet: time.Hour, Hold: time.Second},
+		})
+		if code != c.want || err != nil {
+			t.Errorf("%+v: exit code %d, error %v", c, code, err)
+		}
+	}
+}
+
 func runUnder(t *testing.T, fault, program string) {
 	port, err := testbed.FreePorts()
 	if err != nil {

@@ -153,7 +153,7 @@ func (c *client) stormer(ctx context.Context, t *target) {
 		case <-ctx.Done():
 			return
 		case <-c.run.storm:
-			if c.refresh(!c.burst(t, stormSize)) != nil {
+			if c.refresh(!c.burst(t, max(int(stormSize/c.run.options.slowdown()), 1))) != nil {
 				return
 			}
 		}

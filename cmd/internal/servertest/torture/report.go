@@ -34,13 +34,10 @@ type Report struct {
 	Stalled time.Duration
 	// Failed lists the administrative faults whose request was refused.
 	Failed []string
-	// FaultsMissed says that the run was to inject faults, and did not.
-	FaultsMissed bool
-	// Searched streams were judged. Undecided names those on which Porcupine has no verdict, with the reason.
-	Searched  int
-	Undecided []string
-	// Unchecked names what the verdicts on the other streams do not cover.
-	Unchecked []string
+	// Searched streams were judged.
+	Searched int
+	// Gaps has a clause for each thing that was asked for, and was not tested or not decided. Each ends with what to change.
+	Gaps []string
 	// Findings lists all violations.
 	Findings []Finding
 	// Files are where the history is, when something is wrong.
@@ -59,7 +56,9 @@ func (t *Report) count(r *run) {
 			t.Failed = append(t.Failed, fmt.Sprintf("%.1fs %s %s: %s", time.Duration(e.From).Seconds(), e.Kind, e.What, e.Error))
 		}
 	}
-	t.FaultsMissed = r.options.Nemesis.Missed(r.faults)
+	if r.options.Nemesis.Missed(r.faults) {
+		t.Gaps = append(t.Gaps, faultsMissed)
+	}
 	for cause, gap := range r.outages.byKind {
 		t.Outages[cause] = time.Duration(gap)
 	}
@@ -67,8 +66,8 @@ func (t *Report) count(r *run) {
 	t.Longest, t.During = time.Duration(r.outages.longest), r.outages.during
 }
 
-// faultsMissed qualifies the result of a run that was to inject faults, and did not.
-const faultsMissed = "no fault was injected: run for longer, or choose faults that this cluster allows"
+// faultsMissed is the gap of a run that was to inject faults, and did not.
+const faultsMissed = "any fault, because none was injected; run for longer, lower --quiet, or choose faults that this cluster allows"
 
 // listMax bounds the lines of a list in the report's text.
 const listMax = 20
@@ -101,11 +100,8 @@ func (t *Report) String() string {
 	for _, failed := range t.Failed[:min(len(t.Failed), listMax)] {
 		line("not done     %s", failed)
 	}
-	line("judged       %d streams in %v, %d searches of Porcupine without a verdict", t.Searched, t.Judged.Round(time.Millisecond), len(t.Undecided))
-	for _, stream := range t.Undecided {
-		line("             %s", stream)
-	}
-	for _, part := range t.Unchecked {
+	line("judged       %d streams in %v", t.Searched, t.Judged.Round(time.Millisecond))
+	for _, part := range t.Gaps {
 		line("not checked  %s", part)
 	}
 	for i := range t.Findings[:min(len(t.Findings), listMax)] {
@@ -115,11 +111,7 @@ func (t *Report) String() string {
 	if len(t.Files) > 0 {
 		line("files        %s", strings.Join(t.Files, " "))
 	}
-	if t.FaultsMissed {
-		line("verdict      %s; but %s", t.conclusion(), faultsMissed)
-	} else {
-		line("verdict      %s", t.conclusion())
-	}
+	line("verdict      %s", t.conclusion())
 	return b.String()
 }
 
@@ -128,8 +120,8 @@ func (t *Report) conclusion() string {
 	switch {
 	case len(t.Findings) > 0:
 		return fmt.Sprintf("%d violations", len(t.Findings))
-	case len(t.Undecided) > 0:
-		return "no violation, but some histories are undecided" + kept
+	case len(t.Gaps) > 0:
+		return "no violation, but not checked: " + t.Gaps[0]
 	default:
 		return "linearizable" + kept
 	}

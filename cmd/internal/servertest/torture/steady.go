@@ -83,7 +83,7 @@ func (c *client) steadily(ctx context.Context, every time.Duration, operation fu
 	if c.connect() != nil {
 		return
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(c.run.options.paced(every))
 	defer tick.Stop()
 	places := make(chan struct{}, steadyOpen)
 	var open sync.WaitGroup

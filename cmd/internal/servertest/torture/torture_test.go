@@ -59,6 +59,9 @@ func TestClusterSurvivesAShortTorture(t *testing.T) {
 	if len(report.Findings) > 0 {
 		t.Errorf("%d violations", len(report.Findings))
 	}
+	if len(report.Gaps) > 0 {
+		t.Errorf("not checked: %q", report.Gaps)
+	}
 	if report.OK == 0 || report.Acks == 0 || report.Watched == 0 || len(report.Kinds) == 0 {
 		t.Error("nothing happened")
 	}

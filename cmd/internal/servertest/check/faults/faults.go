@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 )
@@ -33,6 +34,8 @@ type Options struct {
 type Server struct {
 	// Name is its server_name, Address the IP address and port that clients connect to.
 	Name, Address string
+	// OnlyAppends says that the server is known not to be Weir, which allocates its log in advance and then overwrites it.
+	OnlyAppends bool
 }
 
 // Heal undoes a fault.
@@ -44,6 +47,8 @@ const powerCutLabel = "power cut"
 type Fault struct {
 	// Name is a verb, such as "kill".
 	Name string
+	// Flag is the flag that asks for the fault, or "" for a combination of two others.
+	Flag string
 	// Label is set if the name is too long for a timeline.
 	Label string
 	// Begin breaks the server.
@@ -53,8 +58,7 @@ type Fault struct {
 }
 
 // tailsCaveat is the caveat of cutTails.
-const tailsCaveat = "The power cut removed only unsynced appends, and could not undo overwrites. " +
-	"So it cannot show that a server with a preallocated log, such as Weir, calls fsync."
+const tailsCaveat = "The power cut removed only unsynced appends, and could not undo overwrites."
 
 // platform implements the built-in faults.
 type platform interface {
@@ -70,7 +74,7 @@ const commandMax = time.Minute
 func Prepare(o Options, servers []Server) ([]Fault, error) {
 	var faults []Fault
 	if o.Command != "" {
-		faults = append(faults, Fault{Name: "break", Begin: func(s Server) (Heal, error) {
+		faults = append(faults, Fault{Name: "break", Flag: "--fault", Begin: func(s Server) (Heal, error) {
 			return func() error { return shell(o.HealCommand, s) }, shell(o.Command, s)
 		}})
 	}
@@ -93,21 +97,36 @@ func Prepare(o Options, servers []Server) ([]Fault, error) {
 		kill = o.Child.kill
 	}
 	if o.Kill {
-		faults = append(faults, Fault{Name: "kill", Begin: kill})
+		faults = append(faults, Fault{Name: "kill", Flag: "--kill", Begin: kill})
 	}
 	if o.Pause {
-		faults = append(faults, Fault{Name: "pause", Begin: p.pause})
+		faults = append(faults, Fault{Name: "pause", Flag: "--pause", Begin: p.pause})
 	}
 	if o.Partition {
-		faults = append(faults, Fault{Name: "partition", Begin: p.partition})
+		faults = append(faults, Fault{Name: "partition", Flag: "--partition", Begin: p.partition})
 	}
 	if o.PowerCut {
-		faults = append(faults, powerCutFault(o, servers))
+		cut := powerCutFault(o, servers)
+		cut.Flag = "--power-cut"
+		// Only a cut that leaves overwrites in place has a caveat. Weir would pass it without any fsync.
+		if i := slices.IndexFunc(servers, func(s Server) bool { return !s.OnlyAppends }); i >= 0 && cut.Caveat != "" {
+			return nil, untestableCut(o, servers[i])
+		}
+		faults = append(faults, cut)
 	}
 	if o.Pause && o.Partition && len(o.Containers) == 0 { // No client could ask a container that is cut off.
 		faults = append(faults, Fault{Name: "pause and partition", Begin: func(s Server) (Heal, error) { return pauseCutOff(p, s) }})
 	}
 	return faults, nil
+}
+
+// untestableCut returns the error for a power cut that could not show whether a server calls fsync.
+func untestableCut(o Options, s Server) error {
+	const problem = "--power-cut cannot test server %s, which is Weir or does not say what it is: Weir overwrites its log, and "
+	if o.Child != nil {
+		return fmt.Errorf(problem+"this machine does not let the check see those writes; use a 64-bit Linux 5.5 or later", s.Name)
+	}
+	return fmt.Errorf(problem+"the check can undo overwrites only in a server that it has started; add --start and --start-dir", s.Name)
 }
 
 // powerCutFault returns the most severe power cut that is possible for the servers.
