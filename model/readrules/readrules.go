@@ -1,4 +1,5 @@
-// Package readrules says which stored messages a checked user may read. A checked user is one with the permission check_reads.
+// Package readrules says which stored messages a user may read. The Rules of a checked user, who has the permission check_reads, apply to
+// every stream. The subscribe rules of any other user are a Subscriber, which yields Rules for the streams whose subjects it mentions.
 //
 // Only the user's own server knows the user, and only the leader of a stream can tell what a request would read. So the user's server adds
 // the rules to each API request, as a header field, and the leader enforces them. The field can only take rights away, so a client gains
@@ -27,10 +28,14 @@ const (
 	PatternsMax = 1024
 )
 
-// Rules are the patterns that a checked user may and may not read. They are immutable.
+// Rules are the patterns that a user may and may not read. They are immutable.
 type Rules struct {
 	text        string
 	allow, deny []string
+	// The rest is set only in the rules of a Scope, which have no text. closed has the stream's subjects that are not covered, and coarse
+	// is that of the Subscriber.
+	explains, coarse bool
+	closed           []string
 }
 
 // New returns the rules for valid patterns, or an error if they allow nothing or exceed a bound.
@@ -81,12 +86,26 @@ func Permits[T subject.Text](r *Rules, stored T) bool {
 	return slices.ContainsFunc(r.allow, matches) && !slices.ContainsFunc(r.deny, matches)
 }
 
-// Covers reports whether a pattern is valid, one allowed entry contains it, and no denied entry overlaps it. Every message that such a
+// Covers reports whether a pattern is valid, the allowed entries contain it, and no denied entry overlaps it. Every message that such a
 // pattern selects may be read.
 func (r *Rules) Covers(pattern string) bool {
-	contains := func(entry string) bool { return subject.Subset(pattern, entry) }
-	overlaps := func(entry string) bool { return subject.Overlaps(pattern, entry) }
-	return subject.Valid(pattern) && slices.ContainsFunc(r.allow, contains) && !slices.ContainsFunc(r.deny, overlaps)
+	return subject.Valid(pattern) && containedIn(pattern, r.allow) && !overlapsAny(pattern, r.deny)
+}
+
+// containedIn reports whether every subject that matches a pattern matches one of the entries.
+func containedIn(pattern string, entries []string) bool {
+	contained := func(pattern string) bool {
+		return slices.ContainsFunc(entries, func(entry string) bool { return subject.Subset(pattern, entry) })
+	}
+	// Several entries can share a ">" by the number of tokens, as "a.*" and "a.*.>" share "a.>". No list of literals adds up to a "*".
+	for !contained(pattern) {
+		head, open := strings.CutSuffix(pattern, ">")
+		if !open || head != "" && !strings.HasSuffix(head, ".") || !contained(head+"*") {
+			return false
+		}
+		pattern = head + "*.>"
+	}
+	return true
 }
 
 // CoversAll is Covers for each of at most PatternsMax filters. An empty list selects all subjects.
@@ -104,7 +123,7 @@ func (r *Rules) Narrow(filters []string) (narrowed []string, ok bool) {
 	if len(filters) == 0 {
 		filters = []string{">"}
 	}
-	if len(filters) > PatternsMax {
+	if len(filters) > PatternsMax || r.coarse { // coarse rules lack some of what the user may read
 		return nil, false
 	}
 

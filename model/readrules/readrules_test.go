@@ -63,3 +63,10 @@ func TestTooManyPatternsAreNotCovered(t *testing.T) {
 		t.Error("the bound is not at PatternsMax")
 	}
 }
+
+func TestEntriesCanShareAPattern(t *testing.T) {
+	rules, _ := readrules.New([]string{"a.*", "a.*.*", "a.*.*.>", "b.*", "b.*.*.>"}, nil)
+	if !rules.Covers("a.>") || rules.Covers("b.>") {
+		t.Errorf("a.> is covered: %t, b.> is covered: %t", rules.Covers("a.>"), rules.Covers("b.>"))
+	}
+}

@@ -59,6 +59,7 @@ type Permissions struct {
 	subscribeAllow, subscribeDeny []rule
 	publishesAll, subscribesAll   bool
 	reads                         *readrules.Rules
+	stored                        storedReads
 	// hidesLogins is set in the account of a callout service, for everybody but that service.
 	hidesLogins bool
 }
@@ -82,6 +83,7 @@ func NewPermissions(config PermissionsConfig) (*Permissions, error) {
 			*list.rules = append(*list.rules, r)
 		}
 	}
+	p.stored = newStoredReads(p.publishAllow, p.subscribeAllow, p.subscribeDeny)
 	p.subscribeDeny = append(p.subscribeDeny, deniedCertificates(p.subscribeDeny)...)
 	p.publishesAll = len(p.publishAllow) == 0 && config.Responses == nil
 	p.subscribesAll = len(p.subscribeAllow) == 0

@@ -87,6 +87,14 @@ func (r Reader) SubjectCounts(filter string, offset, limit int) (counts []jsapi.
 	return c.Page, c.Total()
 }
 
+// HasSubject reports whether a message matches a valid pattern. sure is false if it has given up after examining budget subjects.
+func (r Reader) HasSubject(pattern string, budget int) (found, sure bool) {
+	return r.index.Subjects.HasMatch(pattern, budget)
+}
+
+// SubjectFrom returns the first subject in byte order that has a message and is not less than from, or "".
+func (r Reader) SubjectFrom(from string) string { return r.index.Subjects.From(from) }
+
 // BeginCensus starts SubjectCounts in steps; see index.Census.
 func (r Reader) BeginCensus(filter string, offset, limit int) *index.Census {
 	return r.index.BeginCensus(filter, offset, limit)

@@ -42,6 +42,8 @@ type Sub struct {
 	MQTT bool
 	// Unannounced hides the subscription from links.
 	Unannounced bool
+	// Screen is for the receiver, which keeps it.
+	Screen Screen
 	// Members is how many subscriptions it stands for, 0 for one.
 	Members uint32
 	// Through is set when the receiver hands messages on to another table.

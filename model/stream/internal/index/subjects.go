@@ -125,6 +125,26 @@ func (t *Subjects) Match(pattern string, visit Visitor) {
 	t.index.Query([]byte(pattern), func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
 }
 
+// HasMatch reports whether a subject matches a valid pattern. sure is false if it has given up after examining budget subjects.
+func (t *Subjects) HasMatch(pattern string, budget int) (found, sure bool) {
+	_, complete := t.index.QueryWithin([]byte(pattern), &budget, func(_ []byte, id *uint32) bool {
+		found = !t.ended(*id)
+		return !found
+	})
+	return found, found || complete
+}
+
+// From returns the first subject in byte order that is not less than from, or "".
+func (t *Subjects) From(from string) (first string) {
+	t.index.QueryFrom([]byte(">"), []byte(from), func(_ []byte, id *uint32) bool {
+		if !t.ended(*id) {
+			first = t.Text(*id)
+		}
+		return first == ""
+	})
+	return first
+}
+
 // Step continues a scan until the budget is spent, and reports whether the scan is complete.
 func (t *Subjects) Step(scan *subject.Scan, budget *int, visit Visitor) bool {
 	return t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })

@@ -7,7 +7,6 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/readrules"
 )
 
 // reset answers CONSUMER.RESET: the consumer delivers again from a sequence, or after its ack floor. As by the reference
@@ -25,9 +24,11 @@ func (c *call) reset(r *Request) Outcome {
 	if state == nil {
 		return Ignored
 	}
+	c.restrictTo(entry, s)
 	if c.hides(state) {
-		c.reportViolation(readrules.NotCovered)
-		c.refuseReset(notCovered())
+		refusal := c.notCovered(state.Config().Filters()...)
+		c.reportViolation(refusal.Description)
+		c.refuseReset(refusal)
 		return Handled
 	}
 	if !jsapi.LevelServed(r.Header) {

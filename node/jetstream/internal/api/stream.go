@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
+	"weir/model/readrules"
 	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream"
@@ -14,6 +15,7 @@ import (
 // one index.
 type Stream interface {
 	msgget.Stream
+	readrules.Stored
 	// Config is the current configuration; it is not changed.
 	Config() *jsapi.StreamConfig
 	// ConfigVersion is the catalog's version number of Config.

@@ -62,11 +62,14 @@ func (c *call) streamInfo(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
-	if c.reader != nil && request.SubjectsFilter != "" && !c.reader.Covers(request.SubjectsFilter) {
-		c.refuse(notCovered())
-		return
-	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
+		if filter := request.SubjectsFilter; filter != "" {
+			c.restrictTo(entry, s)
+			if c.reader != nil && !c.reader.Covers(filter) {
+				c.refuse(c.notCovered(filter))
+				return
+			}
+		}
 		if subject.Valid(request.SubjectsFilter) {
 			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request})
 			return

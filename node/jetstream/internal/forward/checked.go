@@ -7,8 +7,12 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/api"
+	"weir/node/multiraft"
+	"weir/spec/ident"
 )
 
 // The response to the creation of an ordered consumer is recognized by its reply subject (readers.go). A direct get with the same reply
@@ -21,12 +25,12 @@ type permit struct {
 	name, filter string
 	// deliverSubject and deliverGroup have passed the checks of the user's session.
 	deliverSubject, deliverGroup string
-	// rules is nil unless the client is a checked user.
+	// rules is nil if the client may read the whole stream.
 	rules *readrules.Rules
 }
 
-// permitOf returns nil if the request is invalid, or too large to be followed.
-func permitOf(m *bridge.Message) *permit {
+// permitOf returns nil if the request is invalid, or too large to be followed. scopeOf gives the meaning of rules for the request's stream.
+func permitOf(m *bridge.Message, scopeOf func(*readrules.Subscriber) *readrules.Scope) *permit {
 	var request jsapi.ConsumerCreateRequest
 	if len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
 		return nil
@@ -38,13 +42,48 @@ func permitOf(m *bridge.Message) *permit {
 		deliverSubject: request.Config.DeliverSubject, deliverGroup: request.Config.DeliverGroup,
 	}
 	if field := header.Get(m.Header, readrules.Field); field != nil {
-		rules, err := readrules.Parse(string(field))
+		checked, err := readrules.Parse(string(field))
 		if err != nil {
 			return nil
 		}
-		p.rules = rules
+		p.rules = checked
+	} else if field := header.Get(m.Header, readrules.SubscriberField); field != nil {
+		subscriber, err := readrules.ParseSubscriber(string(field))
+		if err != nil {
+			return nil
+		}
+		p.rules = scopeOf(subscriber).Rules(nil)
 	}
 	return p
+}
+
+// scopeOf returns the argument of permitOf for a stream.
+func (rs *Readers) scopeOf(g *multiraft.Group, a *multiraft.Account) func(*readrules.Subscriber) *readrules.Scope {
+	return func(subscriber *readrules.Subscriber) *readrules.Scope {
+		config := &jsapi.StreamConfig{Subjects: []string{">"}} // for a stream that this server's catalog does not have yet
+		if g.Entry != nil {
+			config = g.Entry.Config
+		}
+		return subscriber.Scope(config, api.Origins(rs.Groups.Catalog(), a.Name(), ""))
+	}
+}
+
+// mayBeRefused reports whether the leader may refuse a request for the subscribe rules that it carries, and should then log the client.
+// Pull requests and direct gets are too frequent to describe their client each time.
+func mayBeRefused(m *bridge.Message) bool {
+	frequent := bytes.HasPrefix(m.Subject, []byte("$JS.API.CONSUMER.MSG.NEXT.")) || bytes.HasPrefix(m.Subject, []byte(directGets))
+	return !frequent && header.Has(m.Header, readrules.SubscriberField)
+}
+
+// headerFor returns the header of a request without the subscribe rules, if the server to which it goes does not know them.
+func (fw *Forwarder) headerFor(to ident.Server, hdr []byte) []byte {
+	if len(hdr) == 0 {
+		return hdr
+	}
+	if peer := fw.Peers.Get(to); peer != nil && !peer.Version().Has(rules.SubscribeRulesProtectStreams) {
+		return header.Delete(hdr, readrules.SubscriberField)
+	}
+	return hdr
 }
 
 // allows reports whether the client may have the consumer that a response describes. A nil permit allows nothing.

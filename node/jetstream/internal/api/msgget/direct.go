@@ -65,6 +65,9 @@ func (g *Get) direct(r *jsapi.MsgGetRequest) {
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
 			err = missing
 		}
+		if err == nil {
+			g.Reader = g.Source.Reader(g.Entry)
+		}
 		switch {
 		case err != nil:
 			g.status("500 " + err.Description)
@@ -91,9 +94,8 @@ func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
 			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
 		case jsapi.CodeNoMessageFound.Is(err):
 			g.status(jsapi.StatusMessageNotFound)
-		case err == errNotCovered:
-			g.Source.Denied()
-			g.status(statusNotCovered)
+		case readrules.IsRefusal(err):
+			g.deny(err.Description)
 		case err == errUnreadable:
 			g.status(statusUnreadable)
 		case jsapi.CodeStreamGeneralError.Is(err):
@@ -129,8 +131,11 @@ func (g *Get) status(line string) {
 // StatusHeader returns the header block for a status line such as "404 Message Not Found".
 func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }
 
-// statusNotCovered refuses what Get.Reader does not allow.
-const statusNotCovered = "403 " + readrules.NotCovered
+// deny refuses what Get.Reader does not allow.
+func (g *Get) deny(reason string) {
+	g.Source.Denied(reason)
+	g.status("403 " + reason)
+}
 
 // admitPatterns ends a batch, and reports false, unless the requester may read all that its patterns select.
 func (g *Get) admitPatterns(patterns ...string) bool {
@@ -139,8 +144,7 @@ func (g *Get) admitPatterns(patterns ...string) bool {
 	}
 	g.Node.Charge(g.Entry.Account, cost.Of(len(patterns)*g.Reader.Len(), cost.Match))
 	if !g.Reader.CoversAll(patterns) {
-		g.Source.Denied()
-		g.status(statusNotCovered)
+		g.deny(g.Reader.Refusal(patterns...))
 		return false
 	}
 	return true

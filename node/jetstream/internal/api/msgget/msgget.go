@@ -39,8 +39,10 @@ type Source interface {
 	ForwardIfMoved(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
 	// ForwardIfDeposed does the same whenever another server leads the stream, even if this server still has a replica.
 	ForwardIfDeposed(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
+	// Reader returns the value for Get.Reader, which can depend on the state of the stream. Stream must have succeeded in this step.
+	Reader(entry *meta.Stream) *readrules.Rules
 	// Denied reports that Get.Reader does not allow a direct get.
-	Denied()
+	Denied(reason string)
 	// Panicked reports a panic during a read of that state, while its stack is still there.
 	Panicked(cause any)
 }

@@ -12,9 +12,6 @@ import (
 
 var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
 
-// errNotCovered refuses what Get.Reader does not allow.
-var errNotCovered = readrules.Error(readrules.NotCovered)
-
 // One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
 // caller has passed a barrier of the stream. The search for a pattern may continue in later steps. If the stream moves to another
 // server meanwhile, the request is forwarded and then is not called.
@@ -59,7 +56,8 @@ func (p *pick) begin(s Stream) {
 	switch pattern := r.NextFor + r.LastFor; { // a valid request has one of them at most
 	case pattern == "":
 	case p.get.Reader != nil && !p.get.Reader.Covers(pattern):
-		p.fail(errNotCovered) // before the search, so that the answer does not show whether there is such a message
+		// This comes before the search, so that the answer does not show whether there is such a message.
+		p.fail(readrules.Error(p.get.Reader.Refusal(pattern)))
 		return
 	case !subject.Valid(pattern):
 		p.fail(jsapi.CodeNoMessageFound.Err())
@@ -104,7 +102,7 @@ func (p *pick) look(s Stream) {
 func (p *pick) read(known stream.Meta) {
 	// A search has had its pattern checked. If a sequence or a time selects the message, its subject is known only now.
 	if p.get.Reader != nil && p.search == nil && !readrules.Permits(p.get.Reader, known.Subject) {
-		p.fail(errNotCovered)
+		p.fail(readrules.Error(p.get.Reader.RefusalOfStored(known.Subject)))
 		return
 	}
 	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m *msgstore.Msg, err error) {

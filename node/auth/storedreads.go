@@ -1,0 +1,108 @@
+package auth
+
+import (
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+	"weir/model/readrules"
+	"weir/model/subject"
+)
+
+// storedReads is what the permissions of a user without check_reads say about stored messages.
+type storedReads struct {
+	// subscriber is nil if the subscribe rules restrict no stream.
+	subscriber *readrules.Subscriber
+	// consumers are those that the publish rules name. The user may read all that they deliver.
+	consumers []namedConsumer
+	// grantsInboxes is set if an allowed entry spells out that the user may subscribe to the inboxes of all clients.
+	grantsInboxes bool
+}
+
+// namedConsumer is a consumer whose name is a literal token of a publish rule. stream may be "*".
+type namedConsumer struct{ stream, name string }
+
+// newStoredReads must get the configured rules only. The implied ones are not the operator's word about a stream.
+func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s storedReads) {
+	var allow, deny []string
+	for _, r := range subscribeAllow {
+		// Every reader needs an inbox, so that entry says nothing about what the user may read.
+		if strings.HasPrefix(r.pattern, "_INBOX") {
+			s.grantsInboxes = s.grantsInboxes || coversAllInboxes(r.pattern)
+		} else {
+			allow = append(allow, r.pattern)
+		}
+	}
+	for _, r := range subscribeDeny {
+		if r.queue == "" {
+			deny = append(deny, r.pattern)
+		}
+	}
+	s.subscriber = readrules.NewSubscriber(allow, deny)
+	if s.subscriber == nil {
+		return s
+	}
+
+	for _, r := range publishAllow {
+		s.consumers = append(s.consumers, consumersIn(r.pattern)...)
+	}
+	return s
+}
+
+// consumerSubjects are the subjects with which a worker declares or uses a consumer. at is the index of the token with the stream's name,
+// which the consumer's name follows.
+var consumerSubjects = [...]struct {
+	pattern string
+	at      int
+}{
+	{"$JS.API.CONSUMER.MSG.NEXT.*.*", 5},
+	{"$JS.API.CONSUMER.CREATE.*.*", 4},
+	{"$JS.API.CONSUMER.CREATE.*.*.>", 4},
+	{"$JS.API.CONSUMER.DURABLE.CREATE.*.*", 5},
+	{"$JS.ACK.*.*.*.*.*.*.*", 2},
+	{"$JS.ACK.*.*.*.*.*.*.*.*.>", 4},
+}
+
+// consumersIn returns the consumers that a publish rule names.
+func consumersIn(pattern string) (named []namedConsumer) {
+	if local, hasDomain := jsapi.AppendLocal(nil, []byte(pattern)); hasDomain {
+		pattern = string(local)
+	}
+	tokens := subject.Tokenize(pattern)
+	for _, form := range consumerSubjects {
+		if len(tokens) < form.at+2 || !subject.Overlaps(pattern, form.pattern) || subject.HasWildcard(tokens[form.at+1]) {
+			continue
+		}
+		// In a rule such as "$JS.API.*.*.*.ORDERS", the last token is the name of a stream, although it has the place of a consumer's.
+		ambiguous := tokens[form.at] == "*" && (tokens[1] == "ACK" || slices.Contains(tokens[:form.at], "*"))
+		if !ambiguous {
+			named = append(named, namedConsumer{stream: tokens[form.at], name: tokens[form.at+1]})
+		}
+	}
+	return named
+}
+
+// Subscriber returns the rules that restrict the streams whose subjects they mention. It returns nil if there are none, or if Reads
+// restricts all streams. p may be nil.
+func (p *Permissions) Subscriber() *readrules.Subscriber {
+	if p == nil || p.reads != nil {
+		return nil
+	}
+	return p.stored.subscriber
+}
+
+// NamesConsumer reports whether a publish rule of a user with a Subscriber grants a consumer by its name.
+func (p *Permissions) NamesConsumer(stream, name []byte) bool {
+	return slices.ContainsFunc(p.stored.consumers, func(c namedConsumer) bool {
+		return c.name == string(name) && (c.stream == "*" || c.stream == string(stream))
+	})
+}
+
+// Overhears reports whether a subscription would show a user who is denied data what other clients read, although no rule says that it may.
+func (p *Permissions) Overhears(pattern string) bool {
+	if !p.Subscriber().DeniesData() || p.stored.grantsInboxes {
+		return false
+	}
+	// The responses to the clients of an importing account pass through _R_.
+	return coversAllInboxes(pattern) || strings.HasPrefix(pattern, "_R_.") && subject.HasWildcard(pattern)
+}
