@@ -11,7 +11,7 @@ import (
 // one. Any other session keeps its messages, and a publish that would lengthen its full queue is refused.
 //
 // Wills, imports, the retained messages of a new subscription and the messages that a member of a group hands over cannot be refused. They
-// use the room between FullQueue and QueuedMax, and displace the oldest message only beyond that.
+// use the room between FullQueue and QueuedMax. Beyond that, a will is left out of the queue, and the others displace the oldest message.
 
 const (
 	// FullQueue is the length from which a queue without max_queued takes no publish.
@@ -53,6 +53,11 @@ func (l Limits) Drops() bool { return l.Queued != 0 && l.Queued < NoMaxQueued }
 // keeps reports whether the session of a subscription is without max_queued.
 func (s *Subscription) keeps() bool { return s.session.queueMax >= NoMaxQueued }
 
+// keepsAt reports whether a message at a QoS would wait for the subscription in a queue without max_queued.
+func (s *Subscription) keepsAt(qos uint8) bool {
+	return s.keeps() && (s.present() || min(qos, s.Options.QoS) > 0)
+}
+
 // fullLength returns the length from which a queue is full at present.
 func (t *Table) fullLength() int {
 	length := int(int64(t.queuedMax) * FullQueue / QueuedMax)
@@ -72,7 +77,7 @@ func (t *Table) meetsFullQueue(from *Session, m *Message, matches []*route) bool
 		return false
 	}
 
-	queues := func(sub *Subscription) bool { return sub.keeps() && (sub.present() || min(m.QoS, sub.Options.QoS) > 0) }
+	queues := func(sub *Subscription) bool { return sub.keepsAt(m.QoS) }
 	overfills := func(sub *Subscription) bool {
 		return sub.session.queue.length >= full && queues(sub) && (!sub.Options.NoLocal || sub.session != from)
 	}
@@ -83,6 +88,31 @@ func (t *Table) meetsFullQueue(from *Session, m *Message, matches []*route) bool
 		t.work += cost.Of(len(r.members), cost.Examine)
 		return slices.ContainsFunc(r.members, overfills)
 	})
+}
+
+// omitsWill reports whether a queue has no room left for a will, and counts the will as dropped if so. subs are those whom the queue serves.
+//
+// Each refusal closes a client of 3.1.1, which publishes its will. So a full queue can cause any number of wills, and they must neither
+// displace acknowledged messages nor exhaust the memory. Under a MemoryBound, they may take half as much again as publishes.
+func (t *Table) omitsWill(s *Session, qos uint8, subs ...*Subscription) bool {
+	if s == nil || s.queue.length == 0 || !t.KeepsAcknowledged() {
+		return false
+	}
+
+	var reason DropReason
+	switch length, ofAccount := s.queue.length, t.queuedMax*(PackedQueuedMax/QueuedMax); {
+	case length >= t.queuedMax, t.queued >= ofAccount && length >= ofAccount/len(t.byClientID):
+		reason = QueueFull
+	case t.memory.Bytes != 0 && t.QueueMemory() >= t.memory.Bytes+t.memory.Bytes/2 && length >= t.memory.Spared && t.absent(s):
+		reason = MemoryShort
+	}
+	if reason == "" || !slices.ContainsFunc(subs, func(sub *Subscription) bool { return sub.keepsAt(qos) }) {
+		return false
+	}
+
+	t.touch(s)
+	t.noteDrop(s, reason)
+	return true
 }
 
 // currentBound translates a bound that an earlier release may have stored. If its operator had chosen the very number of the default, the

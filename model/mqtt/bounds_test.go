@@ -137,3 +137,51 @@ func TestSweepsFreeTheExpiredMessagesBehindALastingOne(t *testing.T) {
 	expect(t, "dropped", f.dropped(), 0)
 	f.Audit()
 }
+
+func TestExpiredMessagesInFlightCauseNoSweep(t *testing.T) {
+	f := newFixture()
+	f.away("sleeper", Filter{Pattern: "day"})
+	f.send(1, "day", 1, 86400)
+	vanished := connectOp(1, "vanished")
+	vanished.Login.Window = sweptFrom
+	f.do(vanished, subscribeOp(1, "t"))
+	f.send(sweptFrom, "t", 1, 1)
+	expect(t, "in flight", len(f.offered(1)), sweptFrom)
+	f.do(leaveOp(1))
+
+	f.pass(t, 2*time.Second)
+	expect(t, "plan", f.PlanSweep(0).Control, nil)
+}
+
+func TestWillsStopAtTheEndOfTheRoomOfAQueue(t *testing.T) {
+	for _, filter := range []Filter{{Pattern: "t"}, {Pattern: "t", Group: "g"}} {
+		for _, c := range []struct {
+			name    string
+			version rules.Version
+			memory  MemoryBound
+			queued  int
+		}{
+			{"fixed bound", 16, MemoryBound{}, 105},
+			{"memory", 16, MemoryBound{Bytes: 68 * (BytesPerMessage + bytesPerPlace), Spared: 3}, 102},
+			{"spared queue", 16, MemoryBound{Bytes: 1, Spared: 104}, 104},
+			{"previous version", 15, MemoryBound{}, 120},
+		} {
+			f := fullAt100(c.version)
+			f.away("full", filter)
+			f.send(100, "t", 1, 0)
+
+			dying := connectOp(2, "dying")
+			dying.Login.Will = &Message{Subject: []byte("t"), QoS: 1}
+			for range 20 {
+				f.do(dying)
+				f.applied++
+				b := Batch{Server: 1, Epoch: 1, First: f.applied, Memory: c.memory}
+				f.Apply(b.Append(nil), (&Op{Kind: Disconnect, Conn: 2}).Append(nil))
+			}
+			expect(t, c.name+": queued", f.Stats().Queued, c.queued)
+			expect(t, c.name+": dropped", f.dropped(), uint64(120-c.queued))
+			expect(t, c.name+": bound after the batch", f.memory, MemoryBound{})
+			f.Audit()
+		}
+	}
+}

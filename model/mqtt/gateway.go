@@ -122,6 +122,7 @@ func (t *Table) Apply(header, ops []byte) cost.Work {
 	} else if g := t.Gateway(b.Server); g != nil && g.Epoch == b.Epoch {
 		t.expel(g)
 	}
+	t.memory = MemoryBound{} // no checkpoint has it, so a later Tick must not see it
 	return t.endCommand()
 }
 

@@ -231,6 +231,11 @@ func (t *Table) unsubscribe(s *Session, f Filter) Outcome {
 
 // publish stores a message if it is retained or has matches, and queues it once for each subscription.
 func (t *Table) publish(from *Session, m *Message, matches []*route) {
+	t.distribute(from, m, matches, false)
+}
+
+// distribute is publish for a message that may be a will, which a queue without room does not get.
+func (t *Table) distribute(from *Session, m *Message, matches []*route, will bool) {
 	if m.Retain {
 		t.clearRetained(m.Subject)
 	}
@@ -256,11 +261,13 @@ func (t *Table) publish(from *Session, m *Message, matches []*route) {
 	}
 	for _, r := range matches {
 		if r.filter.Group != "" {
-			t.share(r, stored)
+			if !will || !t.omitsWill(r.backlog, m.QoS, r.members...) {
+				t.share(r, stored)
+			}
 			continue
 		}
 		for _, sub := range r.members {
-			if !sub.Options.NoLocal || sub.session != from {
+			if (!sub.Options.NoLocal || sub.session != from) && (!will || !t.omitsWill(sub.session, m.QoS, sub)) {
 				t.forward(sub, stored)
 			}
 		}

@@ -274,7 +274,7 @@ func (t *Table) publishWill(s *Session) {
 	t.setWill(s, nil, "")
 	if t.stream.Writable() {
 		will.Retain = will.Retain && t.mayRetain(will)
-		t.publish(s, will, t.routes.match(will.Subject))
+		t.distribute(s, will, t.routes.match(will.Subject), true)
 	}
 	e := t.stream.Emit(effect.MQTTWill)
 	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload

@@ -36,13 +36,25 @@ func (t *Table) PlanSweep(from int) (plan Sweep) {
 		plan.Next = slot + 1
 		plan.Steps++
 		if s := t.sessions.items[slot]; s != nil && !s.ended && s.expiring > 0 {
-			control = s.appendQueueName(control)
-			plan.Control = control
 			plan.Steps += s.queue.length
-			queues++
+			if t.hasExpired(s.queue.queueCursor) {
+				control = s.appendQueueName(control)
+				plan.Control = control
+				queues++
+			}
 		}
 	}
 	return plan
+}
+
+// hasExpired reports whether a sweep would shorten a queue. Expired messages that are in flight keep sweeps due, but no sweep removes them.
+func (t *Table) hasExpired(queue queueCursor) bool {
+	for m := range queue.all {
+		if m.Expires = t.held[m.Seq].expires(); m.expired(t.stream.Now()) {
+			return true
+		}
+	}
+	return false
 }
 
 // sweepNamed applies the control of a Sweep.

@@ -107,6 +107,14 @@ func TestQueuesStayWithinAMemoryLimit(t *testing.T) {
 	if sum := large.Queued + collector.Queued; collector.Queued != imports+1 || sum > most || sum < most*9/10 {
 		t.Errorf("the queues have %d and %d messages, want all %d imports and about %d in all", large.Queued, collector.Queued, imports, most)
 	}
+
+	// The memory is used up, so a device that is closed again and again lengthens the queue by a few wills at most.
+	const wills = 50
+	s.play(slices.Repeat([]string{"dying connect user=b will=t:gone qos=1", "dying drop"}, wills)...)
+	after := s.session("large")
+	if queued, dropped := after.Queued-large.Queued, int(after.Dropped-large.Dropped); queued > wills/2 || queued+dropped != wills {
+		t.Errorf("%d of %d wills are queued, and %d are dropped", queued, wills, dropped)
+	}
 }
 
 func TestRemovingMaxQueuedReachesAbsentSessions(t *testing.T) {

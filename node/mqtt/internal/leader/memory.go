@@ -68,9 +68,9 @@ type arrears struct {
 	planAt   int64
 }
 
-// boundMemory applies the memory limit to a batch with messages, of which so many are imports. With max_queued, the operator has chosen
-// how long queues may get.
-func (h *hub) boundMemory(b *mqtt.Batch, imports int) {
+// boundMemory applies the memory limit to a batch with so many imports. stores says that it has messages, and that storage admits them.
+// Any other batch gets the bound too, because it may publish wills. With max_queued, the operator has chosen how long queues may get.
+func (h *hub) boundMemory(b *mqtt.Batch, stores bool, imports int) {
 	l, table := h.leader, h.group.Stream.MQTT()
 	if l.Step.Budget <= 0 || table == nil || l.drops(h.group) {
 		return
@@ -79,8 +79,8 @@ func (h *hub) boundMemory(b *mqtt.Batch, imports int) {
 	refusing, most := h.memoryBounds()
 	switch {
 	case !table.KeepsAcknowledged(): // until the upgrade is finalized, a batch can only refuse all publishes
-		b.Full = imports == 0 && table.QueueMemory() >= most
-	case imports > 0:
+		b.Full = b.Full || stores && imports == 0 && table.QueueMemory() >= most
+	case stores && imports > 0:
 		h.arrears.bytes = max(min(h.arrears.bytes+int64(imports)*mqtt.BytesPerMessage, table.QueueMemory()-most), 0)
 		h.shorten()
 	default:
