@@ -26,7 +26,10 @@ const (
 	negligibleShare = 100
 )
 
-const endSession = "If the device will never return, delete its session and its queued messages with weir mqtt end."
+const (
+	endSession = "If the device will never return, delete its session and its queued messages with weir mqtt end."
+	endMembers = "If no member will return, delete the queued messages by ending each session that has this filter with weir mqtt end."
+)
 
 // checkSessions reports the offline sessions whose queues will have publishes refused, or messages dropped, if they go on growing.
 func (d *diagnosis) checkSessions(g *Group) {
@@ -47,21 +50,21 @@ func (d *diagnosis) checkSessions(g *Group) {
 		}
 	}
 
-	outlook, remedy := "", "Reconnect the device. "+endSession
+	var outlook, alternative string
 	if !sessions.Limits().Drops() {
 		outlook = "; when its queue or the storage is full, publishes are refused"
-		remedy += " To have sessions drop their oldest messages instead of stopping publishers, set max_queued in the mqtt block."
+		alternative = " To have sessions drop their oldest messages instead of stopping publishers, set max_queued in the mqtt block."
 	}
 	for _, s := range sessions.LargestAbsent(abandonedPerAccount, abandoned) {
-		kind, name := "MQTT session", s.ClientID
+		kind, name, remedy := "MQTT session", s.ClientID, "Reconnect the device. "+endSession
 		if s.Shared != (mqtt.Filter{}) {
-			kind, name = "shared MQTT subscription", mapping.FilterText(s.Shared)
+			kind, name, remedy = "shared MQTT subscription", mapping.FilterText(s.Shared), "Reconnect a member. "+endMembers
 		}
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemMQTTAbandoned, Account: g.Entry.Account, Session: name, Since: d.ago(d.age(s.LeftAt)),
 			What: fmt.Sprintf("the %s has had no client for %v, and keeps %s (%d bytes)%s",
 				kind, d.age(s.LeftAt).Round(time.Second), english.Plural(s.Queued, "message", ""), s.QueuedBytes, outlook),
-			Remedy: remedy, Command: "weir mqtt sessions",
+			Remedy: remedy + alternative, Command: "weir mqtt sessions",
 		})
 	}
 }
