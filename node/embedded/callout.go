@@ -8,6 +8,7 @@ import (
 	"weir/node/auth"
 	"weir/node/auth/callout"
 	"weir/node/config"
+	"weir/node/embedded/translate"
 )
 
 // calloutConfig returns the auth callout settings, or nil if there is no callout.
@@ -24,7 +25,7 @@ func calloutConfig(c *config.Config) *auth.Callout {
 		made.Accounts[c.SystemAccount] = nil // it exists even if it is not configured
 	}
 	for _, a := range c.Accounts {
-		made.Accounts[a.Name] = memberLimits(a.Limits)
+		made.Accounts[a.Name] = translate.MemberLimits(a.Limits)
 	}
 	return made
 }

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"weir/node/embedded/configfile"
 )
 
 func TestIncludesMayNotFormACycle(t *testing.T) {
@@ -30,11 +32,11 @@ func TestOversizedFilesAreNotRead(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeFile(t, "outer.conf", "include huge")
 	writeFile(t, "huge", "")
-	if err := os.Truncate("huge", configFileBytesMax+1); err != nil {
+	if err := os.Truncate("huge", configfile.BytesMax+1); err != nil {
 		t.Fatal(err)
 	}
 
-	_, named := readText("huge")
+	_, named := configfile.ReadText("huge")
 	for _, err := range []error{(&settings{file: "huge"}).readFile(), (&settings{file: "outer.conf"}).readFile(), named} {
 		if err == nil || !strings.Contains(err.Error(), "at most 256 MiB") {
 			t.Errorf("got %v, want the limit", err)

@@ -28,6 +28,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/embedded/configfile"
 )
 
 // authority signs certificates for loopback.
@@ -365,7 +366,7 @@ func TestResolverTakesRenewedCertificatesWithoutAReload(t *testing.T) {
 	file := filepath.Join(old.dir, "ca.pem")
 	text := newRealm().config("URL("+web.URL+"/)") + fmt.Sprintf("resolver_tls { ca_file: %q }", file)
 	s := must(load(&Options{ConfigFile: newTestServer(t, true).write(text)}, nil))
-	writeFile(t, file, string(must(readText(filepath.Join(renewed.dir, "ca.pem")))))
+	writeFile(t, file, string(must(configfile.ReadText(filepath.Join(renewed.dir, "ca.pem")))))
 	if got, err := s.fetch("A"); got != "jwt" {
 		t.Error(err)
 	}

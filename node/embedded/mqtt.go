@@ -6,7 +6,6 @@ import (
 	"strconv"
 
 	"weir/node/config"
-	"weir/node/event"
 	"weir/node/host"
 	"weir/node/monitor"
 	"weir/transport/tcp"
@@ -34,19 +33,6 @@ func mqttScheme(tls bool) string {
 		return "tls"
 	}
 	return "mqtt"
-}
-
-// mqttEngineConfig translates the mqtt block for the engine.
-func mqttEngineConfig(c *config.Config) event.MQTT {
-	m := &c.MQTT
-	if m.Port == 0 {
-		return event.MQTT{}
-	}
-	return event.MQTT{
-		AuthTimeout: m.AuthTimeout, Timeout: m.APITimeout, Replicas: m.Replicas, MaxAckPending: m.MaxAckPending, MaxQueued: m.MaxQueued,
-		InactiveThreshold: m.InactiveThreshold, RejectQoS2: m.RejectQoS2Publish, DowngradeQoS2: m.DowngradeQoS2Subscribe, AckWait: m.AckWait,
-		MaxAckPendingBytes: m.MaxAckPendingBytes,
-	}
 }
 
 // hostMQTT returns the host's settings for the MQTT port, or nil if MQTT is disabled.

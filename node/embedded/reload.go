@@ -12,6 +12,7 @@ import (
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/embedded/internal/profiling"
+	"weir/node/embedded/translate"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host"
@@ -144,7 +145,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		Fences: next.fences.ofHost(), Trace: traceOptions(&next.Log),
 		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
 	}
-	limits := clientLimits(&next.Config)
+	limits := translate.ClientLimits(&next.Config)
 	c.Clients = event.Reload{
 		ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
 		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, SubTokens: limits.SubTokens,
@@ -165,7 +166,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		c.JetStream = new(jetStream(&next.JetStream, next.dataDir))
 	}
 	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
-	c.Clients.MQTT = mqttEngineConfig(&next.Config)
+	c.Clients.MQTT = translate.MQTT(&next.Config)
 	if !users {
 		return c, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"weir/node/config"
+	"weir/node/embedded/configfile"
 	"weir/transport/tcp"
 )
 
@@ -109,8 +110,8 @@ func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
 		return nil, nil
 	}
 	for _, files := range append([]config.KeyPair{{CertFile: t.CertFile, KeyFile: t.KeyFile}}, t.MoreCerts...) {
-		certificate, certificateErr := readText(files.CertFile)
-		key, keyErr := readText(files.KeyFile)
+		certificate, certificateErr := configfile.ReadText(files.CertFile)
+		key, keyErr := configfile.ReadText(files.KeyFile)
 		if err := cmp.Or(certificateErr, keyErr); err != nil {
 			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
 		}
@@ -125,7 +126,7 @@ func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
 
 // certificatePool reads the authorities of certificates from a file.
 func certificatePool(file string) (*x509.CertPool, error) {
-	text, err := readText(file)
+	text, err := configfile.ReadText(file)
 	if err != nil {
 		return nil, fmt.Errorf("authorities of certificates: %w", err)
 	}

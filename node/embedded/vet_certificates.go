@@ -15,6 +15,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/embedded/configfile"
 	"weir/transport/tcp"
 )
 
@@ -222,7 +223,7 @@ func (s *settings) vetAuthorities(u tlsUse) {
 	if info, err := os.Stat(u.block.CAFile); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
 		return
 	}
-	text, _ := readText(u.block.CAFile) // it has just been loaded
+	text, _ := configfile.ReadText(u.block.CAFile) // it has just been loaded
 	wrong := ""
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)

@@ -9,6 +9,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/config"
+	"weir/node/embedded/translate"
 )
 
 // sharedInboxNotices is how many pairs of users with shared inboxes are named for one account.
@@ -36,7 +37,7 @@ func (s *settings) vetUsers(account string, configured []config.User) {
 	var users []auth.User
 	for _, u := range configured {
 		s.vetEntries(fmt.Sprintf("user %q", u.Name), u.Permissions)
-		users = append(users, auth.User{Name: u.Name, Permissions: permissions(u.Permissions)})
+		users = append(users, auth.User{Name: u.Name, Permissions: translate.Permissions(u.Permissions)})
 	}
 	for _, warning := range auth.SharedInboxes(users, sharedInboxNotices) {
 		s.noticef("account %q: %s", account, warning)

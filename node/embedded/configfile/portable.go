@@ -1,0 +1,153 @@
+package configfile
+
+import (
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"weir/node/config"
+	"weir/node/config/syntax"
+)
+
+// The options that decide what clients may do, in all their spellings. Tests leave out every other option, so that a new one for an address
+// or a directory cannot make them touch those of production.
+var (
+	portableTop = strings.Fields(`authorization accounts no_auth_user mappings maps system_account system jetstream mqtt feature_flags
+		operator operators roots root root_operators root_operator trusted trusted_keys
+		resolver account_resolver accounts_resolver resolver_preload resolver_pinned_accounts default_sentinel
+		max_control_line max_connect_line max_payload max_pending max_connections max_conn max_subscriptions max_subs
+		max_subscription_tokens max_sub_tokens ping_interval ping_max write_deadline write_timeout no_header_support`)
+	portableJetStream = strings.Fields(`strict domain limits read_lease unsafe_ack_before_sync request_queue_limit info_queue_limit
+		max_memory_store max_mem_store max_mem max_memory max_file_store max_file max_storage`)
+)
+
+// mqttListener are the options of the mqtt block that tests leave out.
+var mqttListener = strings.Fields("listen host net port tls")
+
+// Portable is the part of a configuration that holds on any machine: its accounts, logins, permissions, mappings and limits. It has no
+// addresses, TLS, directories or links to other servers, and JetStream is always enabled.
+type Portable struct {
+	config.Config
+	// tree holds the same options, with all variables and includes resolved.
+	tree map[string]any
+}
+
+// ReadPortable reads a configuration file. A wrong option is an error even in the parts that are left out, but the certificates and
+// directories that the file names need not exist.
+func ReadPortable(file string) (*Portable, error) {
+	read := func(file string) (string, error) {
+		text, err := ReadText(file)
+		return string(text), err
+	}
+	text, err := read(file)
+	if err != nil {
+		return nil, err
+	}
+	tree, err := Parse(file, text, read)
+	if err != nil {
+		return nil, err
+	}
+	whole, err := apply(tree)
+	if err != nil {
+		return nil, err
+	}
+	if t := &whole.Trust; t.Enabled() && (t.Dir != "" || t.URL != "") {
+		return nil, errors.New(file + `: the accounts are in the resolver's directory or at its URL, which a test must not use; ` +
+			`in a copy of the file, write "resolver: MEMORY" and list the accounts in resolver_preload`)
+	}
+
+	p := &Portable{tree: portablePart(tree)}
+	if p.Config, err = apply(p.tree); err != nil {
+		return nil, err
+	}
+	p.dropVariables(p.tree, p.Config)
+	p.JetStream.Enabled = true
+	p.Complete()
+	return p, p.Check()
+}
+
+func apply(tree map[string]any) (config.Config, error) {
+	c := config.Default()
+	_, err := c.Apply(tree)
+	return c, err
+}
+
+func portablePart(tree map[string]any) map[string]any {
+	keep(tree, func(option string) bool { return slices.Contains(portableTop, option) })
+	for key, entry := range tree { // order-free: each entry by itself
+		value := *entry.(*syntax.Value)
+		block, _ := value.Data.(map[string]any)
+		block = maps.Collect(maps.All(block)) // a variable may have put the same block elsewhere too
+		switch strings.ToLower(key) {
+		case "jetstream":
+			keep(block, func(option string) bool { return slices.Contains(portableJetStream, option) })
+		case "mqtt":
+			if c, _ := apply(map[string]any{key: entry}); c.MQTT.Port == 0 { // the whole tree has been applied without an error
+				delete(tree, key)
+				continue
+			}
+			keep(block, func(option string) bool { return !slices.Contains(mqttListener, option) })
+			block["port"] = &syntax.Value{Data: int64(-1)} // a block without a port has no effect
+		default:
+			continue
+		}
+		value.Data, value.Replaced = block, nil
+		tree[key] = &value
+	}
+	return tree
+}
+
+func keep(block map[string]any, wanted func(option string) bool) {
+	maps.DeleteFunc(block, func(key string, _ any) bool { return !wanted(strings.ToLower(key)) })
+}
+
+// dropVariables deletes the entries that serve only as variables, which would be unknown options in a text without references. An entry can
+// be both a variable and an option, as default_permissions often is, and then the options differ from want without it.
+func (p *Portable) dropVariables(data any, want config.Config) {
+	switch data := data.(type) {
+	case []any:
+		for _, item := range data {
+			p.dropVariables(item.(*syntax.Value).Data, want)
+		}
+	case map[string]any:
+		for _, key := range slices.Sorted(maps.Keys(data)) {
+			entry := data[key].(*syntax.Value)
+			if entry.Variable {
+				delete(data, key)
+				if got, err := apply(p.tree); err == nil && sameOptions(got, want) {
+					continue
+				}
+				data[key] = entry
+			}
+			p.dropVariables(entry.Data, want)
+		}
+	}
+}
+
+// sameOptions compares two configurations, apart from where their options stand in the file.
+func sameOptions(a, b config.Config) bool {
+	for field, value := range reflect.ValueOf(a).Fields() {
+		if field.IsExported() && !reflect.DeepEqual(value.Interface(), reflect.ValueOf(b).FieldByIndex(field.Index).Interface()) {
+			return false
+		}
+	}
+	return true
+}
+
+// Text returns the entries of the jetstream block and those of the top level, for the file of a server without an MQTT port. They
+// include the passwords.
+func (p *Portable) Text() (jetStream, topLevel string) {
+	rest := maps.Clone(p.tree)
+	for _, key := range slices.Sorted(maps.Keys(rest)) {
+		switch strings.ToLower(key) {
+		case "jetstream":
+			jetStream += formatEntries(rest[key].(*syntax.Value).Data.(map[string]any))
+			delete(rest, key)
+		case "mqtt":
+			delete(rest, key)
+		}
+	}
+	return jetStream, formatEntries(rest)
+}
