@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"weir/transport/mqttwire"
 )
 
 // URL returns the addresses of servers, for nats.Connect; without servers, of all. In virtual time the connection needs Options as well.
@@ -104,7 +102,7 @@ func (c *Cluster) accept(l net.Listener, server int, mqtt bool) {
 		}
 		client := &conn{sock: sock, server: server}
 		if mqtt {
-			client.packets = mqttwire.NewParser(mqttLimits)
+			client.packets = c.newMQTTParser()
 		}
 		if c.admit(client) == nil {
 			_ = sock.Close() // the client sees that the server is down

@@ -24,7 +24,7 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 		}
 		near, far := net.Pipe()
 		if greeting := d.c.admit(&conn{sock: far, client: d.client, server: i}); greeting != nil {
-			return &clientEnd{Conn: near, unread: greeting}, nil
+			return &clientEnd{Conn: near, unread: greeting, rules: d.c.rules}, nil
 		}
 		return nil, fmt.Errorf("%s does not run", name(i))
 	}
@@ -37,13 +37,15 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 // another goroutine waits for a lock. The server sees the client later and sends its own output then.
 type clientEnd struct {
 	net.Conn
+	rules   *rules
 	mu      sync.Mutex // guards unread; never held while waiting
 	unread  []byte     // answers of the handshake
+	connect []byte     // what the client has written before its first PING
 	greeted bool
 	closed  atomic.Bool
 }
 
-var ping, pong = []byte("PING\r\n"), []byte("PONG\r\n")
+var ping, pong, loginRefused = []byte("PING\r\n"), []byte("PONG\r\n"), []byte("-ERR 'Authorization Violation'\r\n")
 
 // Read implements net.Conn.
 func (e *clientEnd) Read(data []byte) (int, error) {
@@ -61,10 +63,16 @@ func (e *clientEnd) Read(data []byte) (int, error) {
 func (e *clientEnd) Write(data []byte) (int, error) {
 	sent := data
 	if !e.greeted && bytes.HasSuffix(data, ping) {
-		e.mu.Lock()
-		e.greeted, e.unread = true, append(e.unread, pong...)
-		e.mu.Unlock()
 		sent = bytes.TrimSuffix(data, ping)
+		answer := pong
+		if !e.rules.admits(append(e.connect, sent...)) {
+			answer = loginRefused
+		}
+		e.mu.Lock()
+		e.greeted, e.unread = true, append(e.unread, answer...)
+		e.mu.Unlock()
+	} else if !e.greeted {
+		e.connect = append(e.connect, data...)
 	}
 	if len(sent) == 0 {
 		return len(data), nil

@@ -9,6 +9,6 @@ func (c *Cluster) Digest() (digest uint64) {
 // UseProductionRouteTimers makes the servers notice a broken route when real ones do, instead of after a random time.
 func (c *Cluster) UseProductionRouteTimers() { c.do(c.mesh.UseProductionTimers) }
 
-const UnansweredMax = unansweredMax
+const UnansweredMax, NotesMax, ShownMax = unansweredMax, notesMax, shownMax
 
 var InSeries, DropTimers = inSeries, dropTimers

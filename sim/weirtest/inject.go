@@ -130,7 +130,7 @@ func (c *Cluster) inject(f Fault) {
 
 // begin puts a fault in force.
 func (c *Cluster) begin(f *Fault) {
-	c.note("%v", *f)
+	c.noteFault("%v", *f)
 	if f.Kind == Disconnect {
 		for i, s := range c.servers {
 			if f.hits(i) {
@@ -146,7 +146,7 @@ func (c *Cluster) begin(f *Fault) {
 // finish ends a fault of a schedule, if it is still in force.
 func (c *Cluster) finish(f *Fault) {
 	if i := slices.Index(c.faults, f); i >= 0 {
-		c.note("end of %v", *f)
+		c.noteFault("end of %v", *f)
 		c.faults = slices.Delete(c.faults, i, i+1)
 		c.apply()
 	}

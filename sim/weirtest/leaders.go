@@ -10,9 +10,6 @@ import (
 	"weir/spec/ident"
 )
 
-// account is the account of all clients.
-const account = "$G"
-
 // catalog is the Raft group of the catalog.
 const catalog = meta.Group
 
@@ -39,7 +36,10 @@ func (s *server) watch() {
 	}
 	known := s.led
 	s.led = nil
-	streams := e.View().Streams(account)
+	var streams []monitor.Stream
+	for _, account := range s.c.rules.accounts {
+		streams = append(streams, e.View().Streams(account)...)
+	}
 	for i := range streams {
 		if !streams[i].Led {
 			continue

@@ -145,20 +145,19 @@ func excerpt(payload []byte) string {
 // toClient describes the first operation in the output for a NATS client, and returns its length.
 func (v *conversation) toClient(data []byte) (_ message, size int) {
 	size = firstOpLen(data)
-	line, body, _ := bytes.Cut(data[:size], []byte("\r\n"))
-	fields := strings.Fields(string(line)) // the verb, the subject, the subscription, perhaps a reply subject, and sizes
-	if len(fields) < 4 || fields[0] != "MSG" && fields[0] != "HMSG" {
+	m, ok := parseMessage(data[:size])
+	if !ok {
 		return message{}, size
 	}
 
-	subject := fields[1]
-	if stored, ok := jsapi.ParseAckReply(fields[3]); ok {
+	subject := m.subject
+	if stored, ok := jsapi.ParseAckReply(m.reply); ok {
 		return message{Delivery, subject, fmt.Sprintf("the delivery of %s %d", stored.Stream, stored.StreamSeq)}, size
 	}
 	if request, ok := v.answered(subject); ok {
 		return message{Answer, request.subject, "the answer to " + request.name}, size
 	}
-	if isStatus := fields[0] == "HMSG" && bytes.HasPrefix(body, []byte("NATS/1.0 ")); isStatus {
+	if m.status() != "" {
 		return message{}, size
 	}
 	return message{Delivery, subject, "a delivery on " + subject}, size

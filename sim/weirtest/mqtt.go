@@ -1,6 +1,7 @@
 package weirtest
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 
@@ -34,7 +35,7 @@ func (c *Cluster) MQTTDialer() func(address string) (net.Conn, error) {
 				continue
 			}
 			near, far := net.Pipe()
-			if c.admit(&conn{sock: far, client: client, server: i, packets: mqttwire.NewParser(mqttLimits)}) == nil {
+			if c.admit(&conn{sock: far, client: client, server: i, packets: c.newMQTTParser()}) == nil {
 				return nil, fmt.Errorf("%s does not run", name(i))
 			}
 			return &clientEnd{Conn: near, greeted: true}, nil
@@ -43,8 +44,9 @@ func (c *Cluster) MQTTDialer() func(address string) (net.Conn, error) {
 	}
 }
 
-// mqttLimits are those of a server with the default max_payload.
-var mqttLimits = mqttwire.LimitsFor(payloadBytes)
+func (c *Cluster) newMQTTParser() *mqttwire.Parser {
+	return mqttwire.NewParser(mqttwire.LimitsFor(c.rules.engine.Limits.PayloadBytes))
+}
 
 // feedPackets brings bytes of an MQTT client to the node, and returns those that the server has not read.
 func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
@@ -55,10 +57,17 @@ func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
 		}
 		data = data[used:]
 		if len(packets) > 0 && packets[0].Type == mqttwire.CONNECT {
-			l.name = fmt.Sprintf("MQTT client %q", packets[0].Connect.ClientID)
+			connect := packets[0].Connect
+			s.c.secrets.add(string(connect.Username), string(connect.Password))
+			l.name, l.label = fmt.Sprintf("MQTT client %q", connect.ClientID), cmp.Or(string(connect.ClientID), l.label)
 			s.c.note("%s connected to %s", l.name, name(s.index))
 		}
-		s.c.pass(l, describe(s.c, packets, l.conversation.fromMQTTClient), func(from, to int) {
+		aimable := func(p mqttwire.Packet) message {
+			p.Payload = s.c.secrets.beginning(p.Payload)
+			return l.conversation.fromMQTTClient(&p)
+		}
+		s.c.pass(l, describe(s.c, packets, aimable), func(from, to int) {
+			s.c.notePackets(l, packets[from:to])
 			s.receive(l, event.Input{Kind: event.Packets, Conn: l.id, Packets: packets[from:to]})
 		})
 		if failure != nil && !l.broken {

@@ -9,23 +9,17 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/record"
-	"weir/model/jsapi"
 	"weir/node"
-	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
 	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
-	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
 // dataDir is the data directory on the simulated disks.
 const dataDir = "data"
-
-// payloadBytes is the servers' max_payload.
-const payloadBytes = 1 << 20
 
 // server is one machine: a disk, and a node while it runs.
 type server struct {
@@ -129,7 +123,9 @@ func (s *server) step(in ...event.Input) {
 }
 
 func (s *server) log(line event.LogLine) {
-	if line.Level == event.Info || line.Level == event.Warn || line.Level == event.Error {
+	if permissionViolation.MatchString(line.Text) {
+		s.c.noteViolation(fmt.Sprintf("%s: %s", name(s.index), line.Text))
+	} else if line.Level == event.Info || line.Level == event.Warn || line.Level == event.Error {
 		s.c.note("%s: %s", name(s.index), line.Text)
 	}
 }
@@ -137,23 +133,12 @@ func (s *server) log(line event.LogLine) {
 // config returns the production configuration with shorter elections.
 func (s *server) config() node.Config {
 	c, life := s.c, uint64(s.index)<<32|uint64(s.life)
-	everybody, err := auth.New(auth.Config{})
-	if err != nil {
-		assert.Unreachable("a configuration without users is right: " + err.Error())
-	}
-	config := node.Config{Dir: dataDir, Engine: engine.Config{
-		ServerID: fmt.Sprintf("NTEST%051d", life), ServerName: name(s.index), Host: "127.0.0.1", Port: s.port, GoVersion: runtime.Version(),
-		Auth: everybody, Seed: c.key.Draw("node", life), Boot: uint64(s.life),
-		Server: ident.Server(c.key.Draw("server", uint64(s.index)) | 1),
-		Limits: engine.Limits{
-			ControlLineBytes: 4096, PayloadBytes: payloadBytes, PendingBytes: 64 << 20, Connections: 1 << 16,
-			PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: 2e9,
-		},
-		JetStream: engine.JetStream{
-			Enabled: true, StoreDir: dataDir, Strict: true, Limits: jsapi.Limits{Account: jsapi.Unlimited()},
-			SyncIntervalNanos: int64(c.options.lazy),
-		},
-	}}
+	config := node.Config{Dir: dataDir, Engine: c.rules.engine}
+	e := &config.Engine
+	e.ServerID, e.ServerName, e.GoVersion = fmt.Sprintf("NTEST%051d", life), name(s.index), runtime.Version()
+	e.Host, e.Port = "127.0.0.1", s.port
+	e.Seed, e.Boot, e.Server = c.key.Draw("node", life), uint64(s.life), ident.Server(c.key.Draw("server", uint64(s.index))|1)
+	e.JetStream.SyncIntervalNanos = int64(c.options.lazy)
 	var secrets record.Seed
 	binary.LittleEndian.PutUint64(secrets[:], c.key.Draw("secrets", life))
 	config.Storage = storage.Options{Seed: secrets}

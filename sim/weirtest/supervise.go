@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -28,8 +29,11 @@ var errBroken = errors.New("weirtest: the program has crashed, because its conne
 //
 // Whenever the program has returned, with or without a crash, it starts again 100 ms later with a new connection, or as soon as a server
 // accepts one. A panic before a crash fails the test. A supervised program never reconnects, so test its reconnects with Connect.
-func (c *Cluster) Supervise(name string, program func(ctx context.Context, nc *nats.Conn)) {
-	s := &supervisor{c: c, name: name, program: program, url: c.URL(), options: append(c.Options(), nats.Name(name), nats.NoReconnect())}
+//
+// The options apply to each connection. With Config, pass the program's login, such as nats.UserInfo.
+func (c *Cluster) Supervise(name string, program func(ctx context.Context, nc *nats.Conn), options ...nats.Option) {
+	options = slices.Concat(c.Options(), []nats.Option{nats.Name(name)}, options, []nats.Option{nats.NoReconnect()})
+	s := &supervisor{c: c, name: name, program: program, url: c.URL(), options: options}
 	test, endTest := context.WithCancel(context.Background())
 	returned := make(chan struct{})
 	go func() {

@@ -25,7 +25,7 @@ const child = "FAULTGEN_CHILD"
 // runAsChild runs the test again in a process of its own, in which the variable child is set, and returns the output.
 func runAsChild(t *testing.T, flags ...string) (string, error) {
 	command := exec.CommandContext(t.Context(), os.Args[0], append(flags, "-test.run=^"+t.Name()+"$", "-rapid.seed=1")...)
-	command.Env = append(os.Environ(), child+"=1")
+	command.Env = append(os.Environ(), child+"=1", "TMPDIR="+t.TempDir()) // for the timelines of failed tests
 	out, err := command.CombinedOutput()
 	return string(out), err
 }

@@ -34,6 +34,10 @@ var kinds = []weirtest.Kind{
 
 // Schedules generates up to FaultsMax faults for a cluster with a number of servers. They begin and end within the given time, and each hits one
 // connection, one server or all servers.
+//
+// A program that opens its own connections from a URL cannot run in virtual time. Start its cluster with weirtest.Start, and call
+// c.Play(faultgen.Schedules(3, 10*time.Second).Example(seed)). Such a case takes its full time, and is neither shrunk nor exactly repeatable.
+// The faults begin at once, so the program must also retry its first connection and the creation of its streams.
 func Schedules(servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
 	return schedulesOf(kinds, servers, during)
 }

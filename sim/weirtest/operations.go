@@ -1,0 +1,137 @@
+package weirtest
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"weir/transport/mqttwire"
+	"weir/transport/wire"
+)
+
+// request is a line of the timeline that waits for its answer.
+type request struct {
+	note *note
+	kind requestKind
+}
+
+// replyKey identifies a request. It names the dialer and not the connection, because an answer may come after a reconnect.
+type replyKey struct {
+	client  uint64
+	subject string
+}
+
+// lateAnswer is the wait from which the timeline says when an answer came. Other clients may have acted meanwhile.
+const lateAnswer = 100 * time.Millisecond
+
+// noteOps adds the operations of a NATS client to the timeline, as they reach its server.
+func (c *Cluster) noteOps(l *conn, ops []wire.Op) {
+	for i := range ops {
+		switch op := &ops[i]; {
+		case op.Kind == wire.KindPub:
+			c.notePublish(l, natsMessage{subject: string(op.Subject), reply: string(op.Reply), header: op.Header, payload: op.Payload})
+		case op.Kind == wire.KindSub && !bytes.HasPrefix(op.Subject, []byte("_INBOX")):
+			c.add(&c.timeline, &note{client: l.label, text: "subscribe to " + string(op.Subject)})
+		}
+	}
+}
+
+func (c *Cluster) notePublish(l *conn, m natsMessage) {
+	words, kind := wording{&c.secrets}.requestWords(m)
+	if words == "" {
+		return
+	}
+	n := &note{client: l.label, text: words}
+	if m.reply != "" {
+		if len(c.requests) == unansweredMax {
+			c.note("%d requests have no answer; if one still comes, it gets a line of its own", unansweredMax)
+			clear(c.requests)
+		}
+		n.answer, n.relevance = noAnswer, unusual
+		c.requests[replyKey{l.client, m.reply}] = request{n, kind}
+	}
+	c.add(&c.timeline, n)
+}
+
+// notePackets adds the packets of an MQTT client to the timeline, as they reach its server.
+func (c *Cluster) notePackets(l *conn, packets []mqttwire.Packet) {
+	for _, p := range packets {
+		p.Payload = c.secrets.beginning(p.Payload)
+		if m := l.exchange.fromMQTTClient(&p); m.name != "" {
+			c.add(&c.timeline, &note{client: l.label, text: "send " + m.name})
+		}
+	}
+}
+
+// noteOutput adds the answers, deliveries and errors in a server's output to the timeline, as they reach the client.
+func (c *Cluster) noteOutput(l *conn, data []byte) {
+	for size := 0; len(data) > 0; data = data[size:] {
+		if l.packets != nil {
+			var m message
+			if m, size = l.exchange.toMQTTClient(data); m.name != "" {
+				c.add(&c.timeline, &note{client: l.label, text: "receive " + m.name})
+			}
+			continue
+		}
+
+		size = firstOpLen(data)
+		if text, isError := bytes.CutPrefix(data[:size], []byte("-ERR ")); isError {
+			c.add(&c.timeline, &note{client: l.label, text: "receive the error " + string(bytes.TrimSpace(text)), relevance: likelyCause})
+		} else if m, ok := parseMessage(data[:size]); ok {
+			c.noteReceived(l, m)
+		}
+	}
+}
+
+// parseMessage reads one operation of a server, and reports whether it is a message.
+func parseMessage(op []byte) (m natsMessage, ok bool) {
+	line, body, _ := bytes.Cut(op, []byte("\r\n"))
+	fields := strings.Fields(string(line)) // the verb, the subject, the subscription, perhaps a reply subject, and sizes
+	if len(fields) < 4 || fields[0] != "MSG" && fields[0] != "HMSG" {
+		return m, false
+	}
+	body = bytes.TrimSuffix(body, []byte("\r\n"))
+	sizes, headerBytes := 1, 0
+	if fields[0] == "HMSG" {
+		sizes = 2
+		headerBytes, _ = strconv.Atoi(fields[len(fields)-2]) // a server has written it
+		headerBytes = min(headerBytes, len(body))
+	}
+	m = natsMessage{subject: fields[1], header: body[:headerBytes], payload: body[headerBytes:]}
+	if len(fields) > 3+sizes {
+		m.reply = fields[3]
+	}
+	return m, true
+}
+
+func (c *Cluster) noteReceived(l *conn, m natsMessage) {
+	key := replyKey{l.client, m.subject}
+	r, isAnswer := c.requests[key]
+	if !isAnswer {
+		switch words, again := (wording{&c.secrets}).deliveryWords(m); {
+		case again:
+			c.add(&c.timeline, &note{client: l.label, text: words, relevance: unusual})
+		case words != "":
+			c.add(&c.timeline, &note{client: l.label, text: words})
+		}
+		return
+	}
+
+	delete(c.requests, key)
+	words, failed := wording{&c.secrets}.answerWords(r.kind, m)
+	now := time.Since(c.started)
+	late := now-r.note.at >= lateAnswer
+	if late {
+		words += fmt.Sprintf(" (answered at %.6f)", now.Seconds())
+	}
+	words = c.secrets.hide(words)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r.note.answer = words
+	if !failed && !late {
+		r.note.relevance = 0
+	}
+}
