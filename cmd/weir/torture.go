@@ -50,6 +50,7 @@ const (
 func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, save, hostile := "", "", false
+	var config string
 	var linkMbits float64
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
@@ -72,6 +73,15 @@ func tortureCommand() *cobra.Command {
 			o.Nemesis.Faults = faults
 			if o.Nemesis.Wants(nemesis.LoseMessage) && len(program) == 0 {
 				return errors.New("--faults: lose-message needs a program, as in: weir torture --faults lose-message -- ./my-program")
+			}
+
+			if c.Flags().Changed("config") {
+				if len(program) == 0 {
+					return errors.New("--config needs a program, as in: weir torture --config weir.conf -- ./my-program")
+				}
+				if err := o.Cluster.UseConfig(config); err != nil {
+					return fmt.Errorf("--config: %w", err)
+				}
 			}
 
 			if save != "" && (hostile || len(program) > 0) {
@@ -125,6 +135,7 @@ func tortureCommand() *cobra.Command {
 	c.AddCommand(attackCommand())
 	f := c.Flags()
 	f.BoolVar(&hostile, "hostile", false, "instead of faults, run hostile clients in another account and measure their effect")
+	f.StringVar(&config, "config", "", "with a program, apply the accounts, logins, permissions, mappings and limits of this configuration `file`")
 	f.IntVar(&o.Cluster.Nodes, "nodes", 3, "number of servers")
 	f.DurationVar(&o.Duration, "duration", 10*time.Minute, "how long faults happen")
 	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "seed for faults and client operations (default: from the clock)")

@@ -17,6 +17,8 @@ After --duration all faults are healed. The run ends when the program does, and 
 before any fault was injected. See "weir help testing-applications".
 The fault lose-message breaks a connection of the program at a PubAck or an ack, which is lost. It is not part of "--faults all".
 With a program, the default also leaves out wipe, rot, scale and hostile, which could lose a stream with one replica, or change your setup.
+With --config, the servers take their rules from your file, but not its addresses, TLS and directories. These four faults are then
+impossible, and so are reload and the three that ask a leader to step down, because weir torture adds no login of its own.
 
 `
 

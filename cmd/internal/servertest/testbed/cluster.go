@@ -61,6 +61,7 @@ type Options struct {
 	Anonymous bool
 	// Accounts, Cluster and JetStream are added to these blocks of each configuration file, Settings to its top level.
 	Accounts, Cluster, JetStream, Settings string
+	userConfig                             bool // see UseConfig
 
 	// Output, if not nil, is called for each new process, and takes its output in place of the log file. It is closed after the exit.
 	Output func(*Server) io.WriteCloser

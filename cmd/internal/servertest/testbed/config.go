@@ -37,7 +37,7 @@ func (s *Server) config() string {
 			line("  connect_retries: 0\n  no_advertise: true")
 		}
 		// Other accounts are closed to the no_auth_user, so a port that other machines can reach needs a login too.
-		if o.Accounts != "" && !strings.HasPrefix(s.Route, "127.") {
+		if (o.Accounts != "" || o.userConfig) && !strings.HasPrefix(s.Route, "127.") {
 			line("  authorization %s", credentials("route"))
 		}
 		if o.Routes != nil {

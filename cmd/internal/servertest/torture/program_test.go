@@ -31,6 +31,8 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	case len(os.Args) > 1 && os.Args[1] == "publisher":
 		os.Exit(publishUntilAPubAckIsLost())
+	case len(os.Args) > 1 && os.Args[1] == "shop":
+		os.Exit(useShopAccount())
 	}
 	m.Run()
 }

@@ -166,6 +166,12 @@ func (o *Options) Wants(kind string) bool {
 	return slices.Contains(o.Faults, kind)
 }
 
+// NeedsLogin reports whether faults of the kind need the testbed's own users, which a cluster with a user's configuration lacks.
+func NeedsLogin(name string) bool {
+	asks := slices.ContainsFunc(kinds, func(k kind) bool { return k.name == name && k.asks })
+	return asks || name == "wipe" || name == "rot" // these two ask whether every replica is current
+}
+
 // Kinds are the names of all kinds of faults that hit servers.
 func Kinds() []string {
 	var names []string
@@ -195,14 +201,16 @@ func spread(rng *rand.Rand, mean time.Duration) time.Duration {
 
 // Run injects faults until ctx ends, then heals the cluster and returns what happened. Call it once.
 func (n *Nemesis) Run(ctx context.Context) (events []Event, err error) {
-	if n.app, err = n.cluster.Admin(testbed.AppUser); err != nil {
-		return nil, err
+	if !n.cluster.HasUserConfig() {
+		if n.app, err = n.cluster.Admin(testbed.AppUser); err != nil {
+			return nil, err
+		}
+		defer n.app.Conn.Close()
+		if n.system, err = n.cluster.Admin(testbed.SystemUser); err != nil {
+			return nil, err
+		}
+		defer n.system.Conn.Close()
 	}
-	defer n.app.Conn.Close()
-	if n.system, err = n.cluster.Admin(testbed.SystemUser); err != nil {
-		return nil, err
-	}
-	defer n.system.Conn.Close()
 	n.observer.Changed(true, "nothing")
 	var background sync.WaitGroup
 	if n.proxies != nil {
@@ -296,7 +304,11 @@ func (n *Nemesis) split(group []int) (func() error, error) {
 
 // leader returns the server that leads some stream of the workload, or a random server if none is known.
 func (n *Nemesis) leader(f fault) int {
-	if stream := n.workload.Stream(f.at); stream != "" {
+	if n.cluster.HasUserConfig() {
+		if leaders := n.cluster.StreamLeaders(); len(leaders) > 0 {
+			return leaders[f.at%uint64(len(leaders))]
+		}
+	} else if stream := n.workload.Stream(f.at); stream != "" {
 		name, err := n.app.Leader(stream)
 		if i := slices.IndexFunc(n.cluster.Servers, func(s *testbed.Server) bool { return s.Name == name }); err == nil && i >= 0 {
 			return i
