@@ -41,7 +41,7 @@ func TestKillAndPauseAProcess(t *testing.T) {
 	soak.Only(t, soak.Ports)
 	// Other tests take their ports on 127.0.0.1, so this one stays free between the lives of the server.
 	l := must(net.Listen("tcp", "127.0.0.77:0"))
-	s, options := Server{"n1", l.Addr().String()}, Options{Kill: true, Pause: true}
+	s, options := Server{Name: "n1", Address: l.Addr().String()}, Options{Kill: true, Pause: true}
 	if _, err := Prepare(options, []Server{s}); err == nil || !strings.Contains(err.Error(), "not named like a NATS server") {
 		t.Fatalf("a foreign program is accepted as a server: %v", err)
 	}
