@@ -167,11 +167,13 @@ func (o *checkFlags) checkFile(flags *pflag.FlagSet) (_ *check.Report, err error
 const checkMemoryBytes = 900 << 20
 
 func (o *checkFlags) run(flags *pflag.FlagSet) (*check.Report, error) {
+	if flags.Changed("history") {
+		// Most of the heap is the history, which stays to the end. A fixed limit would make the collector thrash on a long one.
+		defer debug.SetGCPercent(debug.SetGCPercent(40))
+		return o.checkFile(flags)
+	}
 	if os.Getenv("GOMEMLIMIT") == "" {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(checkMemoryBytes))
-	}
-	if flags.Changed("history") {
-		return o.checkFile(flags)
 	}
 
 	if err := errors.Join(o.loadConnection(), o.validate()); err != nil {

@@ -130,7 +130,7 @@ type judge struct {
 	final   *history.Final
 	// bySeq maps a sequence to the publish that is known to have written it.
 	bySeq map[uint64]*history.Record
-	// bySubject has the same publishes by their subject.
+	// bySubject has the same publishes by their subject, once writesOn has needed that.
 	bySubject map[string][]*history.Record
 	// byID maps an ID to its publish.
 	byID map[uint64]*history.Record
@@ -183,7 +183,7 @@ func newJudge(records []*history.Record, final *history.Final, rules *Rules) *ju
 	j := &judge{
 		rules: rules, final: final, records: history.ResolveShared(own, final, complete),
 		bySeq: make(map[uint64]*history.Record), byID: make(map[uint64]*history.Record),
-		bySubject: make(map[string][]*history.Record), writes: make(map[string][]*history.Record),
+		writes: make(map[string][]*history.Record),
 	}
 	for _, r := range j.records {
 		switch {
@@ -202,7 +202,6 @@ func newJudge(records []*history.Record, final *history.Final, rules *Rules) *ju
 				j.fail(Invented, r.Return, "publishes #%d and #%d were both given sequence %d", other.ID, r.ID, r.Seq)
 			}
 			j.bySeq[r.Seq] = r
-			j.bySubject[r.Subject] = append(j.bySubject[r.Subject], r)
 		case r.Outcome == history.Unknown:
 			j.unresolved = append(j.unresolved, r)
 		}
@@ -311,22 +310,18 @@ func (j *judge) refused(r *history.Record, want history.Expected) {
 // addPhantoms adds a write for each sequence that was observed but not written by a known publish, as long as
 // unanswered publishes or a purge beyond the end can account for them.
 func (j *judge) addPhantoms(ops []seqlin.Op) []seqlin.Op {
-	known := make(map[uint64]bool)
-	for i := range ops {
-		if ops[i].Write {
-			known[ops[i].Rev] = true
-		}
-	}
+	added := make(map[uint64]bool)
+	known := func(seq uint64) bool { return j.bySeq[seq] != nil || added[seq] }
 	for _, r := range j.removals {
-		if purgesUpTo(r) && !known[r.At-1] {
-			known[r.At-1] = true
+		if purgesUpTo(r) && !known(r.At-1) {
+			added[r.At-1] = true
 			ops = append(ops, seqlin.Op{Write: true, Rev: r.At - 1, Return: math.MaxInt64})
 		}
 	}
 	var missing []uint64
 	for i := range ops {
-		if rev := ops[i].Rev; rev != 0 && !known[rev] {
-			known[rev] = true
+		if rev := ops[i].Rev; rev != 0 && !known(rev) {
+			added[rev] = true
 			missing = append(missing, rev)
 		}
 	}

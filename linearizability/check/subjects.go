@@ -15,6 +15,15 @@ func (j *judge) writesOn(filter string) []*history.Record {
 		return cached
 	}
 
+	if j.bySubject == nil {
+		j.bySubject = map[string][]*history.Record{}
+		for _, r := range j.records {
+			if r.Stored() {
+				j.bySubject[r.Subject] = append(j.bySubject[r.Subject], r)
+			}
+		}
+	}
+
 	// A history may have as many subjects as messages, so only a wildcard is worth a pass over all of it.
 	writes := j.bySubject[filter]
 	if strings.ContainsAny(filter, "*>") {

@@ -58,9 +58,9 @@ func (v *Violation) Error() string {
 
 // placed is a write with its earliest feasible point and the operation whose call made it so late.
 type placed struct {
-	op     Op
+	op     *Op
 	point  int64
-	pusher Op
+	pusher *Op
 }
 
 // Check returns nil if the operations are linearizable, else the first violation: writes first, by revision, then
@@ -68,15 +68,15 @@ type placed struct {
 func Check(ops []Op) *Violation {
 	writes, observations := split(ops)
 	next := 0
-	point, pusher := int64(math.MinInt64), Op{}
+	point, pusher := int64(math.MinInt64), &Op{}
 	for i := range writes {
 		w := &writes[i]
 		if i > 0 && w.op.Rev == writes[i-1].op.Rev || w.op.Rev == 0 {
-			return &Violation{Op: w.op, Point: point, Other: writes[max(i, 1)-1].op, Why: "two writes of one revision"}
+			return &Violation{Op: *w.op, Point: point, Other: *writes[max(i, 1)-1].op, Why: "two writes of one revision"}
 		}
 		for ; next < len(observations) && observations[next].Next <= w.op.Rev; next++ {
-			if o := &observations[next]; o.Call > point {
-				point, pusher = o.Call, *o
+			if o := observations[next]; o.Call > point {
+				point, pusher = o.Call, o
 			}
 		}
 		if w.op.Call > point {
@@ -84,7 +84,7 @@ func Check(ops []Op) *Violation {
 		}
 		w.point, w.pusher = point, pusher
 		if point > w.op.Return {
-			return &Violation{Op: w.op, Point: point, Other: pusher, Why: "write returned before it could take effect"}
+			return &Violation{Op: *w.op, Point: point, Other: *pusher, Why: "write returned before it could take effect"}
 		}
 	}
 	for i := range ops {
@@ -96,26 +96,26 @@ func Check(ops []Op) *Violation {
 }
 
 // split returns the writes by revision and the observations that limit later writes by the revision that they limit.
-func split(ops []Op) ([]placed, []Op) {
+func split(ops []Op) ([]placed, []*Op) {
 	count := 0
 	for i := range ops {
 		if ops[i].Write {
 			count++
 		}
 	}
-	writes, observations := make([]placed, 0, count), make([]Op, 0, len(ops)-count)
+	writes, observations := make([]placed, 0, count), make([]*Op, 0, len(ops)-count)
 	for i := range ops {
 		switch {
 		case ops[i].Write:
-			writes = append(writes, placed{op: ops[i]})
+			writes = append(writes, placed{op: &ops[i]})
 		case ops[i].Next != 0:
-			observations = append(observations, ops[i])
+			observations = append(observations, &ops[i])
 		}
 	}
 	slices.SortFunc(writes, func(a, b placed) int {
 		return cmp.Or(cmp.Compare(a.op.Rev, b.op.Rev), cmp.Compare(a.op.Call, b.op.Call), cmp.Compare(a.op.ID, b.op.ID))
 	})
-	slices.SortFunc(observations, func(a, b Op) int {
+	slices.SortFunc(observations, func(a, b *Op) int {
 		return cmp.Or(cmp.Compare(a.Next, b.Next), cmp.Compare(a.Call, b.Call), cmp.Compare(a.ID, b.ID))
 	})
 	return writes, observations
@@ -133,7 +133,7 @@ func observe(o *Op, writes []placed) *Violation {
 		return &Violation{Op: *o, Point: math.MaxInt64, Why: "observed a revision that nobody wrote"}
 	}
 	if w := &writes[i]; w.point > o.Return {
-		return &Violation{Op: *o, Point: w.point, Other: w.pusher, Why: "observed a revision before it could exist"}
+		return &Violation{Op: *o, Point: w.point, Other: *w.pusher, Why: "observed a revision before it could exist"}
 	}
 	return nil
 }

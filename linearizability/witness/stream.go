@@ -2,6 +2,7 @@ package witness
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sort"
 
@@ -14,14 +15,13 @@ type search struct {
 	ops       []*Op            // by return time
 	peaks     []*Op            // those that showed a higher sequence than any before, by return time
 	bySeq     map[uint64]*Op   // the first operation that showed each message
-	bySubject map[string][]*Op // the same, by subject and sequence
+	bySubject map[string][]*Op // the same, by subject and sequence; see onSubject
 	removals  *removalIndex
 	found     []Finding
 }
 
 func newSearch(ops []*Op, stream Stream) *search {
-	s := &search{Stream: stream, ops: ops, bySeq: map[uint64]*Op{}, bySubject: map[string][]*Op{}, removals: newRemovalIndex(ops)}
-	var messages []*Op
+	s := &search{Stream: stream, ops: ops, bySeq: map[uint64]*Op{}, removals: newRemovalIndex(ops)}
 	highest := uint64(0)
 	for _, op := range ops {
 		if op.Outcome == history.OK && op.Seq > highest {
@@ -29,14 +29,21 @@ func newSearch(ops []*Op, stream Stream) *search {
 		}
 		if op.showsMessage() && s.bySeq[op.Seq] == nil {
 			s.bySeq[op.Seq] = op
-			messages = append(messages, op)
 		}
 	}
-	slices.SortFunc(messages, func(a, b *Op) int { return cmp.Compare(a.Seq, b.Seq) })
-	for _, m := range messages {
-		s.bySubject[m.Subject] = append(s.bySubject[m.Subject], m)
-	}
 	return s
+}
+
+// onSubject returns the messages of a subject by sequence. Its index is large if each message has a subject of its own, and only histories
+// with gets or conditions need it.
+func (s *search) onSubject(subject string) []*Op {
+	if s.bySubject == nil {
+		s.bySubject = map[string][]*Op{}
+		for _, m := range slices.SortedFunc(maps.Values(s.bySeq), func(a, b *Op) int { return cmp.Compare(a.Seq, b.Seq) }) {
+			s.bySubject[m.Subject] = append(s.bySubject[m.Subject], m)
+		}
+	}
+	return s.bySubject[subject]
 }
 
 func (s *search) report(class Class, proof ...*Op) { s.found = append(s.found, Finding{class, proof}) }
@@ -59,7 +66,7 @@ func (s *search) successor(seq uint64, op *Op) *Op {
 	if s.Retention == DropsAny || s.Retention == DropsOldest && seq == 0 {
 		return nil
 	}
-	for _, m := range above(s.bySubject[op.Subject], seq) {
+	for _, m := range above(s.onSubject(op.Subject), seq) {
 		if !s.removable(m, op.Return) {
 			return m
 		}
