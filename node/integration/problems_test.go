@@ -173,6 +173,26 @@ func TestProblemsNameALargeMQTTQueueLongBeforeTheStoreIsFull(t *testing.T) {
 	}
 }
 
+func TestProblemsNameTheLargestOfManyMQTTQueuesThatFillTheStoreTogether(t *testing.T) {
+	c := newClusterOf(t, 1, func(config *engine.Config) {
+		config.Limits.Connections, config.JetStream.Limits.ServerMaxStore = 1000, 10_000
+	})
+	queue := func(device string, size int, topics ...string) {
+		for _, topic := range topics {
+			c.visitByMQTT(device, mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte(topic), QoS: 1}}})
+		}
+		c.visitByMQTT(device, mqttwire.Packet{Type: mqttwire.DISCONNECT})
+		c.visitByMQTT("sender", mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte(topics[0]), Payload: make([]byte, size)})
+	}
+	queue("a", 10, "a", "all")
+	queue("b", 10, "b", "all")
+	queue("c", 1000, "all")
+	c.expectProblems() // the three queues share that message
+
+	queue("d", 1500, "d")
+	c.expectProblems("mqtt_abandoned $G > d")
+}
+
 // Each case publishes a burst of messages every five seconds, and then lets a worker take its turn.
 func TestProblemsCountHowMessagesEnd(t *testing.T) {
 	const (

@@ -20,8 +20,8 @@ const (
 	abandonedAfter = 24 * time.Hour
 	// abandonedPerAccount is how many of the largest such sessions are listed.
 	abandonedPerAccount = 10
-	// A session is listed at once if it has used 1/pressingShare of the room that it has. Storage that others have filled is not held
-	// against a session with less than 1/negligibleShare of the limit.
+	// Sessions are listed at once if they have used 1/pressingShare of the room that they have. Storage that others have filled is not held
+	// against sessions with less than 1/negligibleShare of the limit.
 	pressingShare   = 4
 	negligibleShare = 100
 )
@@ -38,7 +38,7 @@ func (d *diagnosis) checkSessions(g *Group) {
 		return
 	}
 
-	pressingLength, pressingBytes := d.pressingQueue(g)
+	pressingLength, pressingBytes := d.pressingQueue(g, sessions)
 	abandoned := func(leftAt int64, queued int, bytes int64) bool {
 		switch {
 		case int64(queued) >= pressingLength || bytes >= pressingBytes:
@@ -69,11 +69,18 @@ func (d *diagnosis) checkSessions(g *Group) {
 	}
 }
 
-// pressingQueue returns the length and the size from which a queue is listed, however briefly its client has been away.
-func (d *diagnosis) pressingQueue(g *Group) (length, bytes int64) {
-	length, bytes = mqtt.FullQueue, math.MaxInt64
+// pressingQueue returns the length and the size from which a queue is listed, however briefly its client has been away. Memory and
+// storage are shared, so if the offline queues are pressing together, each of at least the average size is listed.
+func (d *diagnosis) pressingQueue(g *Group, sessions *mqtt.Table) (length, bytes int64) {
+	var queues, totalLength, totalBytes int64
+	sessions.LargestAbsent(1, func(_ int64, queued int, bytes int64) bool {
+		queues, totalLength, totalBytes = queues+1, totalLength+int64(queued), totalBytes+bytes
+		return false
+	})
+
+	length, bytes = math.MaxInt64, math.MaxInt64
 	if memory := d.step.Budget.Part(budget.MQTTQueues); memory > 0 {
-		length = min(length, memory/mqtt.BytesPerMessage)
+		length = memory / mqtt.BytesPerMessage / pressingShare
 	}
 
 	_, own := multiraft.StreamRoom(g.Stream)
@@ -82,5 +89,13 @@ func (d *diagnosis) pressingQueue(g *Group) (length, bytes int64) {
 			bytes = min(bytes, max(room.Free/(pressingShare-1), room.Limit/negligibleShare))
 		}
 	}
-	return length / pressingShare, bytes
+
+	if queues > 0 && totalLength >= length {
+		length = totalLength / queues
+	}
+	// A message that waits in several queues is stored once.
+	if queues > 0 && min(totalBytes, int64(g.Stream.State().Bytes)) >= bytes {
+		bytes = totalBytes / queues
+	}
+	return min(length, mqtt.FullQueue/pressingShare), bytes
 }
