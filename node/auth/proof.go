@@ -91,4 +91,5 @@ type Limits struct {
 // Stranger is the refusal for a client of another machine, at a port that admits only its own machine without a login.
 type Stranger string
 
+// Error returns the sentence.
 func (s Stranger) Error() string { return string(s) }

@@ -28,6 +28,10 @@ func (c *Config) portOptions(port Port) portOptions {
 	if c.NoAuthUser != "" || c.WebSocket.NoAuthUser != "" || c.MQTT.NoAuthUser != "" {
 		users = "remove no_auth_user so that everybody needs a login"
 	}
+	routes := "give the cluster block an authorization"
+	if c.Cluster.TLS != nil {
+		routes += " or a ca_file in its tls"
+	}
 	m := &c.Monitoring
 	monitoring := "http"
 	if m.TLS {
@@ -38,7 +42,7 @@ func (c *Config) portOptions(port Port) portOptions {
 		WebSocketPort:  {"WebSocket clients", "websocket", users, fmt.Sprintf(inBlock, "websocket"), &c.WebSocket.Host, c.WebSocket.Port},
 		MQTTPort:       {"MQTT clients", "mqtt", users, fmt.Sprintf(inBlock, "mqtt"), &c.MQTT.Host, c.MQTT.Port},
 		LeafPort:       {"leaf nodes", "leafnodes", users, fmt.Sprintf(inBlock, "leafnodes"), &c.LeafNodes.Host, c.LeafNodes.Port},
-		ClusterPort:    {"routes", "cluster", "give the cluster block an authorization", fmt.Sprintf(inBlock, "cluster"), &c.Cluster.Host, c.Cluster.Port},
+		ClusterPort:    {"routes", "cluster", routes, fmt.Sprintf(inBlock, "cluster"), &c.Cluster.Host, c.Cluster.Port},
 		MonitoringPort: {"monitoring", monitoring, "", monitoring + `: "0.0.0.0:PORT"`, &m.Host, m.Port},
 		ProfilingPort:  {"profiling", "prof_port", "", `prof_port: "0.0.0.0:PORT"`, &m.ProfHost, m.ProfPort},
 	}[port]
@@ -120,8 +124,10 @@ func (c *Config) remedies(port Port) string {
 	switch {
 	case o.login == "":
 		return address
-	case port == ClusterPort && c.HasUsers():
-		return o.login + ", or set trusted_network: true in that block" // an address alone would let other servers bypass the logins
+	case port == ClusterPort && (c.HasUsers() || c.Cluster.TLS != nil):
+		return o.login + ", or set trusted_network: true in that block" // checkClusterLogin would refuse an address alone
+	case port == ClusterPort:
+		return o.login + ", or, if clients are to need no login either, " + address
 	}
 	return o.login + ", or " + address
 }
