@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/broker/exports"
@@ -101,6 +102,36 @@ func TestConsumersOfCopiesMeetOnlyTheAccountsLimit(t *testing.T) {
 			if copies != c.copies || applications != c.applications {
 				t.Errorf("limit of %s: %d consumers with %s, and %d others", name, copies, option, applications)
 			}
+		}
+	}
+}
+
+func TestRestoreCountsTheConsumersOfCopiesApart(t *testing.T) {
+	const limit = 2
+	for _, c := range []struct {
+		applications, copies, feeds int
+		refused                     bool
+	}{
+		{applications: limit, copies: limit, feeds: limit + 1},
+		{copies: limit + 1, refused: true},
+		{copies: 1, feeds: jsapi.ConsumersDefaultMax, refused: true},
+	} {
+		total := c.applications + c.copies + c.feeds
+		plain := (&archive.State{StreamState: jsapi.StreamState{Consumers: total}, Time: 1}).Append(nil)
+		for i := range total {
+			name, config := "c"+itoa(i), &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, Sourcing: i >= c.applications}
+			config.Name, config.Durable = name, name
+			if i >= c.applications+c.copies {
+				config.DeliverSubject = jsapi.SourcingSubject(name, "S")
+			}
+			plain = archive.AppendConsumer(plain, &archive.Consumer{Name: name, Config: config}, 1)
+		}
+
+		r := restoreRig{newRig(t, func(config *engine.Config) { config.JetStream.Limits.Account.MaxConsumers = limit })}
+		r.connect()
+		answer := r.restore(`{"name":"S"}`, archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
+		if err := answer["error"]; (err != nil) != c.refused || err != nil && !strings.Contains(fmt.Sprint(err), "maximum consumers") {
+			t.Errorf("%+v: %.200v", c, err)
 		}
 	}
 }
