@@ -43,7 +43,7 @@ func (c *client) contested(subscriptions []*mqtt.Subscription) {
 	discards := c.login.Clean || c.login.SessionExpiry == 0
 	for f := range foreign {
 		if !c.permitted(f) || discards && c.session.DeniesPartOf(f.Pattern) {
-			c.close(mqttwire.NotAuthorized, wire.SessionsUnavailable, errForeignSession(c.session.ClientID(), f))
+			c.close(mqttwire.NotAuthorized, wire.SessionsUnavailable, c.errForeignSession(f))
 			return
 		}
 	}
@@ -56,7 +56,13 @@ func (c *client) contested(subscriptions []*mqtt.Subscription) {
 	c.phase = waiting
 }
 
-func errForeignSession(clientID string, f mqtt.Filter) error {
+func (c *client) errForeignSession(f mqtt.Filter) error {
+	clientID, filter := c.session.ClientID(), mapping.FilterText(f)
+	if _, lasting := c.session.Session().Identity().SessionUser(); !lasting {
+		return fmt.Errorf("the session %.256q is subscribed to %.256q, which this user may not read in full, and the authorization callout "+
+			"has not named the user, so the session may be another's; let the service name its users, and restore the earlier permissions "+
+			"until the device has subscribed again, or drop the session with `weir mqtt end`", clientID, filter)
+	}
 	return fmt.Errorf("another user has subscribed the session %.256q to %.256q, which this user may not read in full; give the client "+
-		"an id of its own, or if the device has moved to this user, drop its old session with `weir mqtt end`", clientID, mapping.FilterText(f))
+		"an id of its own, or if the device has moved to this user, drop its old session with `weir mqtt end`", clientID, filter)
 }
