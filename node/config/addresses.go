@@ -27,6 +27,8 @@ func (c *Config) portOptions(port Port) portOptions {
 	users := "configure users with a login"
 	if c.NoAuthUser != "" || c.WebSocket.NoAuthUser != "" || c.MQTT.NoAuthUser != "" {
 		users = "remove no_auth_user so that everybody needs a login"
+	} else if c.Trust.Enabled() && c.Trust.Sentinel != "" {
+		users = "remove default_sentinel so that everybody needs a login"
 	}
 	routes := "give the cluster block an authorization"
 	if c.Cluster.TLS != nil {
@@ -71,6 +73,14 @@ func (c *Config) LocalOnly(port Port) bool {
 	o := c.portOptions(port)
 	isWritten := *o.host != "" && !(port == ClientPort && c.hostIsDefault)
 	return o.number != 0 && !isWritten && !c.HasLogin(port) && !c.clientAddressOpens(port)
+}
+
+// SentinelLocalOnly reports whether a port admits the default_sentinel only from its own machine, unless a callout service decides. That
+// is so where the port would be LocalOnly without the operators.
+func (c *Config) SentinelLocalOnly(port Port) bool {
+	withoutOperators := *c
+	withoutOperators.Trust = Trust{}
+	return c.Trust.Enabled() && c.Trust.Sentinel != "" && c.OffersLogin(port) && withoutOperators.LocalOnly(port)
 }
 
 // OffersLogin reports whether there are credentials with which somebody could log in at a port, even if others get in without. If such a

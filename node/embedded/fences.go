@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/nats-io/jwt/v2"
 
 	"weir/node/auth"
 	"weir/node/config"
@@ -30,7 +33,8 @@ type fences [config.PortCount]*tcp.Fence
 
 func newFences(c *config.Config) (f fences) {
 	for port := range config.PortCount {
-		if c.LocalOnly(port) {
+		// A push can remove the callout of the sentinel's account at any time, and the fence does not stop the clients of a callout.
+		if c.LocalOnly(port) || c.SentinelLocalOnly(port) {
 			f[port] = &tcp.Fence{Refusal: c.StrangerRefusal(port), AdmitsLogins: c.OffersLogin(port), IsOwn: fromOwnMachine}
 		}
 	}
@@ -116,8 +120,19 @@ func namesLoopback(host string) bool {
 // cutOffPorts returns the ports that a cluster on several machines needs, and that would serve only this machine.
 func (s *settings) cutOffPorts(o *Options) []config.Port {
 	return slices.DeleteFunc([]config.Port{config.ClientPort, config.ClusterPort}, func(port config.Port) bool {
-		return s.Cluster.Port == 0 || !s.LocalOnly(port) || port == config.ClientPort && o.DontListen
+		isFenced := s.LocalOnly(port) || s.SentinelLocalOnly(port) && s.sentinelIsGuest()
+		return s.Cluster.Port == 0 || !isFenced || port == config.ClientPort && o.DontListen
 	})
+}
+
+// sentinelIsGuest reports whether the account of the default_sentinel is known, and admits that user without asking a callout service.
+func (s *settings) sentinelIsGuest() bool {
+	user, err := jwt.DecodeUserClaims(s.Trust.Sentinel)
+	if err != nil {
+		return false
+	}
+	a := s.accounts.Get(cmp.Or(user.IssuerAccount, user.Issuer))
+	return a != nil && (!a.Claims.Authorization.IsEnabled() || a.Claims.Authorization.AuthUsers.Contains(user.Subject))
 }
 
 // checkRoutesNotCutOff refuses a server whose routes name another machine, if that machine or its clients would be refused.

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
 	"weir/node/config"
@@ -139,6 +140,42 @@ func TestOnlyASecretAdmitsAnotherMachineBesideAGuest(t *testing.T) {
 		must(0, s.Reload())
 		if _, isOpen := user.exchange(""); isOpen != step.stays {
 			t.Errorf("after a reload to %q, the user is connected: %v", step.text, isOpen)
+		}
+	}
+}
+
+func TestOnlyACalloutAdmitsTheSentinelOfAnotherMachine(t *testing.T) {
+	for _, c := range []struct {
+		host            string
+		callout, admits bool
+	}{{}, {callout: true, admits: true}, {host: "host: 0.0.0.0\n", admits: true}} {
+		r, a := newRealm(), newAccount()
+		service := a.user(a.signer, nil)
+		if c.callout {
+			a.claims.Authorization.AuthUsers.Add(service.signer.public)
+		}
+		text := c.host + r.config(memoryResolver, r.signer.signs(a.claims)) +
+			fmt.Sprintf("\nport: -1, websocket { port: -1, no_tls: true }, default_sentinel: %q\n", a.user(a.signer, bearer).JWT)
+		p := start(t, inFile(t, text)).process.Load()
+		if c.callout {
+			nc := must(nats.Connect(addressOf(p, config.ClientPort, "127.0.0.1"), service.option(), nats.Timeout(patience)))
+			t.Cleanup(nc.Close)
+			serveCallout(nc, a.key, func(request *jwt.AuthorizationRequestClaims) string { return a.issue(request.UserNkey, a.key, nil) })
+		}
+
+		for _, port := range []config.Port{config.ClientPort, config.WebSocketPort} {
+			enter, remote := testedPorts[port].enter, addressOf(p, port, publicAddress)
+			must(0, enter(addressOf(p, port, "127.0.0.1"), visitor{}))
+			must(0, enter(remote, visitor{jwt: a.user(a.signer, bearer).JWT}))
+			if err := enter(remote, visitor{}); (err == nil) != c.admits || err != nil && !strings.Contains(err.Error(), "and users with a login") {
+				t.Errorf("%+v, %v: another machine without a login gets %v", c, port, err)
+			}
+		}
+
+		// Check dials nobody.
+		_, _, err := Check(inFile(t, text+`cluster { name: c, port: -1, trusted_network: true, routes: ["nats://192.0.2.1:6222"] }`))
+		if (err == nil) != c.admits || err != nil && !strings.Contains(err.Error(), "remove default_sentinel") {
+			t.Errorf("%+v: with a route to another machine, the check says %v", c, err)
 		}
 	}
 }
