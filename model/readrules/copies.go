@@ -19,8 +19,11 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, origins Origin
 	if old == nil {
 		old = &jsapi.StreamConfig{}
 	} else if rules := s.Scope(old, origins).Rules(nil); rules != nil && !keepsInputs(config, old) {
-		// The messages would stay, but the configuration would no longer show that the rules concern them.
-		return rules.Refusal(">") + ", so the user may not remove a subject, a source or a transform from the stream"
+		// The messages stay, so the configuration must still show that the rules concern them.
+		if after := s.Scope(config, origins).Rules(nil); after == nil || !after.within(rules) {
+			return rules.Refusal(">") + ", and this update would lift that restriction; keep the stream's subjects, sources and transform, " +
+				"or update it as a user who may read all of it"
+		}
 	}
 
 	for _, source := range config.Copied() {
@@ -29,15 +32,15 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, origins Origin
 		}
 	}
 
-	capturesMore := !containsAll(old.Subjects, config.Subjects)
-	if transform := config.SubjectTransform; transform != nil && (capturesMore || !reflect.DeepEqual(transform, old.SubjectTransform)) {
+	gainsInput := !containsAll(old.Subjects, config.Subjects) ||
+		slices.ContainsFunc(config.Copied(), func(source *jsapi.StreamSource) bool { return !hasSource(old, source) })
+	if transform := config.SubjectTransform; transform != nil && (gainsInput || !reflect.DeepEqual(transform, old.SubjectTransform)) {
 		t := s.tracer(origins)
 		t.traced[config.Name] = nil
 		refusal = cmp.Or(refusal, t.checkCopy(t.inputs(config), transform.Source, renames(*transform)))
 	}
 
 	republish := config.Republish
-	gainsInput := capturesMore || slices.ContainsFunc(config.Copied(), func(source *jsapi.StreamSource) bool { return !hasSource(old, source) })
 	if republish == nil || !gainsInput && reflect.DeepEqual(republish, old.Republish) {
 		return refusal
 	}
@@ -57,6 +60,11 @@ func (s *Subscriber) checkSource(source *jsapi.StreamSource, origins Origins) st
 			return refusal
 		}
 		// The origin may hold subjects that it no longer captures, and this server cannot look at its messages.
+		if origin := origins(source); origin != nil {
+			if rules := s.Scope(origin, origins).Rules(nil); rules != nil && !rules.Covers(transform.Source) {
+				return rules.Refusal(transform.Source)
+			}
+		}
 		deniesData := func(entry string) bool { return isData(entry) && subject.Overlaps(transform.Source, entry) }
 		if renames(transform) && slices.ContainsFunc(s.deny, deniesData) {
 			return t.rules.Refusal(transform.Source)
@@ -82,11 +90,20 @@ func (t *tracer) checkCopy(parts []part, filter string, hidesNames bool) string 
 		default:
 			binds = scope.restricted
 		}
-		if binds && !scope.rules.Covers(p.pattern) {
-			return scope.rules.Refusal(p.pattern)
+		if !binds || scope.rules.Covers(p.pattern) {
+			continue
 		}
+		if p.opaque {
+			return scope.rules.Refusal(p.pattern) + ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
+		}
+		return scope.rules.Refusal(p.pattern)
 	}
 	return ""
+}
+
+// within reports whether r allows nothing that other rules do not allow, and denies all that they deny.
+func (r *Rules) within(other *Rules) bool {
+	return containsAll(other.allow, r.allow) && containsAll(r.deny, other.deny)
 }
 
 // keepsInputs reports whether a configuration still describes all that a stream has stored under an old one.

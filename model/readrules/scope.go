@@ -91,8 +91,15 @@ func (t *tracer) scope(parts []part) *Scope {
 }
 
 func (t *tracer) readable(p part) bool {
-	return p.granted && !overlapsAny(p.pattern, t.rules.deny) || t.rules.Covers(p.pattern)
+	// A transform that puts a wildcard or a partition first yields a pattern that overlaps entries such as "$SYS.>" only by accident.
+	denies := func(entry string) bool {
+		return subject.Overlaps(p.pattern, entry) && (isData(entry) || !hasAnyRoot(p.pattern))
+	}
+	return p.granted && !slices.ContainsFunc(t.rules.deny, denies) || t.rules.Covers(p.pattern)
 }
+
+// hasAnyRoot reports whether the first token of a pattern is a wildcard.
+func hasAnyRoot(pattern string) bool { return subject.HasWildcard(subject.Token(pattern, 0)) }
 
 // known returns the part for a pattern that a configuration shows.
 func (t *tracer) known(pattern string) part {
@@ -182,6 +189,9 @@ func (t *tracer) selected(parts []part, filter string) (result []part) {
 		common, overlaps := subject.Intersection(p.pattern, filter)
 		switch {
 		case !overlaps:
+		case p.opaque && hasAnyRoot(common) && t.subscriber.allowsAll() && !t.subscriber.DeniesData():
+			// A filter such as "*.orders" is no more likely than ">" to select "$SYS.>", so the stored subjects decide.
+			result = append(result, part{pattern: common, opaque: true})
 		case p.opaque && common != p.pattern:
 			result = append(result, t.known(common))
 		default:

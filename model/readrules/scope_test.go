@@ -66,6 +66,8 @@ const (
 	sessions = `"name":"$MQTT_weir","subjects":["$MQTT.weir.>"]`
 	far      = `"mirror":{"name":"FAR"}`
 	renamed  = `"sources":[{"name":"ORDERS","subject_transforms":[{"src":"orders.>","dest":"copy.>"}]}]`
+
+	partitioned = `"subjects":["jobs.*"],"subject_transform":{"src":"jobs.*","dest":"{{partition(3,1)}}.{{wildcard(1)}}"}`
 )
 
 func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
@@ -88,6 +90,9 @@ func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
 		"denied and renamed":       {deny: list("orders.secret.>"), stream: renamed, refusal: `"copy.secret.>"`, readable: "copy.open.>"},
 		"allowed and renamed":      {allow: list("orders.>"), stream: renamed},
 		"renamed for the user":     {allow: list("copy.>"), deny: list("orders.>"), stream: renamed},
+		"partitioned":              {deny: list("$SYS.>"), stream: partitioned},
+		"partitioned, $SYS stored": {deny: list("$SYS.>"), stream: partitioned, holds: stored{"$SYS.a"}, refusal: `"$SYS.>"`},
+		"a far filter":             {deny: list("$SYS.>"), stream: `"mirror":{"name":"FAR","filter_subject":"*.orders"}`},
 		"an MQTT topic":            {deny: list("door.>"), stream: sessions, refusal: `"$MQTT.weir.door.>"`, readable: "$MQTT.weir.lamp"},
 		"no MQTT topic":            {deny: list("$SYS.>"), stream: sessions},
 		"a far origin":             {allow: list("events.>"), deny: list("payroll.>"), stream: far, holds: stored{"orders.1"}},
@@ -124,6 +129,10 @@ func TestOnlyNewCopiesOfUnreadableSubjectsAreRefused(t *testing.T) {
 		{config: orders},
 		{old: orders, config: `"subjects":["orders.>","returns.>"]`},
 		{old: orders, config: `"subjects":["orders.status"]`, refused: true},
+		{old: `"subjects":["orders.>","returns.>"]`, config: orders},
+		{old: orders + `,"sources":[{"name":"FAR"}]`, config: orders},
+		{old: `"subjects":["orders.>","returns.>"]`, config: `"subjects":["returns.>"]`, refused: true},
+		{old: renamed, config: `"subjects":["news"]`, refused: true},
 		{config: `"sources":[{"name":"ORDERS","filter_subject":"orders.status"}]`},
 		{config: `"sources":[{"name":"ORDERS","filter_subject":"orders.status","consumer":{"name":"c"}}]`, refused: true},
 		{config: `"mirror":{"name":"ORDERS"}`, refused: true},
@@ -146,6 +155,39 @@ func TestOnlyNewCopiesOfUnreadableSubjectsAreRefused(t *testing.T) {
 			if refusal := user.CheckConfig(config(t, c.config), old, origins); (refusal != "") != c.refused {
 				t.Errorf("%s changes {%s} into {%s}, and gets %q", user, c.old, c.config, refusal)
 			}
+		}
+	}
+}
+
+func TestAnUpdateOpensNoStoredMessage(t *testing.T) {
+	const (
+		fromFar   = `"sources":[{"name":"FAR"}]`
+		transform = `"subject_transform":{"src":">","dest":"copy.>"}`
+	)
+	status, secret := sent(t, []string{"orders.status"}, nil), sent(t, nil, []string{"orders.secret.>"})
+	for name, c := range map[string]struct {
+		user              *readrules.Subscriber
+		old, config, want string
+	}{
+		"forgetting the new name of a denied subject": {secret, orders + "," + renamed, orders, "would lift"},
+		"granting a former subject by a transform": {
+			status, `"subjects":["orders.>","old"]`,
+			orders + `,"sources":[{"name":"ORDERS","subject_transforms":[{"src":"orders.status","dest":"old"}]}]`, "would lift",
+		},
+		"copying a former subject":        {status, "", `"mirror":{"name":"ORDERS","filter_subject":"old"}`, `all of "old"`},
+		"copying an unknown origin":       {secret, "", fromFar, "give the mirror or source a filter"},
+		"renaming an origin in two steps": {status, transform, transform + "," + fromFar, "give the mirror or source a filter"},
+	} {
+		if refusal := c.user.CheckConfig(config(t, c.config), config(t, c.old), origins); !strings.Contains(refusal, c.want) {
+			t.Errorf("%s: the refusal is %q", name, refusal)
+		}
+	}
+}
+
+func TestADeniedSystemSubjectPreventsNoCopyOfData(t *testing.T) {
+	for _, members := range []string{far, renamed, partitioned, `"mirror":{"name":"FAR","filter_subject":"*.orders"}`} {
+		if refusal := sent(t, nil, []string{"$SYS.>"}).CheckConfig(config(t, members), nil, origins); refusal != "" {
+			t.Errorf("{%s} is refused: %s", members, refusal)
 		}
 	}
 }

@@ -13,14 +13,22 @@ import (
 type storedReads struct {
 	// subscriber is nil if the subscribe rules restrict no stream.
 	subscriber *readrules.Subscriber
-	// consumers are those that the publish rules name. The user may read all that they deliver.
+	// consumers are those that the publish rules name.
 	consumers []namedConsumer
 	// grantsInboxes is set if an allowed entry spells out that the user may subscribe to the inboxes of all clients.
 	grantsInboxes bool
 }
 
 // namedConsumer is a consumer whose name is a literal token of a publish rule. stream may be "*".
-type namedConsumer struct{ stream, name string }
+type namedConsumer struct {
+	stream, name string
+	// infoOnly is set if the rule allows only the consumer's information, which grants no message.
+	infoOnly bool
+}
+
+func (c namedConsumer) is(stream, name []byte) bool {
+	return c.name == string(name) && (c.stream == "*" || c.stream == string(stream))
+}
 
 // newStoredReads must get the configured rules only. The implied ones are not the operator's word about a stream.
 func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s storedReads) {
@@ -49,12 +57,15 @@ func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s store
 	return s
 }
 
+const consumerInfo = "$JS.API.CONSUMER.INFO.*.*"
+
 // consumerSubjects are the subjects with which a worker declares or uses a consumer. at is the index of the token with the stream's name,
 // which the consumer's name follows.
 var consumerSubjects = [...]struct {
 	pattern string
 	at      int
 }{
+	{consumerInfo, 4},
 	{"$JS.API.CONSUMER.MSG.NEXT.*.*", 5},
 	{"$JS.API.CONSUMER.CREATE.*.*", 4},
 	{"$JS.API.CONSUMER.CREATE.*.*.>", 4},
@@ -76,7 +87,7 @@ func consumersIn(pattern string) (named []namedConsumer) {
 		// In a rule such as "$JS.API.*.*.*.ORDERS", the last token is the name of a stream, although it has the place of a consumer's.
 		ambiguous := tokens[form.at] == "*" && (tokens[1] == "ACK" || slices.Contains(tokens[:form.at], "*"))
 		if !ambiguous {
-			named = append(named, namedConsumer{stream: tokens[form.at], name: tokens[form.at+1]})
+			named = append(named, namedConsumer{stream: tokens[form.at], name: tokens[form.at+1], infoOnly: form.pattern == consumerInfo})
 		}
 	}
 	return named
@@ -93,9 +104,12 @@ func (p *Permissions) Subscriber() *readrules.Subscriber {
 
 // NamesConsumer reports whether a publish rule of a user with a Subscriber grants a consumer by its name.
 func (p *Permissions) NamesConsumer(stream, name []byte) bool {
-	return slices.ContainsFunc(p.stored.consumers, func(c namedConsumer) bool {
-		return c.name == string(name) && (c.stream == "*" || c.stream == string(stream))
-	})
+	return slices.ContainsFunc(p.stored.consumers, func(c namedConsumer) bool { return !c.infoOnly && c.is(stream, name) })
+}
+
+// ShowsConsumer is NamesConsumer for the consumer's information, which a client needs in order to bind to a push consumer.
+func (p *Permissions) ShowsConsumer(stream, name []byte) bool {
+	return slices.ContainsFunc(p.stored.consumers, func(c namedConsumer) bool { return c.is(stream, name) })
 }
 
 // Overhears reports whether a subscription would show a user who is denied data what other clients read, although no rule says that it may.

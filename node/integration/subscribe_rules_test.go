@@ -281,6 +281,36 @@ func TestAPublishRuleGrantsTheConsumerThatItNames(t *testing.T) {
 	}
 }
 
+func TestAPublishRuleShowsThePushConsumerThatItNames(t *testing.T) {
+	r := newReading(t, auth.PermissionsConfig{
+		Publish:   auth.Rules{Allow: []string{"$JS.API.CONSUMER.INFO.S.c", "$JS.API.CONSUMER.CREATE.>", "$JS.ACK.>"}},
+		Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "deliveries", "s.a.x"}},
+	}, "S", "s", `"s.>"`)
+	r.mustAPI(creationOfC("S", "", `"deliver_subject":"deliveries"`))
+	r.ask("CONSUMER.INFO.S.c", "")
+	if got := r.read(clerkConn); !strings.Contains(got, `"deliver_subject":"deliveries"`) {
+		t.Errorf("the worker gets %q", got)
+	}
+
+	r.consume("S", "", orderedPush)
+	if got, refused := r.received(); !refused || len(got) > 0 {
+		t.Errorf("the rule lets the worker redirect the consumer, and it receives %v", got)
+	}
+}
+
+func TestARunningConsumerWithholdsADeniedSubjectThatItsStreamGains(t *testing.T) {
+	r := newReading(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"new.secret"}}}, "S", "s", `"s.>"`)
+	r.consume("S", "", orderedPush)
+	r.received()
+
+	r.mustAPI("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>","new.>"]}`)
+	r.subjects = []string{"new.open", "new.secret"}
+	r.fill()
+	if got, _ := r.received(); !slices.Equal(got, []string{"new.open"}) {
+		t.Errorf("the consumer delivers %v", got)
+	}
+}
+
 func TestAReloadDeniesASubjectToARunningConsumer(t *testing.T) {
 	r := newReading(t, auth.PermissionsConfig{}, "S", "s", `"s.>"`)
 	r.consume("S", "", orderedPush)

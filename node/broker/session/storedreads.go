@@ -2,7 +2,6 @@ package session
 
 import (
 	"bytes"
-	"strings"
 
 	"weir/model/header"
 	"weir/model/jsapi"
@@ -36,7 +35,11 @@ func (p *policy) withSubscriber(to, hdr, payload []byte) []byte {
 		if !bytes.HasPrefix(local, apiPrefix) {
 			return hdr
 		}
-		stream, consumer = consumerOfRequest(local[len(apiPrefix):])
+		call := local[len(apiPrefix):]
+		stream, consumer = consumerOfRequest(call)
+		if bytes.HasPrefix(call, []byte(consumerInfoCall)) && p.permissions.ShowsConsumer(stream, consumer) {
+			return hdr
+		}
 	}
 
 	switch {
@@ -49,8 +52,10 @@ func (p *policy) withSubscriber(to, hdr, payload []byte) []byte {
 	return header.Append(header.Without(hdr, readrules.Field, readrules.SubscriberField), readrules.SubscriberField, p.subscriber.String())
 }
 
+const consumerInfoCall = "CONSUMER.INFO."
+
 // consumerCalls begin the requests that read from a consumer or show its configuration. The stream and the consumer follow.
-var consumerCalls = [...]string{"CONSUMER.MSG.NEXT.", "CONSUMER.INFO.", "CONSUMER.CREATE.", "CONSUMER.DURABLE.CREATE.", "CONSUMER.RESET."}
+var consumerCalls = [...]string{"CONSUMER.MSG.NEXT.", consumerInfoCall, "CONSUMER.CREATE.", "CONSUMER.DURABLE.CREATE.", "CONSUMER.RESET."}
 
 // consumerOfRequest returns the consumer that the subject of a request names, or nil. call lacks the prefix of the API.
 func consumerOfRequest(call []byte) (stream, consumer []byte) {
@@ -64,32 +69,16 @@ func consumerOfRequest(call []byte) (stream, consumer []byte) {
 	return nil, nil
 }
 
-// screenFor returns how the messages of a new subscription have to be checked. Those of the client's own inbox are not, because the leader
-// has checked the request that they answer.
+// screenFor returns how the messages of a new subscription have to be checked. Even the client's own inbox is screened, because a
+// stream can gain subjects, and the rules can change, after the leader has checked the request for a consumer.
 func (p *policy) screenFor(pattern string) subs.Screen {
 	switch {
 	case !p.subscriber.DeniesData():
 		return subs.Unscreened
 	case p.permissions.Overhears(pattern):
 		return subs.ScreenInboxes
-	case strings.HasPrefix(pattern, "_INBOX"):
-		return subs.Unscreened
 	}
 	return subs.ScreenDeliveries
-}
-
-// rescreen adapts the existing subscriptions to new rules. old is the previous value of p.subscriber.
-func (p *policy) rescreen(active []*subs.Sub, old *readrules.Subscriber) {
-	deniesData := p.subscriber.DeniesData()
-	changed := deniesData && (old == nil || old.String() != p.subscriber.String())
-	for _, sub := range active {
-		// A consumer that the leader has checked against earlier rules may still deliver to the client's inbox.
-		outdated := changed || deniesData && sub.Screen != subs.Unscreened
-		sub.Screen = p.screenFor(sub.Pattern)
-		if outdated && sub.Screen == subs.Unscreened {
-			sub.Screen = subs.ScreenDeliveries
-		}
-	}
 }
 
 // withholds reports whether a screened subscription must not get a message.
@@ -97,8 +86,9 @@ func (p *policy) withholds(sub *subs.Sub, m *subs.Message, queue string) bool {
 	if sub.Screen == subs.ScreenInboxes && (bytes.HasPrefix(m.To, inboxPrefix) || bytes.HasPrefix(m.To, serviceReplyPrefix)) {
 		return true
 	}
-	isDelivery := !bytes.Equal(m.To, m.Subject)
-	if !isDelivery || p.filtered || p.mayDeliver(m, queue) { // if filtered is set, the caller asks mayDeliver itself
+	// What answers a pull request through an import has a subject of the exporting account, about which the rules say nothing.
+	isDelivery := !m.Imported && !bytes.Equal(m.To, m.Subject)
+	if !isDelivery || p.filtered || p.permissions.MayDeliver(m.Subject, queue) { // if filtered is set, the caller asks mayDeliver itself
 		return false
 	}
 	ack, valid := jsapi.ParseAckReply(string(m.Reply))
