@@ -9,6 +9,7 @@ import (
 	"weir/cmd/internal/servertest/judge"
 	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/linearizability/historyfile"
 )
 
 // Report is the result of a check.
@@ -101,9 +102,17 @@ func (r *Report) listViolations() string {
 
 // RequireSearches makes the check incomplete even if a history was not searched because it is partial.
 func (r *Report) RequireSearches() {
-	if !r.Incomplete() && len(r.verdict.Undecided()) > 0 {
-		r.LeaveOpen("whether the partial histories are linearizable, as --fail-undecided demands; record all writes, or leave that flag out")
+	if r.Incomplete() || len(r.verdict.Undecided()) == 0 {
+		return
 	}
+	advice := "record all writes, or leave that flag out"
+	unsearchable := func(h check.Result) bool {
+		return h.Verdict == check.Undecided && h.Reason != historyfile.MayLackWrites
+	}
+	if i := slices.IndexFunc(r.Histories, unsearchable); i >= 0 {
+		advice = "leave that flag out, because stream " + r.Histories[i].Stream + " would not be searched even with all of its writes"
+	}
+	r.LeaveOpen("whether the partial histories are linearizable, as --fail-undecided demands; %s", advice)
 }
 
 // decide judges the evidence, and counts its operations.
@@ -134,6 +143,8 @@ func (r *Report) conclude(v *judge.Verdict) {
 	r.verdict, r.Violations, r.Histories = v, v.Explain(), v.Histories
 	r.gaps = append(r.gaps, v.Gaps()...)
 	if r.OK == 0 {
+		// A history in which nothing happened is linearizable, but to say so would read like a pass.
+		r.Histories = slices.DeleteFunc(slices.Clone(r.Histories), func(h check.Result) bool { return h.Verdict == check.Linearizable })
 		r.LeaveOpen("anything, because no JetStream operation succeeded; record clients that work")
 	}
 }

@@ -98,8 +98,25 @@ func TestTheReportSaysWhatAMissingFieldHasExcused(t *testing.T) {
 }
 
 func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
-	if report := checkText(t, "\n"); !report.Incomplete() {
-		t.Error(report)
+	for _, text := range []string{"\n", `{"kind":"stream","stream":"S"}`} {
+		if report := checkText(t, text); !report.Incomplete() || strings.Contains(report.String(), "linearizable") {
+			t.Errorf("%s:\n%s", text, report)
+		}
+	}
+}
+
+func TestTheReportAsksForAllWritesOnlyIfThatHelps(t *testing.T) {
+	const publish = `{"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}`
+	for _, c := range []struct{ retention, reason, advice string }{
+		{retention: "limits", reason: "the history may lack some of the stream's writes", advice: "record all writes"},
+		{retention: "interest", reason: "acks remove its messages", advice: "leave that flag out, because stream S"},
+		{retention: "other", reason: "it may remove any message", advice: "leave that flag out, because stream S"},
+	} {
+		report := checkText(t, `{"kind":"stream","stream":"S","partial":true,"retention":"`+c.retention+`"}`+"\n"+publish)
+		report.RequireSearches()
+		if text := report.String(); !strings.Contains(text, "not searched, because "+c.reason) || !strings.Contains(text, "demands; "+c.advice) {
+			t.Errorf("%s:\n%s", c.retention, text)
+		}
 	}
 }
 
