@@ -4,6 +4,7 @@ package torture
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,19 +74,27 @@ func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
 func TestAProgramThatMeetsNoFaultPassesOnlyIfNoneWasAskedFor(t *testing.T) {
 	for _, c := range []struct {
 		fault, script string
+		expired       bool
 		want          int
+		gap           string
 	}{
-		{fault: "kill-leader", script: "exit 0", want: 2},
+		{fault: "kill-leader", script: "exit 0", want: 2, gap: endedEarly},
+		{fault: "kill-leader", script: "exit 0", expired: true, want: 2, gap: faultsMissed},
 		{fault: "kill-leader", script: "exit 7", want: 7},
 		{fault: "none", script: "exit 0", want: 0},
 	} {
+		duration := time.Hour
+		if c.expired {
+			duration = 0
+		}
+		var out strings.Builder
 		code, err := RunProgram(t.Context(), ProgramOptions{
-			Program: []string{"sh", "-c", c.script}, Duration: time.Hour, Out: t.Output(),
+			Program: []string{"sh", "-c", c.script}, Duration: duration, Out: &out,
 			Cluster: testbed.Options{Nodes: 1, Dir: t.TempDir(), Network: "off", Port: freePorts(t), Command: []string{os.Args[0], "server"}},
 			Nemesis: nemesis.Options{Faults: []string{c.fault}, Quiet: time.Hour, Hold: time.Second},
 		})
-		if code != c.want || err != nil {
-			t.Errorf("%+v: exit code %d, error %v", c, code, err)
+		if _, gap, _ := strings.Cut(out.String(), "not checked: "); code != c.want || err != nil || strings.TrimSpace(gap) != c.gap {
+			t.Errorf("%+v: exit code %d, error %v:\n%s", c, code, err, &out)
 		}
 	}
 }
