@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,9 @@ func (c *Cluster) Options() []nats.Option {
 	options := []nats.Option{
 		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.ReconnectJitter(0, 0), nats.PingInterval(pingInterval), nats.MaxPingsOutstanding(pingsOut),
 	}
+	if c.options.onViolation != nil {
+		options = append(options, omitViolations)
+	}
 	if c.virtual {
 		c.mu.Lock()
 		c.clients++
@@ -47,6 +51,24 @@ func (c *Cluster) Options() []nats.Option {
 		c.mu.Unlock()
 	}
 	return options
+}
+
+// omitViolations keeps nats.go from printing each refused operation, which it would do in every case that faultgen.Check tries. The connection
+// still prints its other errors, and an error handler of the application gets all of them.
+func omitViolations(o *nats.Options) error {
+	if o.AsyncErrorCB != nil {
+		return nil
+	}
+	o.AsyncErrorCB = func(_ *nats.Conn, sub *nats.Subscription, err error) {
+		switch {
+		case errors.Is(err, nats.ErrPermissionViolation):
+		case sub != nil:
+			fmt.Fprintf(os.Stderr, "%v for subscription on %q\n", err, sub.Subject)
+		default:
+			fmt.Fprintln(os.Stderr, err)
+		}
+	}
+	return nil
 }
 
 // Connect connects a client as nats.Connect does, with Options and those given. The connection is closed at the end of the test.

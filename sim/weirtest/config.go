@@ -29,6 +29,7 @@ func Config(file string) Option {
 
 // OnViolation calls f with the server's log line when permissions refuse an operation of a client. Servers do not log every repetition. The
 // servers wait for f, so it must not use the cluster. faultgen.Check fails a case at its first violation, unless it is given this option.
+// Connections without an error handler then do not print the violations.
 func OnViolation(f func(violation string)) Option { return func(o *options) { o.onViolation = f } }
 
 // permissionViolation matches the lines in which servers log what permissions have refused.

@@ -104,5 +104,33 @@ func TestPropertyFailsOnAMissingPermissionAndNamesIt(t *testing.T) {
 	if err == nil || strings.Contains(out, "sesame") {
 		t.Errorf("got %v, want a failure without the password:\n%s", err, out)
 	}
+	if strings.Contains(out, nats.ErrPermissionViolation.Error()) {
+		t.Errorf("nats.go has printed the violations too:\n%s", out)
+	}
 	wantInOutput(t, out, "faultgen: a permission is missing", `Publish Violation - Subject "ORDERS"`, `publish "order-0" to ORDERS`)
+}
+
+func TestAWrongConfigurationIsNoCounterexample(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
+	if os.Getenv(child) != "" {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, "mistyped.conf"), []byte("acounts {}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range []string{"missing.conf", "mistyped.conf"} {
+			t.Run(file, func(t *testing.T) {
+				faultgen.Check(t, 1, during, rapid.Just(0), func(faultgen.T, *weirtest.Cluster, weirtest.Schedule, int) {},
+					weirtest.Config(filepath.Join(dir, file)))
+			})
+		}
+		return
+	}
+
+	out, err := runAsChild(t)
+	if err == nil || strings.Contains(out, "faultgen.Replay") || strings.Contains(out, "[rapid]") {
+		t.Errorf("got %v, want a failure without a counterexample:\n%s", err, out)
+	}
+	wantInOutput(t, out, "the cluster does not start: weirtest:", "missing.conf: no such file", "acounts")
 }
