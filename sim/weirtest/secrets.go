@@ -1,6 +1,7 @@
 package weirtest
 
 import (
+	"bytes"
 	"regexp"
 	"slices"
 	"strings"
@@ -48,15 +49,26 @@ func (s *secrets) hide(text string) string {
 // beginning returns enough of a payload for any excerpt, without secrets. They must go before a payload is cut or quoted, which would leave
 // parts that hide does not recognize.
 func (s *secrets) beginning(payload []byte) []byte {
-	s.mu.Lock()
-	enough := 2 * valueBytes
-	if len(s.known) > 0 {
-		enough += len(s.known[0])
-	}
-	s.mu.Unlock()
-	text := s.hide(string(payload[:min(len(payload), enough)]))
+	text := string(payload[:s.cut(payload, 2*valueBytes)])
+	// The fields come first, because a known secret such as "password" can also be the name of one.
 	if strings.Contains(text, `"`) {
 		text = secretField.ReplaceAllString(text, "${1}"+redacted)
 	}
-	return []byte(text)
+	return []byte(s.hide(text))
+}
+
+// cut returns where to cut a payload: at the given length, or at the end of a secret that reaches beyond it.
+func (s *secrets) cut(payload []byte, length int) int {
+	if len(payload) <= length {
+		return len(payload)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, secret := range s.known {
+		from, to := max(length-len(secret)+1, 0), min(length+len(secret)-1, len(payload))
+		if at := bytes.Index(payload[from:to], []byte(secret)); at >= 0 {
+			return from + at + len(secret)
+		}
+	}
+	return length
 }
