@@ -53,8 +53,9 @@ func ReadPortable(file string) (*Portable, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t := &whole.Trust; t.Enabled() && (t.Dir != "" || t.URL != "") {
-		return nil, errors.New(file + `: the accounts are in the resolver's directory or at its URL, which a test must not use; ` +
+	// Without a resolver, a server would dial the account server that the operator's JWT names.
+	if t := &whole.Trust; t.Enabled() && (t.Dir != "" || t.URL != "" || !t.Resolver) {
+		return nil, errors.New(file + `: the accounts are in a resolver's directory or on an account server, which a test must not use; ` +
 			`in a copy of the file, write "resolver: MEMORY" and list the accounts in resolver_preload`)
 	}
 

@@ -72,6 +72,8 @@ func TestPortableRefusesWhatItCannotApply(t *testing.T) {
 		{text: `no_auth_user: nobody`, want: "no_auth_user"},
 		{text: `authorization { token: $UNSET_TOKEN }`, want: "UNSET_TOKEN"},
 		{text: "operator: op.jwt\nresolver { type: full, dir: /production }", want: "resolver_preload"},
+		{text: "operator: op.jwt\nresolver: URL(http://production.invalid/accounts)", want: "resolver_preload"},
+		{text: "operator: op.jwt", want: "resolver_preload"},
 	} {
 		if _, err := readPortable(t, c.text); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want an error about %s", c.text, err, c.want)
