@@ -31,7 +31,8 @@ func drillCommand() *cobra.Command {
 			"  restart  rolling restart of three servers with SIGTERM: no request fails or goes unanswered\n" +
 			"  kill     the leader of a stream is killed: publishes wait for the next one, and none is refused\n" +
 			"  stop     SIGTERM to a server with an overloaded disk: it exits in time and keeps all acknowledged messages\n\n" +
-			"The exit code is 1 if anything is wrong, or took longer than promised. See \"weir help fault-injection\".",
+			"The exit code is 1 if anything is wrong, or took longer than promised, and 2 if a history was not decided.\n" +
+			"See \"weir help fault-injection\".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
 			run := drill.Drills[args[0]]
@@ -243,8 +244,13 @@ func printDrill(report *drill.Report, err error) error {
 	if report != nil {
 		fmt.Print(report)
 	}
-	if err == nil && !report.OK() {
+	switch {
+	case err != nil:
+		return err
+	case !report.OK():
 		return exitCode(1)
+	case len(report.Gaps) > 0:
+		return exitCode(2)
 	}
-	return err
+	return nil
 }

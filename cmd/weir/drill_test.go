@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"os"
 	"testing"
@@ -13,6 +14,15 @@ import (
 )
 
 var drills = flag.Int("drills", 1, "rounds of TestDrills")
+
+func TestDrillExitsWith2OnlyIfNothingElseIsWrong(t *testing.T) {
+	gaps := []string{"whether stream S is linearizable"}
+	for want, report := range map[error]*drill.Report{nil: {}, exitCode(1): {Late: []string{"a stop"}, Gaps: gaps}, exitCode(2): {Gaps: gaps}} {
+		if got := printDrill(report, nil); !errors.Is(got, want) {
+			t.Errorf("%+v: got %v, want %v", *report, got, want)
+		}
+	}
+}
 
 // TestDrills ends servers on purpose under load: by SIGTERM one after the other, by killing leaders, and one with more load
 // than its disk takes. No request is refused, and nothing acknowledged is lost. How long things take is judged by the

@@ -178,5 +178,8 @@ func withHostileClients(ctx context.Context, o torture.Options) error {
 	if len(report.Wrong) > 0 {
 		return exitCode(1)
 	}
+	if len(report.Gaps) > 0 {
+		return exitCode(2)
+	}
 	return nil
 }

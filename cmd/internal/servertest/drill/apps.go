@@ -160,7 +160,7 @@ func (o *AppsOptions) measure(ctx context.Context, bed testbed.Options, outage s
 		return err
 	}
 
-	result.wrong = append(report.Wrong, leaf.Crashes()...)
+	result.wrong, result.gaps = append(report.Wrong, leaf.Crashes()...), report.Gaps
 	if err != nil && !errors.Is(err, errViolated) {
 		result.wrong = append(result.wrong, err.Error())
 	}

@@ -24,7 +24,7 @@ type column struct {
 	failovers []failover
 	// unrecovered names an instance for each round that began before the instance had recovered.
 	unrecovered []string
-	wrong       []string // as in Report
+	wrong, gaps []string // as in Report
 }
 
 // observation is what one instance has noticed in one round.
@@ -178,6 +178,9 @@ const resumesWithin = time.Second
 func (r *Report) checkApps(outage string, own column, previous []column) {
 	for _, wrong := range own.wrong {
 		r.Wrong = append(r.Wrong, outage+": "+wrong)
+	}
+	for _, gap := range own.gaps {
+		r.Gaps = append(r.Gaps, outage+": "+gap)
 	}
 
 	keepsConnections := outage == stepDownOutage || outage == pauseOutage

@@ -106,6 +106,14 @@ func TestPromisesToApplications(t *testing.T) {
 	}
 }
 
+func TestAnUndecidedHistoryOfTheTestedServerEndsTheReport(t *testing.T) {
+	var r Report
+	r.checkApps(killOutage, column{gaps: []string{"whether S is linearizable"}}, []column{{gaps: []string{"that of an earlier release"}}})
+	if want := "not checked: kill: whether S is linearizable\n"; r.String() != want {
+		t.Errorf("got %q, want %q", &r, want)
+	}
+}
+
 func TestPromisesToClientsOfSurvivingServers(t *testing.T) {
 	const little = time.Millisecond
 	for _, c := range []struct {

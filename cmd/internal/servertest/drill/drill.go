@@ -79,6 +79,8 @@ type Report struct {
 	Wrong []string
 	// Late lists exceeded time limits. On a busy machine they say nothing about the server.
 	Late []string
+	// Gaps lists what the checks of the histories have left open, as judge.Verdict.Gaps does.
+	Gaps []string
 }
 
 // OK reports that nothing was wrong, nor late.
@@ -102,6 +104,9 @@ func (r *Report) String() string {
 	}
 	for _, late := range r.Late {
 		text += "late: " + late + "\n"
+	}
+	for _, gap := range r.Gaps {
+		text += "not checked: " + gap + "\n"
 	}
 	return text
 }

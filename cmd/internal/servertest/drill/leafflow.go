@@ -220,6 +220,9 @@ func (f *flow) verify(ctx context.Context) error {
 	for _, h := range decided.Histories {
 		f.count(historyCount(h), 1)
 	}
+	for _, gap := range decided.Gaps() {
+		f.found.add(func(r *Report) { r.Gaps = append(r.Gaps, f.pair+": "+gap) })
+	}
 	for _, violations := range decided.Paragraphs() {
 		f.wrong("%s", violations)
 	}

@@ -116,6 +116,7 @@ func (r *run) judge(ctx context.Context) error {
 	for _, h := range decided.Histories {
 		r.report.Counts[historyCount(h)]++
 	}
+	r.report.Gaps = append(r.report.Gaps, decided.Gaps(sessionStream)...)
 
 	wrong := decided.Paragraphs()
 	if ops := r.log.Ops(); len(ops) > 0 && !slices.ContainsFunc(ops, (*record.Op).Stored) {

@@ -8,7 +8,9 @@ import (
 
 	"weir/cmd/internal/servertest/judge"
 	"weir/cmd/internal/servertest/record"
+	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/linearizability/historyfile"
 	"weir/linearizability/witness"
 )
 
@@ -38,5 +40,15 @@ func TestKeysAreSearchedBeyondTheBudget(t *testing.T) {
 		if open := v.Undecided(); len(v.Violations) != 0 || len(open) != 1 || !strings.HasPrefix(open[0], "S: undecided, because") {
 			t.Errorf("%s: violations %q, undecided %q", name, v.Paragraphs(), open)
 		}
+	}
+}
+
+func TestAStreamThatIsKnownToBeUnsearchableLeavesNoGap(t *testing.T) {
+	interest := func(name string) *historyfile.Stream {
+		return &historyfile.Stream{Retention: historyfile.Interest, Rules: check.Rules{Name: name}}
+	}
+	v := judge.DecideSaved([]*historyfile.Stream{interest("KNOWN"), interest("OTHER")})
+	if gaps := v.Gaps("KNOWN"); len(gaps) != 1 || !strings.Contains(gaps[0], "OTHER") {
+		t.Errorf("got %q, want a gap only for OTHER", gaps)
 	}
 }

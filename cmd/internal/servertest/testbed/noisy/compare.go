@@ -80,8 +80,8 @@ type Report struct {
 	Dir  string
 	// Wrong lists all violations.
 	Wrong []string
-	// Undecided names the streams on which Porcupine has no verdict, with the reason.
-	Undecided []string
+	// Gaps lists what the checks of the histories have left open, as judge.Verdict.Gaps does.
+	Gaps []string
 
 	quiet, hostile phase
 	attacks        uint64 // so far
@@ -186,9 +186,9 @@ func (r *run) round(ctx context.Context, report *Report, d time.Duration, last b
 		report.quiet.add(v.measure(ctx, quiet))
 	}
 
-	wrong, undecided := v.drain()
+	wrong, gaps := v.drain()
 	report.Wrong = append(report.Wrong, wrong...)
-	report.Undecided = append(report.Undecided, undecided...)
+	report.Gaps = append(report.Gaps, gaps...)
 	return nil
 }
 
@@ -252,8 +252,8 @@ func (t *Report) String() string {
 	line("memory of a server: %d MB at most, %d allowed", t.bytes>>20, serverBytesMax>>20)
 	line("\n%s", &t.done)
 	line("The slowest publish took %v. Meanwhile hostile clients were at: %s", t.worst.Round(time.Microsecond), strings.Join(t.done.During, ", "))
-	for _, stream := range t.Undecided {
-		line("Stream %s.", stream)
+	for _, gap := range t.Gaps {
+		line("Not checked: %s.", gap)
 	}
 	for _, wrong := range t.Wrong {
 		line("WRONG   %s", wrong)

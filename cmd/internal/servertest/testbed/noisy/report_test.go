@@ -8,8 +8,8 @@ import (
 )
 
 func TestTheReportNamesUndecidedStreams(t *testing.T) {
-	report := &Report{Undecided: []string{"V0: undecided"}}
-	if text := report.String(); !strings.Contains(text, "Stream V0: undecided") || strings.Contains(text, "WRONG") {
+	report := &Report{Gaps: []string{"whether stream V0 is linearizable"}}
+	if text := report.String(); !strings.Contains(text, "Not checked: whether stream V0") || strings.Contains(text, "WRONG") {
 		t.Error(text)
 	}
 }

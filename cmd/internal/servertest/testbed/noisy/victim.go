@@ -163,7 +163,7 @@ func (p *phase) String() string {
 }
 
 // drain ends the publishers, waits until the consumer has seen everything, reads the stream back, and returns what is wrong or undecided.
-func (v *victim) drain() (wrong, undecided []string) {
+func (v *victim) drain() (wrong, gaps []string) {
 	v.stop()
 	v.work.Wait()
 
@@ -187,7 +187,7 @@ func (v *victim) drain() (wrong, undecided []string) {
 	for _, text := range slices.Sorted(maps.Keys(v.failures)) {
 		wrong = append(wrong, fmt.Sprintf("%d publishes failed: %s", v.failures[text], text))
 	}
-	return wrong, verdict.Undecided()
+	return wrong, verdict.Gaps()
 }
 
 func (v *victim) close() {
