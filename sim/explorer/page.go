@@ -22,7 +22,7 @@ var web embed.FS
 
 // scripts are the parts of the page's program in the order of their use.
 var scripts = []string{"model.js", "view.js", "draw.js", "overview.js", "panel.js", "list.js", "legend.js", "main.js", "controls.js",
-	"simulator.js", "lab.js", "lessons.js", "start.js"}
+	"address.js", "simulator.js", "lab.js", "lessons.js", "site.js", "start.js"}
 
 func asset(name string) string {
 	data, err := web.ReadFile("web/" + name)

@@ -7,6 +7,7 @@ package watch
 import (
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/sim/internal/plan"
 	"weir/spec/ident"
 )
 
@@ -24,7 +25,14 @@ type Watcher interface {
 	Submits(node int, ops []event.Op)
 	// Stepped: a server has dealt with what reached it.
 	Stepped(node int, e *engine.Engine)
+	// Injects: the newest record of the trace is the beginning or the end of a fault that the plan does not list.
+	Injects(f *plan.Fault, ends bool)
+	// Strikes: a fault takes effect on a server, or on Several. That can be long after its time in the plan, or never.
+	Strikes(f *plan.Fault, node int)
 }
+
+// Several stands for all targets of a fault that strikes them as one, such as a partition.
+const Several = -1
 
 // Nobody is a Watcher that ignores everything.
 type Nobody struct{}
@@ -46,6 +54,12 @@ func (Nobody) Submits(int, []event.Op) {}
 
 // Stepped implements Watcher.
 func (Nobody) Stepped(int, *engine.Engine) {}
+
+// Injects implements Watcher.
+func (Nobody) Injects(*plan.Fault, bool) {}
+
+// Strikes implements Watcher.
+func (Nobody) Strikes(*plan.Fault, int) {}
 
 // Connection is one direction between a client and a server.
 type Connection struct {

@@ -28,7 +28,7 @@ func (m *machine) time() event.Time {
 
 // StepClock moves the wall clock of a server, whether it runs or not.
 func (w *World) StepClock(server int, by time.Duration) {
-	w.trace.CountFault(plan.FaultClock) // The checker of histories goes by this count.
+	w.countFault(&plan.Fault{Kind: plan.FaultClock}, server) // The checker of histories goes by this count.
 	w.machines[server].wallOffset += int64(by)
 }
 

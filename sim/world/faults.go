@@ -12,6 +12,7 @@ import (
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
+	"weir/sim/watch"
 	"weir/spec/ident"
 )
 
@@ -46,7 +47,7 @@ func (w *World) beginFault(i int) {
 		w.trace.Note(f.Kind + " " + f.Disk)
 	}
 	if f.Between() {
-		w.trace.CountFault(f.Kind)
+		w.countFault(f, watch.Several)
 		w.cutLinks(i)
 		return
 	}
@@ -62,7 +63,7 @@ func (w *World) beginFault(i int) {
 	w.struck[i] = machines
 	if f.Kind == plan.FaultBlind {
 		if w.damageCatalogs(i, machines) {
-			w.trace.CountFault(f.Kind)
+			w.countFault(f, watch.Several)
 			w.endLater(i)
 		}
 		return
@@ -81,6 +82,9 @@ func (w *World) endLater(i int) {
 	w.queue.Push(sched.Event{At: w.now + f.DurMillis*1_000_000, Kind: evFaultEnd, N: uint64(i)})
 }
 
+// faultsOfProcesses do nothing to a server that is down.
+var faultsOfProcesses = []string{plan.FaultCrash, plan.FaultStop, plan.FaultRot, plan.FaultWipe, plan.FaultMemory, plan.FaultPause, plan.FaultSessions}
+
 // beginFault executes a fault on one machine and reports whether it lasts.
 func (m *machine) beginFault(i int) bool {
 	f := &m.w.faults[i]
@@ -92,7 +96,9 @@ func (m *machine) beginFault(i int) bool {
 	// A crash may wait for disk work that never comes, so it is counted when it happens. Other faults do not count against a server that is down.
 	strikesNow := f.Kind != plan.FaultCrash && m.Node != nil
 	if strikesNow || f.Kind == plan.FaultJoin {
-		m.w.trace.CountFault(f.Kind)
+		m.w.countFault(f, m.Index)
+	} else if !slices.Contains(faultsOfProcesses, f.Kind) {
+		m.w.Watcher.Strikes(f, m.Index) // the next process may meet it
 	}
 
 	down := max(f.DurMillis, 1) * 1_000_000
@@ -204,6 +210,7 @@ func (m *machine) countCrash(strategy memfs.Strategy) {
 	} else {
 		m.w.trace.CountFault(plan.FaultCrash)
 	}
+	m.w.Watcher.Strikes(&plan.Fault{Kind: plan.FaultCrash, Disk: strategy.String()}, m.Index)
 }
 
 // triggerCrash schedules a crash in the middle of the current batch, if one is waiting for this kind of work.

@@ -34,9 +34,16 @@ func (w *World) injected(fault int) bool { return fault >= len(w.plan.Faults) }
 func (w *World) traceFault(code trace.Code, fault int) {
 	if w.injected(fault) {
 		w.trace.Add(trace.Log, 0, 0, fmt.Appendf(nil, "%v %+v", code, w.faults[fault]))
+		w.Watcher.Injects(&w.faults[fault], code == trace.FaultEnd)
 		return
 	}
 	w.trace.Add(code, uint64(fault), 0, nil)
+}
+
+// countFault reports a fault that takes effect now, on a server or on watch.Several.
+func (w *World) countFault(f *plan.Fault, node int) {
+	w.trace.CountFault(f.Kind)
+	w.Watcher.Strikes(f, node)
 }
 
 // breakLeafLinks resets the leaf connections of a server.

@@ -30,7 +30,7 @@ func (w *World) rollOut(fault int) {
 		w.trace.Add(trace.Fault, uint64(fault), 0, nil)
 		w.trace.Note("rollout wipes " + next.Name)
 		w.struck[fault] = []*machine{next}
-		w.trace.CountFault(plan.FaultWipe)
+		w.countFault(&plan.Fault{Kind: plan.FaultWipe, DurMillis: w.faults[fault].DurMillis}, next.Index)
 		next.wipe()
 		next.restartAfter(max(w.faults[fault].DurMillis, 1)*1_000_000, 0)
 	}

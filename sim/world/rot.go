@@ -75,7 +75,7 @@ func (m *machine) rotBeforeRead(f *plan.Fault, read memfs.Op) {
 	if m.calls.beforeRot == nil && len(m.executing) > 0 {
 		m.calls.beforeRot = m.Disk.Crash(memfs.KeepAll, 0)
 	}
-	m.w.trace.CountFault(plan.FaultRot)
+	m.w.countFault(f, m.Index)
 	m.rotIfTolerable(read.Name, kind, read.Off+int64(r.Below(bytes)))
 }
 

@@ -41,7 +41,7 @@ func (m *machine) awaitsCommit(wanted ident.Group) (found bool) {
 // suspend stops the process until the end of a fault.
 func (m *machine) suspend(fault int) {
 	m.w.trace.Add(trace.Log, 0, 0, []byte(m.Name+" is suspended"))
-	m.w.trace.CountFault(plan.FaultSuspend)
+	m.w.countFault(&m.w.faults[fault], m.Index)
 	m.Paused = true
 	m.w.struck[fault] = []*machine{m}
 	m.w.endLater(fault)

@@ -17,6 +17,7 @@ type builder struct {
 	*Recorder
 	out     *Recording
 	plan    *plan.Plan
+	records []trace.Record   // a copy of the trace's
 	clients map[int]int      // lanes, by the index of the client
 	numbers map[uint64]int   // clients, by their number in the history
 	next    uint64           // number of the next client after an unknown outcome
@@ -45,9 +46,10 @@ func Run(p *plan.Plan, options sim.Options) (*Recording, *sim.Result) {
 func (r *Recorder) Recording(result *sim.Result) *Recording {
 	p := result.Plan
 	out := &Recording{
-		Version: Version, Plan: p, Hash: fmt.Sprintf("%016x", result.Hash), Count: result.Events, End: result.VirtualNanos,
+		Version: Version, Plan: p, PlanText: string(p.Encode()), Hash: fmt.Sprintf("%016x", result.Hash), Count: result.Events, End: result.VirtualNanos,
 		Findings: []Finding{}, Servers: p.Machines(),
 	}
+	r.nameGroups()
 	for i := range result.Findings {
 		f := &result.Findings[i]
 		out.Findings = append(out.Findings, Finding{Class: f.Class, Detail: f.Detail, At: f.At, Text: r.named(f.Detail), Meaning: meanings[f.Class]})
@@ -58,10 +60,17 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	b := &builder{
 		Recorder: r, out: out, plan: p, clients: map[int]int{}, numbers: map[uint64]int{}, input: None, fault: None,
 		starts: map[uint64]int{}, crashed: map[uint64]int{}, owner: map[uint64]int{}, called: map[uint64]int{}, gaveUp: map[uint64]int64{}, work: map[int]int{},
-		ended: r.steps, gave: r.submits,
+		ended: r.steps, gave: r.submits, records: slices.Clone(r.trace.Records),
 	}
 	b.number()
-	b.events()
+	if question.Of(p) != nil {
+		b.events()
+		out.Faults = b.faultsOfQuestion()
+	} else {
+		b.markInjections()
+		b.events()
+		out.Faults = b.faults()
+	}
 	b.travel()
 	b.calls(result.Seen)
 	if answer, ok := result.Seen.Answer.(*question.Answer); ok {

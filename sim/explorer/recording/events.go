@@ -22,8 +22,8 @@ func (b *builder) events() {
 			arrived[m.effect] = m.cause
 		}
 	}
-	for i := range b.trace.Records {
-		r := &b.trace.Records[i]
+	for i := range b.records {
+		r := &b.records[i]
 		lane, cause, text := b.describe(i, r, arrived)
 		out.At, out.Code, out.Lane = append(out.At, r.At-before), append(out.Code, int(r.Code)), append(out.Lane, lane)
 		out.Text, out.Cause = append(out.Text, b.texts.add(text)), append(out.Cause, cause)
@@ -77,9 +77,9 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		b.fault = i
 		what := map[trace.Code]string{trace.Fault: "", trace.FaultEnd: "ends: "}[r.Code]
 		if r.A >= uint64(len(b.plan.Faults)) {
-			return None, None, what + r.Text // of a user's plan
+			return None, None, what + r.Text // injected, or of a user's plan
 		}
-		return None, None, what + b.Recorder.fault(b.plan, r.A)
+		return None, None, what + b.Recorder.fault(b.plan, &b.plan.Faults[r.A])
 	case trace.Phase:
 		return None, None, phaseText(r)
 	case trace.Call, trace.Return, trace.Unknown, trace.Deliver:
@@ -122,7 +122,7 @@ func (b *builder) given(i, worker int) int {
 // step is the event that a step dealt with in which another one happened.
 func (b *builder) step(i int) int {
 	if i >= 0 && b.out.Events.Cause[i] != None {
-		switch b.trace.Records[i].Code {
+		switch b.records[i].Code {
 		case trace.ToPeer, trace.ToClient, trace.Role, trace.Log, trace.Digest, trace.DiskStart:
 			return b.out.Events.Cause[i]
 		}

@@ -26,24 +26,32 @@ var shapes = map[string]string{
 	plan.ShapeRing: "each reaches its neighbours only",
 }
 
-// fault describes a fault of the plan: what, and whom it hits.
-func (r *Recorder) fault(p *plan.Plan, i uint64) string {
-	f := &p.Faults[i]
-	what := faultNames[f.Kind]
+// awaited names the disk work for which a crash can wait.
+var awaited = map[string]string{"save": "checkpoint", "append": "write to the log"}
+
+// faultName says what a fault does.
+func faultName(f *plan.Fault) string {
 	switch {
 	case f.Kind == plan.FaultCrash && f.Disk == memfs.KeepAll.String():
-		what = "kill"
+		return "kill"
 	case f.Kind == plan.FaultPartition:
-		what = shapes[f.On]
+		return shapes[f.On]
 	}
-	if plan.Triggered(f) {
+	return faultNames[f.Kind]
+}
+
+// fault describes a fault as it is planned: what, and whom it is to hit.
+func (r *Recorder) fault(p *plan.Plan, f *plan.Fault) string {
+	what := faultName(f)
+	switch {
+	case plan.Triggered(f):
 		return what + ", triggered by " + f.On // the plan does not say which server that was
-	}
-	if plan.AwaitsCall(f) {
+	case plan.AwaitsCall(f):
 		return what + " at a single call"
-	}
-	if f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0 {
+	case f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0:
 		return what
+	case f.Kind == plan.FaultCrash && awaited[f.On] != "":
+		what += " waits for the next " + awaited[f.On]
 	}
 	var who []string
 	for node := range p.Machines() {

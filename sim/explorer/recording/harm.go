@@ -18,8 +18,8 @@ type Harm struct {
 	// Class is a witness.Class, or Unserved.
 	Class    string `json:"class"`
 	Sentence string `json:"sentence"`
-	// Stream names the stream of a lost message.
-	Stream string `json:"stream,omitempty"`
+	// Group names the group of a lost message.
+	Group string `json:"group,omitempty"`
 	// Steps are the operations that prove it. The wrong one is the last.
 	Steps []Step `json:"steps"`
 }
@@ -100,7 +100,8 @@ func (b *builder) unserved(result *sim.Result) *Harm {
 		switch {
 		case op.Outcome != history.Unknown:
 			unanswered = nil
-		case unanswered == nil:
+		case unanswered == nil || op.Call < b.plan.HealMillis*1_000_000:
+			// The last one of the plan: an earlier one may have met a server that was down, and would fail with any server.
 			unanswered = op
 		}
 		if op.Outcome == history.OK && op.Stored() {

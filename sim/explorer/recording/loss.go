@@ -49,7 +49,7 @@ func (b *builder) loss(result *sim.Result) *Harm {
 	}
 	lost.Text = fmt.Sprintf("message %d is lost: %s", seq, how)
 	return &Harm{
-		Class: string(witness.Lost), Stream: stream, Steps: []Step{acknowledged, lost},
+		Class: string(witness.Lost), Group: r.Groups[states.Group[stored]].Name, Steps: []Step{acknowledged, lost},
 		Sentence: fmt.Sprintf("message %d of stream %s was acknowledged to its publisher, but %s", seq, stream, how),
 	}
 }
@@ -69,7 +69,7 @@ func (b *builder) acknowledgement(result *sim.Result, stream string, seq uint64)
 func (r *Recording) storing(stream string, seq uint64, from int64) int {
 	s := &r.States
 	for i, event := range s.Event {
-		if r.Groups[s.Group[i]].Name == stream && s.Last[i] >= seq && r.timeOf(event) >= from {
+		if r.Groups[s.Group[i]].Stream == stream && s.Last[i] >= seq && r.timeOf(event) >= from {
 			return i
 		}
 	}

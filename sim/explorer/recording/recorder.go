@@ -26,6 +26,9 @@ type Recorder struct {
 	submits  []mark // work for the disk, by worker
 	steps    []mark // ends of steps, by server
 
+	strikes    []strike
+	injections map[int]injection // by event
+
 	groups   []Group
 	groupOf  map[ident.Group]int
 	replicas map[replicaKey]*known
@@ -62,7 +65,7 @@ type arrival struct {
 func New() *Recorder {
 	return &Recorder{
 		texts: newTexts(), sent: map[frameKey]int{}, flying: map[*byte][]int{}, toServer: map[ident.Conn][]int{},
-		toClient: map[arrival]int{}, groupOf: map[ident.Group]int{}, replicas: map[replicaKey]*known{},
+		toClient: map[arrival]int{}, groupOf: map[ident.Group]int{}, replicas: map[replicaKey]*known{}, injections: map[int]injection{},
 	}
 }
 

@@ -23,12 +23,14 @@ const None = -1
 // others refer to it by index.
 type Recording struct {
 	Version  int        `json:"v"`
-	Plan     *plan.Plan `json:"plan"`
+	Plan     *plan.Plan `json:"-"`
+	PlanText string     `json:"plan"` // a text, because JavaScript would round the plan's large numbers
 	Hash     string     `json:"hash"`
 	Count    uint64     `json:"count"` // events of the run, of which a very long one has more than are here
 	End      int64      `json:"end"`   // virtual nanoseconds
 	Findings []Finding  `json:"findings"`
 	Harm     *Harm      `json:"harm,omitempty"`
+	Faults   []Fault    `json:"faults,omitempty"`
 	Lanes    []Lane     `json:"lanes"`
 	Servers  int        `json:"servers"` // lanes that are servers; the others are clients
 	Groups   []Group    `json:"groups"`
@@ -64,8 +66,10 @@ type Lane struct {
 
 // Group is a Raft group: the catalog or a stream.
 type Group struct {
-	ID   ident.Group `json:"id"`
-	Name string      `json:"name"`
+	ID ident.Group `json:"id"`
+	// Name differs from that of every other group. Stream does not, if a stream is created again or in several accounts.
+	Name   string `json:"name"`
+	Stream string `json:"stream,omitempty"`
 }
 
 // Events are all events in order, as trace.Record has them.

@@ -1,6 +1,8 @@
 package recording
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +61,35 @@ func TestRecordingIsWhole(t *testing.T) {
 	}
 	if !led || len(r.Logs.Event) == 0 || len(r.Calls.Call) == 0 {
 		t.Errorf("a leader: %v, %d changes of logs, %d operations", led, len(r.Logs.Event), len(r.Calls.Call))
+	}
+}
+
+func TestEveryCrashOfAFaultIsShownWhenItHappens(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
+	for seed, checked := uint64(0), 0; checked < 3; seed++ {
+		p := plan.Generate(seed, plan.Options{Swarm: true})
+		if !slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultCrash && f.On != "" }) {
+			continue
+		}
+		r, result := Run(p, sim.Options{})
+		if slices.ContainsFunc(result.Trace.Records, func(r trace.Record) bool { return r.Code == trace.Site }) {
+			continue // the tally includes servers that are not shown
+		}
+		crashes := 0
+		for _, f := range r.Faults {
+			if !strings.HasPrefix(f.Text, "power cut") && !strings.HasPrefix(f.Text, "kill") {
+				continue
+			}
+			crashes += strings.Count(f.Text, "server ")
+			if record := result.Trace.Records[f.Event]; record.Code != trace.Crash || record.At != f.At {
+				t.Errorf("seed %d: %+v is shown at %+v", seed, f, record)
+			}
+		}
+		if counted := result.Trace.Tally.Faults; crashes != counted[plan.FaultCrash]+counted[trace.Kill] {
+			t.Errorf("seed %d: %d crashes are shown of %v", seed, crashes, counted)
+		}
+		checked++
 	}
 }
 

@@ -1,6 +1,7 @@
 package recording
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,24 @@ func (r *Recorder) group(id ident.Group) int {
 	return len(r.groups) - 1
 }
 
+// nameGroups names each group after its stream. Streams of the same name are numbered in the order of their creation.
+func (r *Recorder) nameGroups() {
+	namesakes := map[string][]ident.Group{}
+	for _, g := range r.groups {
+		namesakes[g.Stream] = append(namesakes[g.Stream], g.ID)
+	}
+	for i, g := range r.groups {
+		switch ids := namesakes[g.Stream]; {
+		case g.Stream == "":
+		case len(ids) == 1:
+			r.groups[i].Name = g.Stream
+		default:
+			slices.Sort(ids)
+			r.groups[i].Name = fmt.Sprintf("%s (%d of %d)", g.Stream, slices.Index(ids, g.ID)+1, len(ids))
+		}
+	}
+}
+
 // Stepped implements watch.Watcher.
 func (r *Recorder) Stepped(node int, e *engine.Engine) {
 	r.steps = append(r.steps, mark{r.event(), node})
@@ -88,7 +107,7 @@ func (r *Recorder) state(k *known, key replicaKey, rep *replica.Replica) {
 	s.Digest = append(s.Digest, r.texts.addf("%08x", uint32(rep.Machine().Digest()>>32)))
 	first, last, count, consumers := uint64(0), uint64(0), uint64(0), ""
 	if m, ok := rep.Machine().(*stream.Machine); ok {
-		r.groups[group].Name = m.Name()
+		r.groups[group].Stream = cmp.Or(m.Name(), r.groups[group].Stream)
 		state := m.State()
 		first, last, count = state.FirstSeq, state.LastSeq, state.Msgs
 		consumers = consumersText(m)
@@ -152,13 +171,13 @@ func (k *known) unchanged(log *watch.Log) uint64 {
 	return max(index, log.Base)
 }
 
-// Leaders returns the servers that took over the group with a name, one after another, counted from 1.
-func (r *Recording) Leaders(group string) []int {
+// Leaders returns the servers that took over the stream with a name, one after another, counted from 1.
+func (r *Recording) Leaders(stream string) []int {
 	var servers []int
 	led := make([]uint64, r.Servers) // the last term that each has led
 	s := &r.States
 	for i, lane := range s.Lane {
-		if s.Role[i] == leader && r.Groups[s.Group[i]].Name == group && led[lane] != s.Term[i] {
+		if s.Role[i] == leader && r.Groups[s.Group[i]].Stream == stream && led[lane] != s.Term[i] {
 			led[lane] = s.Term[i]
 			servers = append(servers, lane+1)
 		}

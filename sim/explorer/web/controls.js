@@ -118,6 +118,7 @@ function overviewMouse(current) {
 function keys(current) {
   document.addEventListener("keydown", event => {
     const { page } = current, typing = /^(INPUT|TEXTAREA|SELECT)$/.test(event.target.tagName);
+    if (!page) return;
     if (event.key === "Escape" && !$("legend").open) {
       $("search").value = "";
       $("search").blur();

@@ -8,84 +8,82 @@ const OPERATIONS = { pub: "publish", get: "read last", msgget: "read by API", in
 const ROWS_MAX = 60; // that the form shows of a list
 
 class Lab {
-  constructor(box, show) {
-    Object.assign(this, { box, show });
-    this.simulator = new Simulator();
-  }
+  constructor(box, site) { Object.assign(this, { box, site }); }
 
-  // take makes a run the one that is changed.
-  take(run) {
-    this.plan = structuredClone(run.plan);
-    this.original ??= structuredClone(run.plan);
+  // take makes a plan the one that is changed.
+  take(plan) {
+    this.plan = { ...plan, faults: plan.faults ?? [], ops: plan.ops ?? [] };
+    // The form writes the text, so it has to rest once the reader has typed there.
+    this.text = make("textarea", { rows: 14, spellcheck: "false", "aria-label": "The whole plan", oninput: () => { this.form.inert = true; } });
+    this.form = make("div", { onchange: () => this.write() });
+    this.output = make("output", {});
     this.draw();
+    this.taken = this.text.value;
+
+    const run = (label, kind) => make("button", { type: "button", class: kind, onclick: () => this.site.change(() => this.draft()) }, label);
+    const open = this.box.querySelector("details")?.open;
+    this.box.replaceChildren(make("h2", {}, "What if …"), make("p", { class: "hint" }, "Change a fault or an operation, and run the same servers again, here in the page."),
+      this.form, make("div", { class: "run" }, run("Run it", "main"), make("button", { type: "button", onclick: () => this.site.restore() }, "As it was"), this.output),
+      make("details", { open }, make("summary", {}, "The whole plan"), this.text,
+        make("p", { class: "hint" }, "The seed in this text decides only what the plan leaves open, such as the delays of messages."), run("Run this text")),
+      make("h3", {}, "Another seed, with its own faults and operations"), this.site.seedForm());
   }
 
-  // open runs a plan to which "As it was" leads back from now on.
-  open(plan) {
-    this.original = plan;
-    return this.run(plan);
-  }
+  // edited says whether there are changes that have not been run. The text has those of the form too.
+  get edited() { return this.text.value !== this.taken; }
 
-  async run(plan = this.plan) {
-    this.say("Running …");
+  // draft returns the plan with these changes.
+  draft() {
     try {
-      const before = current.page?.run, raw = await this.simulator.run(plan);
-      this.show(raw);
-      this.say(`${outcome(raw)}${before ? `. Before: ${outcome(before)}` : ""}.`);
+      return readPlan(this.text.value);
     } catch (error) {
-      this.say(`This plan cannot be run: ${error.message}`);
+      throw new Error(`its text is not valid JSON: ${error.message}`);
     }
   }
 
-  say(text) { this.box.querySelector("output")?.replaceChildren(text); }
+  say(text) { this.output?.replaceChildren(text); }
+
+  write() { this.text.value = JSON.stringify(this.plan, null, 1); }
 
   draw() {
-    const { plan } = this, text = make("textarea", { rows: 14, spellcheck: "false", "aria-label": "The whole plan" });
-    text.value = JSON.stringify(plan, null, 1);
-    const run = make("button", { type: "button", class: "main", onclick: () => this.run() }, "Run it");
-    this.box.replaceChildren(make("h2", {}, "What if …"), make("p", { class: "hint" }, "Change a fault or an operation, and run the same servers again, here in the page."),
-      make("h3", {}, "Faults"), this.faults(), make("h3", {}, "Operations"), this.operations(),
-      make("div", { class: "run" }, run, make("button", { type: "button", onclick: () => this.run(this.original) }, "As it was"), make("output", {})),
-      make("details", {}, make("summary", {}, "The whole plan"), text, make("button", { type: "button", onclick: () => this.read(text.value) }, "Run this text")));
-  }
-
-  read(text) {
-    try {
-      this.plan = JSON.parse(text);
-    } catch (error) {
-      return this.say(`This is not valid JSON: ${error.message}`);
-    }
-    this.run();
+    const scripted = this.plan.scenarios?.length ? make("p", { class: "hint" }, "The scenarios of this plan may add faults and operations that are not listed here.") : "";
+    this.form.replaceChildren(scripted, make("h3", {}, "Faults"), this.faults(), make("h3", {}, "Operations"), this.operations());
+    this.write();
   }
 
   faults() {
-    const list = this.plan.faults ??= [], servers = Math.max(this.plan.nodes || 1, 1) + (this.plan.spares || 0);
+    const list = this.plan.faults, servers = Math.max(this.plan.nodes || 1, 1) + (this.plan.spares || 0);
     const rows = list.slice(0, ROWS_MAX).map(f => {
       const name = Object.keys(FAULTS).find(n => FAULTS[n].kind === f.kind && (!FAULTS[n].disk || FAULTS[n].disk === f.disk)) ?? f.kind;
       const where = f.leads ? "leader" : String(Math.max(31 - Math.clz32(f.nodes || 1), 0));
-      return make("li", {}, this.choice({ ...Object.fromEntries(Object.keys(FAULTS).map(n => [n, n])), [name]: name }, name, "Kind of fault", n => FAULTS[n] && Object.assign(f, { disk: undefined, n: undefined }, FAULTS[n], { dur_ms: f.dur_ms })),
+      return make("li", {}, this.choice({ ...Object.fromEntries(Object.keys(FAULTS).map(n => [n, n])), [name]: name }, name, "Kind of fault", n => FAULTS[n] && Object.assign(f, { disk: undefined, n: undefined, on: undefined }, FAULTS[n], { dur_ms: f.dur_ms })),
         this.choice({ ...Object.fromEntries(Array.from({ length: servers }, (_, i) => [String(i), `server ${i + 1}`])), leader: "the leader" }, where, "Server",
           n => Object.assign(f, n === "leader" ? { nodes: undefined, leads: 16 } : { nodes: 1 << Number(n), leads: undefined })),
-        " at ", this.number(f, "at_ms", "Time in milliseconds"), " + ", this.number(f, "dur_ms", "Milliseconds"), this.without(list, f));
+        this.millis("at", f, "at_ms", "Time in milliseconds"), this.millis("for", f, "dur_ms", "Duration in milliseconds"),
+        f.on && make("span", { class: "hint" }, `on: ${f.on}`), this.without(list, f));
     });
     const more = make("button", { type: "button", onclick: () => {
       list.push({ at_ms: Math.round(current.page.view.time / MS), ...FAULTS["power cut"], nodes: 1 });
       list.sort((a, b) => a.at_ms - b.at_ms);
       this.draw();
     } }, "Add a fault at the chosen time");
-    return make("ul", { class: "plan" }, rows, make("li", {}, more));
+    return this.rows(rows, list, more);
   }
 
   operations() {
-    const list = this.plan.ops ??= [];
+    const list = this.plan.ops;
     const rows = list.slice(0, ROWS_MAX).map(op => make("li", {},
       this.choice(Object.fromEntries(Array.from({ length: this.plan.clients }, (_, i) => [String(i), `client ${i + 1}`])), String(op.c || 0), "Client", c => { op.c = Number(c); }),
-      this.choice({ ...OPERATIONS, [op.k]: OPERATIONS[op.k] ?? op.k }, op.k, "Operation", k => { op.k = k; }), " at ", this.number(op, "at_ms", "Time in milliseconds"), this.without(list, op)));
+      this.choice({ ...OPERATIONS, [op.k]: OPERATIONS[op.k] ?? op.k }, op.k, "Operation", k => { op.k = k; }), this.millis("at", op, "at_ms", "Time in milliseconds"), this.without(list, op)));
     const more = make("button", { type: "button", onclick: () => {
       list.push({ at_ms: Math.round(current.page.view.time / MS), c: 0, k: "pub" });
       list.sort((a, b) => a.at_ms - b.at_ms);
       this.draw();
     } }, "Add an operation at the chosen time");
+    return this.rows(rows, list, more);
+  }
+
+  rows(rows, list, more) {
     return make("ul", { class: "plan" }, rows, list.length > ROWS_MAX && make("li", { class: "hint" }, `and ${list.length - ROWS_MAX} more; see the whole plan`), make("li", {}, more));
   }
 
@@ -95,8 +93,9 @@ class Lab {
     return select;
   }
 
-  number(of, field, label) {
-    return make("input", { type: "number", min: "0", step: "1", value: of[field] || 0, "aria-label": label, onchange: event => { of[field] = Math.max(Math.round(Number(event.target.value)), 0); } });
+  millis(word, of, field, label) {
+    const onchange = event => { of[field] = Math.max(Math.round(Number(event.target.value)), 0); };
+    return make("span", {}, `${word} `, make("input", { type: "number", min: "0", step: "1", value: JSON.stringify(of[field] || 0), "aria-label": label, onchange }), " ms");
   }
 
   without(list, item) {
@@ -106,6 +105,3 @@ class Lab {
     } }, "×");
   }
 }
-
-// outcome says how a run went.
-const outcome = run => run.harm?.class ?? run.findings[0]?.class.replaceAll("-", " ") ?? "all promises kept";

@@ -4,10 +4,15 @@ const $ = id => document.getElementById(id);
 
 const capital = text => text[0].toUpperCase() + text.slice(1);
 
+// titleOf names the run of a plan.
+function titleOf({ seed, nodes, plant }) {
+  return `Seed ${seed.rawJSON ?? seed}${nodes > 1 ? ` on ${nodes} servers` : ""}${plant ? `, planted bug ${plant}` : ""}`;
+}
+
 const TELLING = 6; // causes that explain what went wrong without what happened before them
 
 class Page {
-  // before is the view of the run that the page showed until now; nothing at first.
+  // before is the view of the run of which this one is a variant, if there is one.
   constructor(raw, before) {
     this.run = new Run(raw);
     this.view = new View(this.run);
@@ -15,12 +20,14 @@ class Page {
     this.overview = new Overview($("overview"), this.view, this.diagram.colours);
     this.list = new EventList($("events"), this.view, (event, move) => this.go(event, move));
     this.view.group = this.firstGroup();
+    this.view.hidden = before?.hidden ?? this.view.hidden;
+    this.list.search($("search").value);
     this.tell();
     this.fillGroups();
     this.detail();
     this.resize();
     if (this.run.findings.some(f => f.at)) this.jump();
-    else if (before?.run.plan.seed === this.run.plan.seed) this.compare(before);
+    else if (before) this.compare(before);
     else if (this.run.zero && this.run.calls.length) this.showClients();
     else this.seek(this.run.end);
   }
@@ -40,21 +47,19 @@ class Page {
 
   // firstGroup is the first stream, unless another has lost a message, or no client was harmed and a finding names another group.
   firstGroup() {
-    const { run } = this, text = run.findings.map(f => f.detail).join(" ");
-    if (run.harm?.stream) return run.groups.findIndex(g => g.name === run.harm.stream);
-    const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || g.id > 1 && new RegExp(`\\b${g.name}\\b`).test(text));
-    const stream = run.groups.findIndex(g => run.plan.streams?.length ? g.name === run.plan.streams[0].name : g.id > 1);
+    const { run } = this, text = run.findings.map(f => f.detail).join(" "), words = text.split(/[^\w$-]+/);
+    if (run.harm?.group) return run.groups.findIndex(g => g.name === run.harm.group);
+    const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || words.includes(g.stream));
+    const stream = run.groups.findIndex(g => run.plan.streams?.length ? g.stream === run.plan.streams[0].name : g.id > 1);
     return Math.max(named >= 0 && !run.harm ? named : stream, 0);
   }
 
   // tell says in one sentence how the run went.
   tell() {
-    const { run } = this, plant = run.plan.plant ? `, planted bug ${run.plan.plant}` : "";
-    const f = run.findings[0];
+    const { run } = this, f = run.findings[0];
     let name = "All promises kept", text = `${run.count.toLocaleString("en")} events in ${clockText(run.end, 1)}, hash ${run.hash}`;
     if (run.harm) [name, text] = [capital(run.harm.class), `${capital(run.harm.sentence)}.`];
     else if (f) [name, text] = [capital(f.class.replaceAll("-", " ")), f.meaning ?? f.text];
-    $("title").textContent = current.title ?? `Seed ${run.plan.seed}${plant}`;
     $("verdict").className = f ? "verdict wrong" : "verdict";
     $("verdict").replaceChildren(make("b", {}, name), ` ${text}`);
     $("verdict").title = $("verdict").textContent;
@@ -110,15 +115,12 @@ class Page {
     this.draw();
   }
 
-  // step goes to the next or the last event of a server, or of the search.
+  // step goes from the time that is shown to the next or the last event of a server, or of the search. A search wraps around.
   step(direction) {
     const { run, view } = this, found = this.list.found;
-    if (found?.length) {
-      const i = firstFrom(found, view.event) + (direction > 0 ? Number(found[firstFrom(found, view.event)] === view.event) : -1);
-      if (found[i] !== undefined) this.go(found[i]);
-      return;
-    }
-    let i = (view.event >= 0 ? view.event : run.eventAt(view.time)) + direction;
+    // Several events can have the same time, so the chosen one decides, unless the time has moved away from it.
+    let i = run.at[view.event] === view.time ? view.event + direction : run.eventAt(view.time) + Number(direction > 0);
+    if (found?.length) return this.go(found.at((direction > 0 ? firstFrom(found, i) : firstFrom(found, i + 1) - 1) % found.length));
     while (i >= 0 && i < run.at.length && !tells(run.code[i])) i += direction;
     if (i >= 0 && i < run.at.length) this.go(i);
   }
@@ -145,7 +147,7 @@ class Page {
   showHarm() {
     const { run, view } = this, { steps } = run.harm, seen = steps.at(-1).return;
     // A message is lost by what happens after its publish, so the earlier faults of a long run stay out of the window.
-    const faults = run.harm.stream ? [] : run.faults;
+    const faults = run.harm.group ? [] : run.faults;
     const began = Math.min(...steps.map(s => s.call), ...faults.map(f => f.at)), edge = (seen - began) * 0.12;
     view.look(began - edge, seen + edge);
     view.choose(-1);
@@ -173,14 +175,16 @@ class Page {
   play() {
     this.playing = !this.playing;
     $("play").textContent = this.playing ? "Pause" : "Play";
+    cancelAnimationFrame(this.frame);
+    if (!this.playing) return;
+    if (this.view.time >= this.run.end) this.seek(0);
     let before = performance.now();
     const frame = now => {
-      if (!this.playing) return;
       this.seek(this.view.time + this.view.span * (now - before) / 12000);
       before = now;
-      if (this.view.time >= this.run.end) this.play(); else requestAnimationFrame(frame);
+      if (this.view.time >= this.run.end) this.play(); else this.frame = requestAnimationFrame(frame);
     };
-    if (this.playing) requestAnimationFrame(frame);
+    this.frame = requestAnimationFrame(frame);
   }
 }
 

@@ -6,11 +6,14 @@ const ROLE = { follower: 0, leader: 1, candidate: 2 };
 const KIND = { entries: 0, ack: 1, vote: 2, heartbeat: 3, read: 4, snapshot: 5, routed: 6, other: 7, request: 8, answer: 9 };
 const MS = 1e6, SECOND = 1e9;
 
-// readRecording takes the recording out of the page, where it is compressed.
-async function readRecording(text) {
-  const bytes = Uint8Array.from(atob(text.trim()), c => c.charCodeAt(0));
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
-  return new Response(stream).text();
+// unpacked returns the bytes of a text that is gzip in base64, as a stream.
+function unpacked(text) {
+  return new Blob([Uint8Array.from(atob(text), c => c.charCodeAt(0))]).stream().pipeThrough(new DecompressionStream("gzip"));
+}
+
+// readPlan parses a plan. Numbers that JavaScript would round stay as they were written, or the plan would give another run.
+function readPlan(json) {
+  return JSON.parse(json, (_, value, context) => Number.isInteger(value) && !Number.isSafeInteger(value) ? JSON.rawJSON(context.source) : value);
 }
 
 function sums(deltas) {
@@ -32,9 +35,9 @@ function firstFrom(list, x) {
 
 class Run {
   constructor(raw) {
-    Object.assign(this, { plan: raw.plan, hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
+    Object.assign(this, { plan: readPlan(raw.plan), hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
       lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered,
-      opensAtFaults: raw.opensAtFaults, zero: raw.zero ?? 0 });
+      faults: raw.faults ?? [], opensAtFaults: raw.opensAtFaults, zero: raw.zero ?? 0 });
     // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
     if (this.findings.length && !this.findings.some(f => f.at)) this.findings[0].at = this.end;
     const e = raw.events, m = raw.messages;
@@ -60,7 +63,6 @@ class Run {
     this.readStates(raw.states);
     this.readLogs(raw.logs);
     this.readLives();
-    this.readFaults();
     this.readDisks();
   }
 
@@ -108,23 +110,6 @@ class Run {
       } else if (this.code[i] === CODE.diskEnd && begun.has(this.cause[i])) {
         Object.assign(begun.get(this.cause[i]), { to: this.at[i], cut: false });
       }
-    }
-  }
-
-  // readFaults takes each fault of the plan with the event in which it began.
-  readFaults() {
-    const faults = this.plan.faults || [];
-    let next = 0;
-    this.faults = [];
-    for (let i = 0; i < this.at.length; i++) {
-      if (this.code[i] === CODE.faultEnd && !faults.length) {
-        // The faults of a user's plan are only in the events.
-        const begun = this.faults.find(f => f.end === f.at && this.texts[this.text[i]] === `ends: ${f.text}`);
-        if (begun) begun.end = this.at[i];
-      }
-      if (this.code[i] !== CODE.fault) continue;
-      const f = faults.find((f, k) => k >= next && Math.abs(f.at_ms * MS - this.at[i]) < MS) || {};
-      this.faults.push({ at: this.at[i], end: this.at[i] + (f.dur_ms || 0) * MS, event: i, kind: f.kind, nodes: f.nodes || 1, text: this.texts[this.text[i]] });
     }
   }
 

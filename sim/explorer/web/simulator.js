@@ -1,30 +1,51 @@
-// The simulator behind the page, where there is one: a worker that runs plans.
+// The simulator behind the page, where there is one: a worker that does one thing at a time.
 
 class Simulator {
-  constructor() {
-    this.waiting = new Map();
-    this.last = 0;
-    this.worker = new Worker("worker.js");
-    this.worker.onmessage = ({ data }) => {
-      this.waiting.get(data.id)?.(data);
-      this.waiting.delete(data.id);
-    };
-    this.worker.onerror = event => this.waiting.forEach(answer => answer({ error: event.message || "the simulator does not start" }));
+  // say tells the reader what the page is waiting for.
+  constructor(say) {
+    this.say = say;
+    this.start();
   }
 
-  // run runs a plan and returns its recording.
-  async run(plan) { return JSON.parse((await this.ask({ plan: JSON.stringify(plan) })).recording); }
+  start() {
+    this.worker = new Worker("worker.js");
+    this.loaded = this.nextAnswer();
+  }
 
-  // seedOf finds a seed with which the lesson of a name does what its text says.
-  async seedOf(lesson) { return (await this.ask({ lesson })).seed; }
+  stop() {
+    this.worker.terminate();
+    this.worker = null;
+  }
 
-  async ask(request) {
-    const id = ++this.last;
-    const answer = await new Promise(resolve => {
-      this.waiting.set(id, resolve);
-      this.worker.postMessage({ id, ...request });
+  nextAnswer() {
+    return new Promise(resolve => {
+      this.worker.onmessage = ({ data }) => resolve(data);
+      this.worker.onerror = event => {
+        event.preventDefault();
+        resolve({ error: event.message || "the simulator does not start", broken: true });
+      };
     });
+  }
+
+  // call calls a function of the simulator, and returns its result in JSON. The signal of the previous call must have been aborted, if
+  // that call is still under way.
+  async call(signal, name, ...args) {
+    if (!this.worker) this.start();
+    this.say("Loading the simulator …");
+    let answer = await this.loaded;
+    signal.throwIfAborted();
+
+    if (!answer.broken) {
+      this.say("Running …");
+      // A run can take minutes, and nothing but the end of the worker interrupts it.
+      const abandon = () => this.stop();
+      signal.addEventListener("abort", abandon);
+      this.worker.postMessage({ name, args });
+      answer = await this.nextAnswer();
+      signal.removeEventListener("abort", abandon);
+    }
+    if (answer.broken) this.stop();
     if (answer.error) throw new Error(answer.error);
-    return answer;
+    return answer.json;
   }
 }

@@ -1,23 +1,26 @@
-// The worker behind the page: the simulator itself, compiled to WebAssembly. It answers {id, plan} with {id, recording} and
-// {id, lesson} with {id, seed}, or either with {id, error}.
+// The worker behind the page: the simulator itself, compiled to WebAssembly. It posts {} once it has loaded. From then on it answers each
+// {name, args} with {json} or {error}. After {error, broken} it is of no more use.
 
 importScripts("wasm_exec.js");
 
-const ready = (async () => {
+const fail = error => postMessage({ error: error.message, broken: true });
+
+(async () => {
   const go = new Go();
   const packed = await fetch("simulator.bin");
   if (!packed.ok) throw new Error(`simulator.bin: ${packed.status} ${packed.statusText}`);
   const code = new Response(packed.body.pipeThrough(new DecompressionStream("gzip")), { headers: { "Content-Type": "application/wasm" } });
   const { instance } = await WebAssembly.instantiateStreaming(code, go.importObject);
   go.run(instance);
-})();
+  postMessage({});
+})().catch(fail);
 
-onmessage = async ({ data: { id, plan, lesson } }) => {
+onmessage = ({ data: { name, args } }) => {
   try {
-    await ready;
-    const began = performance.now();
-    postMessage({ id, ...(lesson ? lessonSeed(lesson) : runPlan(plan)), took: performance.now() - began });
+    const answer = self[name](...args);
+    if (!answer) throw new Error("the simulator has stopped, probably for lack of memory");
+    postMessage(answer);
   } catch (error) {
-    postMessage({ id, error: String(error) });
+    fail(error);
   }
 };

@@ -5,6 +5,8 @@ package main
 
 import (
 	"fmt"
+	"math"
+	"strconv"
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
@@ -13,7 +15,14 @@ import (
 )
 
 // answer runs a plan in JSON and returns its recording in JSON.
-func answer(data []byte) ([]byte, error) {
+func answer(data []byte) (recorded []byte, err error) {
+	// A plan may come from an address that anybody has written, and the page needs the simulator afterwards.
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("the simulator cannot run it: %v", v)
+		}
+	}()
+
 	p, err := plan.Decode(data)
 	if err != nil {
 		return nil, err
@@ -31,4 +40,17 @@ func answer(data []byte) ([]byte, error) {
 	}
 	r, _ := recording.Run(p, sim.Options{})
 	return r.Encode(), nil
+}
+
+// planOfSeed returns the plan that `weir sim --nodes servers --seed seed` runs.
+func planOfSeed(seed, servers string) ([]byte, error) {
+	number, err := strconv.ParseUint(seed, 10, 64)
+	if err != nil {
+		return nil, fmt.Errorf("a seed is a whole number from 0 to %d", uint64(math.MaxUint64))
+	}
+	nodes, err := strconv.Atoi(servers)
+	if err != nil || nodes < 1 || nodes > plan.NodesMax {
+		return nil, fmt.Errorf("a run has from 1 to %d servers", plan.NodesMax)
+	}
+	return plan.Generate(number, plan.Options{Nodes: nodes, Swarm: true}).Encode(), nil
 }

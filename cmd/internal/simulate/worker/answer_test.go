@@ -25,6 +25,14 @@ func TestAnswerIsTheRecordingOfThePlan(t *testing.T) {
 	}
 }
 
+func TestPlanOfSeedRefusesWhatTheCommandLineRefuses(t *testing.T) {
+	for _, args := range [][2]string{{"18446744073709551616", "1"}, {"-1", "1"}, {"", "1"}, {"1", "0"}, {"1", "10"}, {"1", "three"}} {
+		if _, err := planOfSeed(args[0], args[1]); err == nil {
+			t.Errorf("there is a plan for %q", args)
+		}
+	}
+}
+
 func TestAnswerRefusesWhatCanNotBeRun(t *testing.T) {
 	p := plan.Generate(3, plan.Options{Nodes: 3, Swarm: true})
 	p.Plant = "no-such-fault"

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"fmt"
 	"runtime/debug"
+	"strconv"
 	"syscall/js"
 
 	"weir/sim/explorer"
@@ -12,31 +14,33 @@ import (
 // gcPercent lets the garbage collector wait: a run is short, and the browser has the memory.
 const gcPercent = 400
 
-// main gives the worker's script its functions, and waits for their calls. runPlan takes a plan and returns {recording} or {error}.
+// main gives the worker's script its functions, and waits for their calls.
 func main() {
 	debug.SetGCPercent(gcPercent)
-	js.Global().Set("runPlan", js.FuncOf(func(_ js.Value, args []js.Value) any {
-		data, err := answer([]byte(args[0].String()))
-		if err != nil {
-			return map[string]any{"error": err.Error()}
-		}
-		return map[string]any{"recording": string(data)}
-	}))
-	js.Global().Set("lessonSeed", js.FuncOf(lessonSeed))
+	export("runPlan", func(args []js.Value) ([]byte, error) { return answer([]byte(args[0].String())) })
+	export("planOfSeed", func(args []js.Value) ([]byte, error) { return planOfSeed(args[0].String(), args[1].String()) })
+	export("seedOfLesson", func(args []js.Value) ([]byte, error) { return seedOfLesson(args[0].String()) })
 	select {}
 }
 
-// lessonSeed takes the name of a lesson, and returns {seed} with which it does what its text says, or {error}.
-func lessonSeed(_ js.Value, args []js.Value) any {
-	for _, l := range explorer.Lessons() {
-		if l.Name != args[0].String() {
-			continue
-		}
-		seed, err := l.FindSeed()
+// export defines a function of JavaScript that returns {json} or {error}.
+func export(name string, f func(args []js.Value) ([]byte, error)) {
+	js.Global().Set(name, js.FuncOf(func(_ js.Value, args []js.Value) any {
+		data, err := f(args)
 		if err != nil {
 			return map[string]any{"error": err.Error()}
 		}
-		return map[string]any{"seed": seed}
+		return map[string]any{"json": string(data)}
+	}))
+}
+
+// seedOfLesson returns a seed with which a lesson does what its text says.
+func seedOfLesson(name string) ([]byte, error) {
+	for _, l := range explorer.Lessons() {
+		if l.Name == name {
+			seed, err := l.FindSeed()
+			return strconv.AppendUint(nil, seed, 10), err
+		}
 	}
-	return map[string]any{"error": "this simulator has no lesson " + args[0].String()}
+	return nil, fmt.Errorf("this simulator has no lesson %s", name)
 }
