@@ -25,6 +25,8 @@ const (
 	frameBytesMax = 4 << 20
 	// frameBytes is the uncompressed size of the frames that are written.
 	frameBytes = 256 << 10
+	// shortBytesMax bounds the inputs for which the slow encoder takes only milliseconds.
+	shortBytesMax = 64 << 10
 )
 
 // The start frames: of S2, and of Snappy, whose data S2 reads.
@@ -50,21 +52,29 @@ func AppendPadding(dst []byte) []byte { return append(dst, framePadding, 1, 0, 0
 
 // AppendFrames appends plain bytes as frames.
 func AppendFrames(dst, plain []byte) []byte {
+	// The fast encoder gives other bytes on processors for which it has no assembly. Simulated runs must be the same in a browser, and
+	// most of their archives are short.
+	//lint:ignore SA1019 S2 is part of the stored format.
+	encode := s2.Encode
+	if len(plain) < shortBytesMax {
+		//lint:ignore SA1019 S2 is part of the stored format.
+		encode = s2.EncodeBest
+	}
+
 	for len(plain) > 0 {
 		n := min(len(plain), frameBytes)
-		dst = appendFrame(dst, plain[:n])
+		dst = appendFrame(dst, plain[:n], encode)
 		plain = plain[n:]
 	}
 	return dst
 }
 
-func appendFrame(dst, plain []byte) []byte {
+func appendFrame(dst, plain []byte, encode func(dst, src []byte) []byte) []byte {
 	start, kind := len(dst), byte(frameCompressed)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, frameSum(plain))
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
-	//lint:ignore SA1019 S2 is part of the stored format.
-	packed := s2.Encode(dst[len(dst):cap(dst)], plain) // in place
+	packed := encode(dst[len(dst):cap(dst)], plain) // in place
 	if len(packed) >= len(plain) {
 		kind, packed = framePlain, plain
 	}

@@ -66,18 +66,11 @@ func replayed(t *testing.T, o simulate.Options) string {
 	return found[3]
 }
 
-// usesS2 finds data that is compressed with S2, whose encoder gives other bytes in WebAssembly than in assembly.
-var usesS2 = regexp.MustCompile(`S2sTwO|sNaPpY|"compression": ?"s2"`)
-
-// findSeed returns the first seed, from a given one on, whose run is suitable and does not use S2.
+// findSeed returns the first seed, from a given one on, whose plan and run are suitable.
 func findSeed(t *testing.T, from uint64, nodes int, suits func(*plan.Plan) bool, shows func(*trace.Trace) bool) simulate.Options {
 	for seed := from; seed-from < 500; seed++ {
 		p := plan.Generate(seed, plan.Options{Nodes: nodes, Swarm: true})
-		if !suits(p) {
-			continue
-		}
-		tr := sim.Run(p, sim.Options{Keep: true}).Trace
-		if shows(tr) && !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return usesS2.MatchString(r.Text) }) {
+		if suits(p) && shows(sim.Run(p, sim.Options{Keep: true}).Trace) {
 			return simulate.Options{Replay: strconv.FormatUint(seed, 10), Nodes: nodes}
 		}
 	}
@@ -87,13 +80,22 @@ func findSeed(t *testing.T, from uint64, nodes int, suits func(*plan.Plan) bool,
 
 func listsNoFault(p *plan.Plan) bool { return len(p.Faults) == 0 }
 
-func hasFewScenarios(p *plan.Plan) bool { return len(plan.ScenariosOf(p)) < 3 }
+// isSmall keeps out the runs that compress 64 KiB at once, for which a browser gets other bytes.
+func isSmall(p *plan.Plan) bool {
+	bytes := 0
+	for _, op := range p.Ops {
+		bytes += op.N
+	}
+	return bytes < 32<<10 && p.Bounds == nil && p.Objects == nil && len(plan.ScenariosOf(p)) < 8
+}
 
 func cutsPower(tr *trace.Trace) bool {
 	return tr.Tally.Faults[plan.FaultCrash] > 0 && !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return r.Code == trace.Site })
 }
 
-func isShort(tr *trace.Trace) bool { return tr.Events < 30_000 }
+func backsUp(tr *trace.Trace) bool {
+	return slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return strings.Contains(r.Text, "S2sTwO") })
+}
 
 // The site takes long to build and to load, so all checks share one site and one browser, and each begins where the last has ended.
 func TestChromiumShowsTheRunThatItNames(t *testing.T) {
@@ -190,7 +192,7 @@ func checkControls(r *reader) {
 
 func checkTypedSeeds(t *testing.T, r *reader) {
 	// JavaScript would round the second seed.
-	for _, o := range []simulate.Options{findSeed(t, 0, 3, hasFewScenarios, isShort), findSeed(t, 1<<63+1, 1, hasFewScenarios, isShort)} {
+	for _, o := range []simulate.Options{findSeed(t, 0, 3, isSmall, backsUp), findSeed(t, 1<<63+1, 1, isSmall, backsUp)} {
 		r.do(`
 			await click("Change it");
 			type("[name=seed]", args[0]);
