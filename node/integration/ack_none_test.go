@@ -72,7 +72,11 @@ func TestLossOfASubscriberOfEverythingRepeatsNothing(t *testing.T) {
 }
 
 func TestPullWithoutAcksPassesOverWhatNoWaitingReaderMayReceive(t *testing.T) {
-	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"s.secret"}}})
+	const admin, user, next = 1, 2, "$JS.API.CONSUMER.MSG.NEXT.S.c"
+	// Unless a publish rule named the consumer, the user's requests would be refused.
+	permissions, err := auth.NewPermissions(auth.PermissionsConfig{
+		Publish: auth.Rules{Allow: []string{next}}, Subscribe: auth.Rules{Deny: []string{"s.secret"}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +88,6 @@ func TestPullWithoutAcksPassesOverWhatNoWaitingReaderMayReceive(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	const admin, user, next = 1, 2, "$JS.API.CONSUMER.MSG.NEXT.S.c"
 	r.open(admin, `"user":"admin","headers":true`)
 	r.open(user, `"user":"user","headers":true`)
 	r.send(admin, "SUB admin 1\r\n")
