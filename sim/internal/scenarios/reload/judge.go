@@ -19,6 +19,9 @@ type record struct {
 	pings         []ping
 	refusals      []refusal
 	outcomes      []outcome
+	reads         []read
+	// mixedVersions is set if servers of the previous release take part, which let every user read whole streams.
+	mixedVersions bool
 	// stored are the messages that the owner of each account has found in its stream.
 	stored [accounts][]arrival
 }
@@ -50,6 +53,15 @@ type refusal struct {
 	text  string
 }
 
+// read is a request for stored messages that a server has granted or refused at some time from the act until the answer arrived.
+type read struct {
+	act
+	until int64
+	// selected is a subject, or wildcard.
+	selected int
+	granted  bool
+}
+
 type ping struct {
 	act
 	until    int64
@@ -63,8 +75,11 @@ type subscription struct {
 	subject    int
 	connection uint64
 	confirmed  bool
-	// unfiltered is set for an inbox, unless the connection has subscribed to the wildcard first.
-	unfiltered bool
+	// unprotected is set for an inbox to which a server of the previous release may send denied subjects. That release applies deny rules
+	// to deliveries only on a connection that has a subscription which overlaps those rules.
+	unprotected bool
+	// forGet is set for the inbox of a get, to which the rules apply as they were at the time of the request.
+	forGet bool
 	// received are the messages that came, and due those that had to have come, if they were permitted.
 	received, due []arrival
 }
@@ -146,6 +161,9 @@ func (r *record) judge(wrong reporter) {
 			wrong(f.until, "reload-denies", "node %d refused %s something that is allowed: %s", f.server, userName(f.user), f.text)
 		}
 	}
+	for _, d := range r.reads {
+		r.judgeRead(d, wrong)
+	}
 	for _, o := range r.outcomes {
 		sometimes, always := r.loaded(o.act, o.until, func(l *load) bool { return o.allowed(l.powers) })
 		if o.permitted && !sometimes {
@@ -170,11 +188,24 @@ func (r *record) judge(wrong reporter) {
 	}
 }
 
+func (r *record) judgeRead(d read, wrong reporter) {
+	sometimes, always := r.holds(d.act, d.until, reads(d.selected))
+	if d.granted && !sometimes && !r.mixedVersions {
+		wrong(d.until, "reload-permits", "node %d let %s read %s from the stream", d.server, userName(d.user), subjectName(d.selected))
+	}
+	if !d.granted && always {
+		wrong(d.until, "reload-denies", "node %d refused to let %s read %s from the stream", d.server, userName(d.user), subjectName(d.selected))
+	}
+}
+
 func (r *record) judgeReceived(sub *subscription, wrong reporter) {
 	for _, got := range sub.received {
 		m := got.message
 		// A consumer also delivers messages that are older than the subscription.
 		listening := act{user: sub.user, server: sub.server, at: max(m.at, sub.at)}
+		if sub.forGet {
+			listening.at = sub.at
+		}
 		published, permitted := false, false
 		for a := range accounts {
 			entered := r.mayHaveEntered(got, a)

@@ -55,3 +55,36 @@ func TestJudge(t *testing.T) {
 		}
 	}
 }
+
+// In each case user 0 asks at 30, and has the answer at 40. A load denies it the first subject.
+func TestJudgeReads(t *testing.T) {
+	blind := [users]grant{{denySubscribe: [subjects]bool{true}}}
+	for _, c := range []struct {
+		name, want     string
+		deniedAt       int64
+		selected       int
+		granted, mixed bool
+	}{
+		{name: "denied and refused", deniedAt: 20},
+		{name: "denied and granted", want: "reload-permits", deniedAt: 20, granted: true},
+		{name: "partly denied and refused", deniedAt: 20, selected: wildcard},
+		{name: "partly denied and granted", want: "reload-permits", deniedAt: 20, selected: wildcard, granted: true},
+		{name: "another subject granted", deniedAt: 20, selected: 1, granted: true},
+		{name: "another subject refused", want: "reload-denies", deniedAt: 20, selected: 1},
+		{name: "denied on the way and granted", deniedAt: 35, granted: true},
+		{name: "denied on the way and refused", deniedAt: 35},
+		{name: "refused before the denial", want: "reload-denies", deniedAt: 50, selected: wildcard},
+		{name: "granted beside the previous release", deniedAt: 20, granted: true, mixed: true},
+		{name: "another subject refused beside the previous release", want: "reload-denies", deniedAt: 20, selected: 1, mixed: true},
+	} {
+		r := record{
+			loads: [][]load{{{}, {at: c.deniedAt, grants: blind}}}, mixedVersions: c.mixed,
+			reads: []read{{act: act{at: 30}, until: 40, selected: c.selected, granted: c.granted}},
+		}
+		got := ""
+		r.judge(func(_ int64, class, _ string, _ ...any) { got += class })
+		if got != c.want {
+			t.Errorf("%s: found %q, want %q", c.name, got, c.want)
+		}
+	}
+}

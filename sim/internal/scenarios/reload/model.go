@@ -48,12 +48,19 @@ func sees(subject int, in account) rule {
 	return func(g grant) bool { return memberOf(in)(g) && !g.denySubscribe[subject] }
 }
 
+// reads is the rule for a get, a pull request or a new consumer that selects one subject, or all with wildcard.
+func reads(selected int) rule {
+	return func(g grant) bool {
+		if selected == wildcard {
+			return g.denySubscribe == [subjects]bool{}
+		}
+		return !g.denySubscribe[selected]
+	}
+}
+
 // receives is the rule for getting an account's messages on a subject through a subscription, which may be an inbox.
-//
-// Whoever may use consumers or gets can read the whole stream, which is an exception to the promise. As in nats-server, deny rules apply to
-// deliveries only on a connection that has a subscription which overlaps those rules.
 func (s *subscription) receives(subject int, in account) rule {
-	if s.unfiltered {
+	if s.unprotected {
 		return memberOf(in)
 	}
 	return sees(subject, in)

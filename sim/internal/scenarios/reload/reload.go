@@ -5,6 +5,7 @@
 //   - What is permitted arrives at the subscribers on the same server, whatever else a reload changes.
 //   - A user who was removed, or moved to another account, loses its connection. Without faults, nobody else does.
 //   - A server reports a violation of permissions only for what is forbidden.
+//   - A get, a pull request or a new consumer is refused if it selects a subject that its user may not see.
 //
 // Most runs have two accounts. The same rules then hold for what streams store and consumers deliver (streams.go), and no user can borrow
 // the rights of another by naming a subject (vault.go and linked.go), by a header field or an ack (ledger.go), or by answering its own
@@ -102,6 +103,7 @@ func prepare(e *scenario.Env) {
 
 func start(e *scenario.Env) scenario.Running {
 	s := &run{Env: e, file: firstFile(e), record: record{loads: make([][]load, e.World.Machines())}}
+	s.mixedVersions = scenario.MixedVersions(e.Plan)
 	for server := range s.loads {
 		s.loads[server] = []load{{grants: s.file}} // that of prepare
 	}

@@ -71,7 +71,7 @@ func (s *run) useStreams(user int, r *keyed.Rand) {
 
 	switch n := r.Below(100); {
 	case n < 4:
-		s.watch(user, r.Chance(700))
+		s.watch(user, wildcard, r.Chance(700))
 	case n < 10:
 		c.Publish(a.deadLetterTo(lockedKey))
 	case n < 12:
@@ -85,12 +85,14 @@ func (s *run) useStreams(user int, r *keyed.Rand) {
 		a.target = localAPI + deletion + d.name
 		c.Publish(d.message(a))
 	case n < 68:
-		_, inbox := s.openInbox(user, r.Chance(300))
+		_, inbox := s.openInbox(user, wildcard, r.Chance(300))
 		pull := scenario.Pull{Consumer: "RELOAD.shared", Batch: 3}
 		c.Publish(pull.Request(inbox))
 	case n < 76:
-		_, inbox := s.openInbox(user, false)
-		c.Publish(scenario.Request{Subject: localAPI + "DIRECT.GET.RELOAD." + subjectName(r.Below(subjects)), Reply: inbox})
+		subject := r.Below(subjects)
+		sub, inbox := s.openInbox(user, subject, false)
+		sub.forGet = true
+		c.Publish(scenario.Request{Subject: localAPI + "DIRECT.GET.RELOAD." + subjectName(subject), Reply: inbox})
 	}
 }
 
@@ -105,22 +107,31 @@ func (s *run) expectPermitted(user int, request scenario.Request) {
 	c.Publish(request)
 }
 
-// openInbox subscribes a connected user to a new inbox for stored messages. subscription.receives explains the filter.
-func (s *run) openInbox(user int, filtered bool) (sub *subscription, inbox string) {
+// openInbox subscribes a connected user to a new inbox for a read that selects a subject, or all with wildcard. If filtered is set, the
+// connection subscribes to the wildcard first, so that its server checks each delivery in another way.
+func (s *run) openInbox(user, selected int, filtered bool) (sub *subscription, inbox string) {
 	if filtered {
 		s.subscribe(user, wildcard, false)
 	}
 
 	// The subscription is never confirmed, so no message is due: a fault may end a read at any time.
-	sub = &subscription{act: s.act(user), subject: wildcard, unfiltered: !filtered}
+	sub = &subscription{act: s.act(user), subject: selected, unprotected: s.mixedVersions && !filtered}
 	s.subscriptions = append(s.subscriptions, sub)
 	inbox = fmt.Sprint("_INBOX.reader", len(s.subscriptions))
 	s.clients[user].Subscribe(inbox, inbox, func(m *scenario.Answer) {
 		if m.Status == 0 {
 			sub.received = append(sub.received, s.arrivalOf(m.Payload))
+			s.noteRead(sub, true)
+		} else if strings.Contains(string(m.Header), violation) {
+			s.noteRead(sub, false)
 		}
 	})
 	return sub, inbox
+}
+
+// noteRead records the decision about the read for which an inbox was opened.
+func (s *run) noteRead(inbox *subscription, granted bool) {
+	s.reads = append(s.reads, read{act: inbox.act, until: s.World.Now(), selected: inbox.subject, granted: granted})
 }
 
 // ackAcrossAccounts lets the shop's worker report progress on the vault's first message, which that worker never finishes. The partner's
@@ -141,12 +152,24 @@ func (s *run) ackAcrossAccounts() {
 	own.Publish(pull.Request("_INBOX.job"))
 }
 
-// watch lets a connected user read the stream of its account through a new push consumer.
-func (s *run) watch(user int, filtered bool) *subscription {
-	sub, inbox := s.openInbox(user, filtered)
-	create := scenario.API("CONSUMER.CREATE.RELOAD", `{"stream_name":"RELOAD","config":{"ack_policy":"none","deliver_subject":%q}}`, inbox)
+// watch lets a connected user ask for a new push consumer on the stream of its account. The arguments are those of openInbox.
+func (s *run) watch(user, selected int, filtered bool) *subscription {
+	const request = `{"stream_name":"RELOAD","config":{"ack_policy":"none","deliver_subject":%q,"filter_subject":%q}}`
+	filter := ""
+	if selected != wildcard {
+		filter = subjectName(selected)
+	}
+	sub, inbox := s.openInbox(user, selected, filtered)
+	create := scenario.API("CONSUMER.CREATE.RELOAD", request, inbox, filter)
 	create.Reply = inbox + ".created"
-	s.expectPermitted(user, create)
+
+	c := s.clients[user]
+	c.Subscribe(create.Reply, create.Reply, func(answer *scenario.Answer) {
+		if refused := strings.Contains(string(answer.Payload), violation); refused || answer.Succeeded() {
+			s.noteRead(sub, !refused)
+		}
+	})
+	c.Publish(create)
 	return sub
 }
 
@@ -190,7 +213,8 @@ func (s *run) readStored(a account) {
 	}
 }
 
-// awaitStored checks that a consumer gives a user all the stored messages that the user may see.
+// awaitStored checks that consumers give a user all the stored messages that the user may see. A user who is refused the whole stream
+// needs a consumer for each subject.
 func (s *run) awaitStored(user int) {
 	c, g := s.clients[user], s.file[user]
 	missing := slices.DeleteFunc(slices.Clone(s.stored[g.account]), func(a arrival) bool { return !sees(a.message.subject, g.account)(g) })
@@ -199,7 +223,12 @@ func (s *run) awaitStored(user int) {
 		s.Await(c.Flush) // a connection may have died unnoticed
 		if c.Connection() != 0 {
 			s.World.Reload(c.Server()) // a server that was paused has missed reloads
-			readers = append(readers, s.watch(user, true))
+			readers = append(readers, s.watch(user, wildcard, true))
+			for subject := range subjects {
+				if !reads(wildcard)(g) && slices.ContainsFunc(missing, func(a arrival) bool { return a.message.subject == subject }) {
+					readers = append(readers, s.watch(user, subject, true))
+				}
+			}
 		}
 		s.Sleep(time.Second)
 
