@@ -164,7 +164,7 @@ func TestCertificatesNameClients(t *testing.T) {
 
 	a.server("renewed")
 	s.reload(file, text("renewed", ""), "Reloaded: tls = enabled")
-	s.reload(file, text("missing", ""), "Failed to reload server configuration: error parsing X509 certificate/key pair")
+	s.reload(file, text("missing", ""), "Failed to reload server configuration: "+file+":1:0: tls: error parsing X509 certificate/key pair")
 	if first.FlushTimeout(patience) != nil || second.FlushTimeout(patience) != nil {
 		t.Error("clients are closed by a reload that does not concern them")
 	}

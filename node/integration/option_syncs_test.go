@@ -180,6 +180,7 @@ var irrelevantOptions = map[string][]string{
 		"Nats-Required-Api-Level", "Nats-Trace-Only", // these only keep a message from being stored
 		"Weir-Original-Msg-Id", // only workers read it
 		// The others are set by servers.
+		"Weir-Hide-Last-Msg-Id",
 		"Nats-Counter-Sources", "Nats-Marker-Reason", "Nats-Stream-Source", "Nats-Stream-Identity", "Nats-Request-Info", "Nats-Server-Xkey",
 		"Nats-Schedule-Next", "Nats-Scheduler", "Nats-Stream", "Nats-Subject", "Nats-Sequence", "Nats-Time-Stamp", "Nats-Last-Sequence",
 		"Nats-Num-Pending", "Nats-UpTo-Sequence", "Nats-Msg-Size", "Nats-Last-Consumer", "Nats-Last-Stream", "Nats-Consumer-Stalled",
