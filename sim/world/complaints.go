@@ -29,6 +29,12 @@ const accessViolation = "Access Violation"
 // ExpectViolations declares that clients break the rules of access with subjects that contain one of these texts.
 func (w *World) ExpectViolations(subjects ...string) { w.misused = append(w.misused, subjects...) }
 
+// sessionsFull is in the line about an MQTT client that is closed because the sessions of its account have no room.
+const sessionsFull = "has reached a limit on its MQTT state"
+
+// ExpectFullSessions declares that clients fill the storage of the MQTT sessions on purpose, so that servers have to refuse them.
+func (w *World) ExpectFullSessions() { w.fillsSessions = true }
+
 // complaints lists the lines that need a particular cause, or none. The first kind that matches decides. Any other line needs a recent fault
 // of any server or route.
 var complaints = []complaint{
@@ -89,7 +95,7 @@ func (m *machine) checkLogLine(line event.LogLine) {
 
 	caused := (*machine).anyFaultIsRecent
 	has := func(phrase string) bool { return strings.Contains(line.Text, phrase) }
-	if has(accessViolation) && slices.ContainsFunc(m.w.misused, has) {
+	if has(accessViolation) && slices.ContainsFunc(m.w.misused, has) || m.w.fillsSessions && has(sessionsFull) {
 		return
 	}
 	if has("Log write failed") && has(vfs.ErrExhausted.Error()) {

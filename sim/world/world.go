@@ -130,6 +130,8 @@ type World struct {
 	configure []func(server int, c *node.Config) // see Configure
 	// misused holds the arguments of ExpectViolations.
 	misused []string
+	// fillsSessions is set by ExpectFullSessions.
+	fillsSessions bool
 	// listFallbacks has the results of ListFallback.
 	listFallbacks map[string]string
 	takeClaims    func(server int, request event.Claims) // see OnClaims

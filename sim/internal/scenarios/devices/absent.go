@@ -55,6 +55,9 @@ type household struct {
 
 func startSessions(e *scenario.Env) scenario.Running {
 	h := &household{env: e, Fleet: &Fleet{client: e.Connect(""), dial: dialer(e.World), plan: e.Plan, messages: map[string]*message{}}}
+	if e.Values["max_queued"] == 0 {
+		e.World.ExpectFullSessions()
+	}
 	e.Go(h.story)
 	return scenario.Running{Done: h.Done}
 }
