@@ -255,14 +255,14 @@ class Diagram {
       const bottom = lane.top + lane.height - 2, states = run.states.get(run.key(i, view.group)) || [];
       const height = applied => bottom - applied / most * (lane.height - 52);
       c.beginPath();
-      let last = -Infinity, y = bottom;
-      for (const s of states) {
-        const x = view.x(s.at);
-        if (x < last + 0.5) continue;
-        if (last > -Infinity) c.lineTo(x, y); else c.moveTo(x, bottom);
+      let y = bottom;
+      states.forEach((s, n) => {
+        // Of the states within one pixel, the last is drawn, because it holds until the next pixel that has a state.
+        const x = view.x(s.at), next = states[n + 1];
+        if (next && Math.round(view.x(next.at)) === Math.round(x)) return;
+        c.lineTo(x, y);
         c.lineTo(x, y = height(s.applied));
-        last = x;
-      }
+      });
       c.lineTo(view.x(run.end), y);
       c.stroke();
     });
