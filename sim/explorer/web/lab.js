@@ -5,6 +5,7 @@ const FAULTS = {
   partition: { kind: "partition", dur_ms: 1000 }, pause: { kind: "pause", dur_ms: 1000 }, "slow disk": { kind: "slow", n: 20, dur_ms: 1000 },
 };
 const OPERATIONS = { pub: "publish", get: "read last", msgget: "read by API", info: "stream info", purge: "purge", delete: "delete last", fetch: "fetch" };
+const CATALOG = 1, FIRST_STREAM = 16; // the numbers of their groups
 const ROWS_MAX = 60; // that the form shows of a list
 
 class Lab {
@@ -52,15 +53,11 @@ class Lab {
   }
 
   faults() {
-    const list = this.plan.faults, servers = Math.max(this.plan.nodes || 1, 1) + (this.plan.spares || 0);
+    const list = this.plan.faults;
     const rows = list.slice(0, ROWS_MAX).map(f => {
-      const name = Object.keys(FAULTS).find(n => FAULTS[n].kind === f.kind && (!FAULTS[n].disk || FAULTS[n].disk === f.disk)) ?? f.kind;
-      const where = f.leads ? "leader" : String(Math.max(31 - Math.clz32(f.nodes || 1), 0));
-      return make("li", {}, this.choice({ ...Object.fromEntries(Object.keys(FAULTS).map(n => [n, n])), [name]: name }, name, "Kind of fault", n => FAULTS[n] && Object.assign(f, { disk: undefined, n: undefined, on: undefined }, FAULTS[n], { dur_ms: f.dur_ms })),
-        this.choice({ ...Object.fromEntries(Array.from({ length: servers }, (_, i) => [String(i), `server ${i + 1}`])), leader: "the leader" }, where, "Server",
-          n => Object.assign(f, n === "leader" ? { nodes: undefined, leads: 16 } : { nodes: 1 << Number(n), leads: undefined })),
-        this.millis("at", f, "at_ms", "Time in milliseconds"), this.millis("for", f, "dur_ms", "Duration in milliseconds"),
-        f.on && make("span", { class: "hint" }, `on: ${f.on}`), this.without(list, f));
+      const trigger = make("span", { class: "hint", hidden: !f.on }, `on: ${f.on}`);
+      return make("li", { onchange: () => { trigger.hidden = !f.on; } }, this.kind(f), this.target(f),
+        this.millis("at", f, "at_ms", "Time in milliseconds"), this.millis("for", f, "dur_ms", "Duration in milliseconds"), trigger, this.without(list, f));
     });
     const more = make("button", { type: "button", onclick: () => {
       list.push({ at_ms: Math.round(current.page.view.time / MS), ...FAULTS["power cut"], nodes: 1 });
@@ -68,6 +65,28 @@ class Lab {
       this.draw();
     } }, "Add a fault at the chosen time");
     return this.rows(rows, list, more);
+  }
+
+  // kind returns the menu of what a fault does. The kind that the fault has now keeps its settings, if the reader returns to it.
+  kind(f) {
+    const settings = ({ kind, disk, n, on }) => ({ kind, disk, n, on });
+    const name = Object.keys(FAULTS).find(n => FAULTS[n].kind === f.kind && (!FAULTS[n].disk || FAULTS[n].disk === f.disk)) ?? f.kind;
+    const kinds = { ...FAULTS, [name]: settings(f) };
+    return this.choice(Object.fromEntries(Object.keys(kinds).map(n => [n, n])), name, "Kind of fault", n => Object.assign(f, settings(kinds[n])));
+  }
+
+  // target returns the menu of whom a fault hits. A fault of a seed can hit several servers, or the leader of any group.
+  target(f) {
+    const servers = Array.from({ length: Math.max(this.plan.nodes || 1, 1) + (this.plan.spares || 0) }, (_, i) => i + 1);
+    const bit = server => 1 << (server - 1);
+    const nameOf = ({ nodes, leads }) => {
+      const hit = servers.filter(server => (nodes || (leads ? 0 : 1)) & bit(server));
+      const leader = { [FIRST_STREAM]: "the leader", [CATALOG]: "leader of the catalog" }[leads] ?? `leader of group ${leads}`;
+      return [hit.length && `${hit.length > 1 ? "servers" : "server"} ${hit.join(", ")}`, leads && leader].filter(Boolean).join(" and ");
+    };
+    const offered = [...servers.map(server => ({ nodes: bit(server) })), { leads: FIRST_STREAM }, f];
+    const targets = Object.fromEntries(offered.map(t => [nameOf(t), { nodes: t.nodes, leads: t.leads }]));
+    return this.choice(Object.fromEntries(Object.keys(targets).map(n => [n, n])), nameOf(f), "Server", n => Object.assign(f, targets[n]));
   }
 
   operations() {

@@ -86,7 +86,9 @@ class Site {
     document.title = start ? "Weir explorer" : `Weir: ${this.title()}`;
     this.course.complain("");
     if (lesson) this.course.draw(address);
-    if (elsewhere) showTab(null, lesson ? "lesson" : "now");
+    if (!elsewhere) return;
+    showTab(null, lesson ? "lesson" : "now");
+    $("lesson").scrollTop = 0;
   }
 
   // title names the present run. A changed plan is no longer the plan of any seed, whatever its own seed is.

@@ -127,6 +127,7 @@ func TestChromiumShowsTheRunThatItNames(t *testing.T) {
 	checkTypedSeeds(t, r)
 	checkCrashOfCheckpoint(r)
 	checkEdits(t, r)
+	checkMenusOfFaults(r)
 	checkBadAddresses(r)
 	for _, lesson := range explorer.Lessons()[:soak.Cases(1, uint64(len(explorer.Lessons())))] {
 		r.do(`await travel(() => { location.hash = args[0] }); expect("without the rule", $("verdict").className, "verdict wrong")`, lesson.Name)
@@ -247,6 +248,23 @@ func checkEdits(t *testing.T, r *reader) {
 		expect("streams of one name", [...$("group").options].map(o => o.text).filter(name => name.startsWith("AGAIN")).join(), "AGAIN (1 of 2),AGAIN (2 of 2)");
 		type("#search", "leads again (2 of 2)");
 		expect("their events", current.page.list.found.length > 0, true);`)
+}
+
+func checkMenusOfFaults(r *reader) {
+	r.do(`
+		await travel(() => { location.hash = "compacts-early" });
+		await click("Change it");
+		const plan = visible(".plan")[0], fault = () => JSON.stringify(JSON.parse($("lab").querySelector("textarea").value).faults[0]);
+		const before = fault();
+		type("[aria-label='Kind of fault']", "kill");
+		expect("the trigger of a kill", plan.innerText.includes("on: save"), false);
+		type("[aria-label='Kind of fault']", "power cut");
+		expect("the fault with its first kind again", fault(), before);
+
+		await travel(() => { location.hash = "ack-before-commit" });
+		const faults = [{ nodes: 5 }, { leads: 1 }, { nodes: 2, leads: 16 }].map(target => ({ at_ms: 1300, dur_ms: 20, kind: "pause", ...target }));
+		await editText(text => JSON.stringify({ ...JSON.parse(text), faults }));
+		expect("targets", visible("[aria-label=Server]").map(menu => menu.value).join("; "), "servers 1, 3; leader of the catalog; server 2 and the leader");`)
 }
 
 func checkBadAddresses(r *reader) {
