@@ -56,6 +56,9 @@ type Env struct {
 	Log func(event.LogLine)
 	// Claims receives requests about the accounts of operators; nil drops them.
 	Claims func(event.Claims)
+	// EncodeS2, if not nil, takes the place of s2.Encode, whose bytes depend on the processor. Only the simulator sets it. Its blocks must
+	// be valid Snappy too, because traces are sent in that format.
+	EncodeS2 func(dst, src []byte) []byte
 }
 
 // Config is the configuration of a node.
@@ -95,6 +98,7 @@ func New(env Env, config Config) (*Node, error) {
 	if config.Dir == "" {
 		config.Dir = "."
 	}
+	config.Engine.EncodeS2, config.Storage.EncodeS2 = env.EncodeS2, env.EncodeS2
 	var groups []event.Group
 	if config.Engine.JetStream.Enabled {
 		config.fitVolume()

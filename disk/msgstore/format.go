@@ -162,13 +162,13 @@ type layout struct {
 	form              *form
 	offset            int
 	compress, checked bool
+	encoder           Encoder
 }
 
 // appendMessage appends m.
 func appendMessage(dst []byte, l layout, m *Msg) []byte {
 	if l.compress && len(m.Payload) >= compressFromBytes {
-		//lint:ignore SA1019 S2 is part of the stored format.
-		if smaller := s2.Encode(nil, m.Payload); len(smaller) < len(m.Payload) {
+		if smaller := l.encoder.encode(nil, m.Payload); len(smaller) < len(m.Payload) {
 			return l.appendFrame(dst, m, smaller, flagCompressed)
 		}
 	}

@@ -40,7 +40,7 @@ var oldForm = &form{old: true}
 func FuzzScanBlock(f *testing.F) {
 	data := make([]byte, oldForm.headerBytes())
 	for seq := uint64(1); seq < 4; seq++ {
-		data = appendMessage(data, layout{1, oldForm, len(data), true, true}, &Msg{Seq: seq, Subject: []byte("s"), Payload: make([]byte, 300)})
+		data = appendMessage(data, layout{1, oldForm, len(data), true, true, nil}, &Msg{Seq: seq, Subject: []byte("s"), Payload: make([]byte, 300)})
 	}
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -79,8 +79,8 @@ func FuzzDecodeFooter(f *testing.F) {
 
 func FuzzDecodeMessage(f *testing.F) {
 	m := Msg{Seq: 3, Time: 4, Subject: []byte("s"), Header: []byte("NATS/1.0\r\n\r\n"), Payload: make([]byte, 400)}
-	f.Add(appendMessage(nil, layout{1, oldForm, 0, true, true}, &m))
-	f.Add(appendMessage(nil, layout{1, oldForm, 0, false, true}, &m))
+	f.Add(appendMessage(nil, layout{1, oldForm, 0, true, true, nil}, &m))
+	f.Add(appendMessage(nil, layout{1, oldForm, 0, false, true, nil}, &m))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, ok := oldForm.frameSize(data); !ok {
 			return

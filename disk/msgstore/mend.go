@@ -39,12 +39,13 @@ func (f *Files) ReadWhatIsLeft(id BlockID, offset int64, p []byte) error {
 }
 
 // Mend rebuilds the damaged parts of a received block from the intact messages of the replica's own files, and reports whether it then
-// Suits its state. section returns the section of an own block in the replica's checkpoint, or nil.
-func (f *Files) Mend(s *BlockState, own *Files, section func(BlockID) []byte) (whole bool, err error) {
+// Suits its state. section returns the section of an own block in the replica's checkpoint, or nil. Compressed payloads are
+// rebuilt only if encoder is the one that has written them.
+func (f *Files) Mend(s *BlockState, own *Files, section func(BlockID) []byte, encoder Encoder) (whole bool, err error) {
 	if s.old() || s.Size < blockHeaderBytes {
 		return false, nil // without seals, the end of a gap cannot be found safely
 	}
-	m := mending{state: s, file: make([]byte, s.Length()), spares: map[uint64]Msg{}}
+	m := mending{state: s, file: make([]byte, s.Length()), spares: map[uint64]Msg{}, encoder: encoder}
 	if err := f.ReadRange(s.ID, 0, m.file); err != nil {
 		return false, err
 	}
@@ -106,11 +107,12 @@ func (f *Files) salvageRange(first, last uint64, section func(BlockID) []byte, v
 
 // mending is a received block in memory.
 type mending struct {
-	state  *BlockState
-	file   []byte
-	form   *form
-	intact Salvaged
-	spares map[uint64]Msg // the replica's own copies, by sequence
+	state   *BlockState
+	file    []byte
+	form    *form
+	encoder Encoder
+	intact  Salvaged
+	spares  map[uint64]Msg // the replica's own copies, by sequence
 	// related is set once a message is known that both replicas have. A mirror can use sequences again, so these alone prove nothing.
 	related bool
 }
@@ -217,7 +219,7 @@ func (m *mending) fill(g gap, seqs []uint64) bool {
 // layOut returns spares as the block would hold them at an offset: one after the other, or as one run.
 func (m *mending) layOut(offset int, seqs []uint64, compress bool) (out []byte) {
 	var run runWriter
-	l := layout{id: m.state.ID, form: m.form, checked: true}
+	l := layout{id: m.state.ID, form: m.form, checked: true, encoder: m.encoder}
 	for _, seq := range seqs {
 		spare, at := m.spares[seq], len(out)
 		l.offset, l.compress = offset+at, compress && !spare.erased()

@@ -3,8 +3,6 @@ package msgstore
 import (
 	"bytes"
 	"slices"
-
-	"github.com/klauspost/compress/s2"
 )
 
 // A large payload is compressed by itself when it is appended, which takes far longer than all else that the owner of an Index does for
@@ -23,12 +21,11 @@ type Precompressed struct {
 }
 
 // Precompress compresses payloads. It uses no Index, so it may run on any goroutine, and nothing else may use the payloads' results
-// until it returns.
-func Precompress(payloads []*Precompressed) {
+// until it returns. The encoder must be that of their indexes.
+func Precompress(payloads []*Precompressed, encoder Encoder) {
 	var scratch []byte
 	for _, p := range payloads {
-		//lint:ignore SA1019 S2 is part of the stored format.
-		scratch = s2.Encode(scratch[:cap(scratch)], p.Payload)
+		scratch = encoder.encode(scratch[:cap(scratch)], p.Payload)
 		if len(scratch) < len(p.Payload) {
 			p.smaller = bytes.Clone(scratch)
 		}

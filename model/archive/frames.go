@@ -25,8 +25,6 @@ const (
 	frameBytesMax = 4 << 20
 	// frameBytes is the uncompressed size of the frames that are written.
 	frameBytes = 256 << 10
-	// shortBytesMax bounds the inputs for which the slow encoder takes only milliseconds.
-	shortBytesMax = 64 << 10
 )
 
 // The start frames: of S2, and of Snappy, whose data S2 reads.
@@ -50,31 +48,32 @@ func AppendFrameStart(dst []byte) []byte {
 // AppendPadding appends a frame without data. It may follow any frame.
 func AppendPadding(dst []byte) []byte { return append(dst, framePadding, 1, 0, 0, 0) }
 
-// AppendFrames appends plain bytes as frames.
-func AppendFrames(dst, plain []byte) []byte {
-	// The fast encoder gives other bytes on processors for which it has no assembly. Simulated runs must be the same in a browser, and
-	// most of their archives are short.
-	//lint:ignore SA1019 S2 is part of the stored format.
-	encode := s2.Encode
-	if len(plain) < shortBytesMax {
-		//lint:ignore SA1019 S2 is part of the stored format.
-		encode = s2.EncodeBest
-	}
+// AppendFrames appends plain bytes as frames. The result depends on the processor, so simulated code uses an Encoder instead.
+func AppendFrames(dst, plain []byte) []byte { return Encoder(nil).AppendFrames(dst, plain) }
 
+// Encoder makes an S2 block, with the contract of s2.Encode. A nil Encoder is s2.Encode.
+type Encoder func(dst, src []byte) []byte
+
+// AppendFrames appends plain bytes as frames that e has compressed.
+func (e Encoder) AppendFrames(dst, plain []byte) []byte {
+	if e == nil {
+		//lint:ignore SA1019 S2 is part of the stored format.
+		e = s2.Encode
+	}
 	for len(plain) > 0 {
 		n := min(len(plain), frameBytes)
-		dst = appendFrame(dst, plain[:n], encode)
+		dst = e.appendFrame(dst, plain[:n])
 		plain = plain[n:]
 	}
 	return dst
 }
 
-func appendFrame(dst, plain []byte, encode func(dst, src []byte) []byte) []byte {
+func (e Encoder) appendFrame(dst, plain []byte) []byte {
 	start, kind := len(dst), byte(frameCompressed)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, frameSum(plain))
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
-	packed := encode(dst[len(dst):cap(dst)], plain) // in place
+	packed := e(dst[len(dst):cap(dst)], plain) // in place
 	if len(packed) >= len(plain) {
 		kind, packed = framePlain, plain
 	}

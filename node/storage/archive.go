@@ -55,5 +55,5 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 	if order.First {
 		packed = archive.AppendFrameStart(nil)
 	}
-	return archive.AppendFrames(packed, plain), nil
+	return archive.Encoder(s.encodeS2).AppendFrames(packed, plain), nil
 }

@@ -19,10 +19,11 @@ import (
 // shard holds the files of the groups of one queue (event.ShardOf). Shards share only the reserve for a full disk, so they can work at the
 // same time.
 type shard struct {
-	fs      vfs.FS // its own, because an encrypting one serves one caller at a time
-	dir     string
-	secrets *record.Source // of checkpoints, and of the blocks that a catch-up copies
-	groups  map[ident.Group]*groupFiles
+	fs       vfs.FS // its own, because an encrypting one serves one caller at a time
+	dir      string
+	secrets  *record.Source // of checkpoints, and of the blocks that a catch-up copies
+	groups   map[ident.Group]*groupFiles
+	encodeS2 func(dst, src []byte) []byte // see Options
 	// undropped has the groups that have ended, but whose files a passing error has kept.
 	undropped map[ident.Group]*removal
 
@@ -50,6 +51,7 @@ func (s *Storage) openShards() {
 	for i := range s.shards {
 		seed := s.options.Seed.Derive(fmt.Sprint("shard ", i))
 		s.shards[i] = shard{
+			encodeS2:  s.options.EncodeS2,
 			fs:        s.encrypting(withProgress(s.plainFS, event.FirstShardQueue+event.DiskQueue(i), s.options.Progress), seed.Derive("encryption")),
 			dir:       s.dir,
 			secrets:   record.NewSource(seed.Derive("checkpoints")),
@@ -91,6 +93,7 @@ func (s *shard) files(id ident.Group) *groupFiles {
 		dir := path.Join(s.dir, GroupDir(id))
 		g = &groupFiles{
 			fs:          s.fs,
+			encodeS2:    s.encodeS2,
 			dir:         dir,
 			checkpoints: s.newCheckpoints(id),
 			blocks:      msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id),

@@ -19,26 +19,29 @@ const uploadsDir = "uploads"
 // uploads holds the backups of nats-server before 2.15 that are being restored. Only the end of one says which of its messages exist, so it
 // waits in a file. These files are never synced, and a start removes them. All of this belongs to event.UnpackQueue.
 type uploads struct {
-	fs   vfs.FS
-	dir  string
-	open map[uint64]*upload
+	fs       vfs.FS
+	dir      string
+	open     map[uint64]*upload
+	encodeS2 func(dst, src []byte) []byte // see Options
 }
 
 // upload is written, then scanned, and then packed as an archive of the present format.
 type upload struct {
-	file   vfs.File
-	size   int64
-	scan   *natsstore.Scan
-	packer *natsstore.Packer
-	fed    bool // the reader of the archive has unread input
+	file     vfs.File
+	size     int64
+	encodeS2 func(dst, src []byte) []byte
+	scan     *natsstore.Scan
+	packer   *natsstore.Packer
+	fed      bool // the reader of the archive has unread input
 }
 
 // openUploads follows openFormat, which finds the keys.
 func (s *Storage) openUploads() {
 	s.uploads = uploads{
-		fs:   s.encrypting(s.plainFS, s.options.Seed.Derive("uploads")),
-		dir:  path.Join(s.dir, uploadsDir),
-		open: map[uint64]*upload{},
+		fs:       s.encrypting(s.plainFS, s.options.Seed.Derive("uploads")),
+		dir:      path.Join(s.dir, uploadsDir),
+		open:     map[uint64]*upload{},
+		encodeS2: s.options.EncodeS2,
 	}
 	if !s.hasUploadsDir {
 		return
@@ -80,7 +83,7 @@ func (u *uploads) append(id uint64, data []byte) error {
 		if err != nil {
 			return err
 		}
-		u.open[id] = &upload{file: file}
+		u.open[id] = &upload{file: file, encodeS2: u.encodeS2}
 	}
 	to := u.open[id]
 
@@ -136,6 +139,7 @@ func (u *upload) scanNext(part *event.Upload) error {
 		part.Warnings = append(part.Warnings, harmless)
 	}
 	u.scan, u.packer = nil, stream.Archive(part.Now)
+	u.packer.Encoder = u.encodeS2
 	return nil
 }
 

@@ -73,6 +73,14 @@ func isReplicated(dir string) bool {
 	return slices.ContainsFunc(replicatedTrees, func(tree string) bool { return strings.HasPrefix(dir+"/", tree+"/") })
 }
 
+// changesWithProcessor maps the functions whose bytes differ between assembly and WebAssembly to the packages that may call them. These
+// either let node.Env.EncodeS2 take their place, or are no part of a seed's run.
+var changesWithProcessor = map[string][]string{
+	"github.com/klauspost/compress/s2.Encode":    {"disk/msgstore", "model/archive"},
+	"github.com/klauspost/compress/s2.NewWriter": {"node/broker/msgtrace"},
+	"weir/model/archive.AppendFrames":            {"node/adopt", "node/mqtt/natsmqtt", "spec/hostile"},
+}
+
 // forbiddenMethods are methods whose result differs from run to run, by package path of the receiver.
 var forbiddenMethods = map[string][]string{
 	"reflect": {"MapRange", "MapKeys"},
@@ -140,6 +148,9 @@ func checkNames(r *report, s *source, n ast.Node) {
 		}
 		if fix, bad := changesWithGo[from+"."+n.Sel.Name]; bad && !s.test && isReplicated(s.dir) {
 			r.add(s, n.Pos(), "forbidden-name", from+"."+n.Sel.Name+" depends on the version of Go; use "+fix)
+		}
+		if dirs, bad := changesWithProcessor[from+"."+n.Sel.Name]; bad && !selected && !s.test && !slices.Contains(dirs, s.dir) {
+			r.add(s, n.Pos(), "forbidden-name", from+"."+n.Sel.Name+" depends on the processor; use the encoder of node.Env")
 		}
 		if selected && slices.Contains(forbiddenMethods[from], n.Sel.Name) {
 			r.add(s, n.Pos(), "forbidden-name", from+" "+n.Sel.Name+" yields a random order; sort the keys")

@@ -82,6 +82,9 @@ func (c *Cursor) nextFile() error {
 
 // Packer writes a stream as an archive.
 type Packer struct {
+	// Encoder compresses the pieces. It is nil, except in simulations.
+	Encoder archive.Encoder
+
 	now       int64
 	consumers []archive.Consumer // still to come
 	messages  *Cursor
@@ -114,7 +117,7 @@ func (p *Packer) Next() ([]byte, error) {
 		p.started = true
 		p.packed = archive.AppendFrameStart(p.packed)
 	}
-	p.packed = archive.AppendFrames(p.packed, p.plain)
+	p.packed = p.Encoder.AppendFrames(p.packed, p.plain)
 	p.plain = p.plain[:0]
 	return p.packed, nil
 }

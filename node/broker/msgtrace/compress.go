@@ -3,6 +3,7 @@ package msgtrace
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/binary"
 	"io"
 
 	"github.com/klauspost/compress/s2"
@@ -42,6 +43,9 @@ func (t *Trace) Header() []byte {
 
 // Compressor compresses reports. It keeps its writers, which cost far more to make than a report does. The zero value is ready for use.
 type Compressor struct {
+	// EncodeSnappy, if not nil, takes the place of s2.EncodeSnappy.
+	EncodeSnappy func(dst, src []byte) []byte
+
 	snappy *s2.Writer
 	gzip   *gzip.Writer
 }
@@ -55,7 +59,7 @@ func (c *Compressor) Compress(t *Trace, report []byte) []byte {
 	switch t.encoding {
 	case encodingSnappy:
 		if c.snappy == nil {
-			c.snappy = s2.NewWriter(nil, s2.WriterSnappyCompat(), s2.WriterConcurrency(1))
+			c.snappy = s2.NewWriter(nil, s2.WriterSnappyCompat(), s2.WriterConcurrency(1), s2.WriterCustomEncoder(c.encodeBlock))
 		}
 		w = c.snappy
 	case encodingGzip:
@@ -72,4 +76,17 @@ func (c *Compressor) Compress(t *Trace, report []byte) []byte {
 	_, err := w.Write(report)
 	assert.True(err == nil && w.Close() == nil, "a buffer takes all that is written")
 	return compressed.Bytes()
+}
+
+// encodeBlock has the contract of s2.WriterCustomEncoder.
+func (c *Compressor) encodeBlock(dst, src []byte) int {
+	if c.EncodeSnappy == nil {
+		return -1 // the writer uses its own encoder
+	}
+	block := c.EncodeSnappy(nil, src)
+	if len(block) >= len(src) {
+		return 0
+	}
+	_, lengthBytes := binary.Uvarint(block) // the writer adds the length
+	return copy(dst, block[lengthBytes:])
 }

@@ -80,21 +80,19 @@ func findSeed(t *testing.T, from uint64, nodes int, suits func(*plan.Plan) bool,
 
 func listsNoFault(p *plan.Plan) bool { return len(p.Faults) == 0 }
 
-// isSmall keeps out the runs that compress 64 KiB at once, for which a browser gets other bytes.
-func isSmall(p *plan.Plan) bool {
-	bytes := 0
-	for _, op := range p.Ops {
-		bytes += op.N
-	}
-	return bytes < 32<<10 && p.Bounds == nil && p.Objects == nil && len(plan.ScenariosOf(p)) < 8
-}
+func hasFewScenarios(p *plan.Plan) bool { return len(plan.ScenariosOf(p)) < 8 }
 
 func cutsPower(tr *trace.Trace) bool {
 	return tr.Tally.Faults[plan.FaultCrash] > 0 && !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return r.Code == trace.Site })
 }
 
-func backsUp(tr *trace.Trace) bool {
-	return slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return strings.Contains(r.Text, "S2sTwO") })
+// mentions returns a condition for runs in which each text occurs.
+func mentions(texts ...string) func(*trace.Trace) bool {
+	return func(tr *trace.Trace) bool {
+		return !slices.ContainsFunc(texts, func(text string) bool {
+			return !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return strings.Contains(r.Text, text) })
+		})
+	}
 }
 
 // The site takes long to build and to load, so all checks share one site and one browser, and each begins where the last has ended.
@@ -192,8 +190,9 @@ func checkControls(r *reader) {
 }
 
 func checkTypedSeeds(t *testing.T, r *reader) {
-	// JavaScript would round the second seed.
-	for _, o := range []simulate.Options{findSeed(t, 0, 3, isSmall, backsUp), findSeed(t, 1<<63+1, 1, isSmall, backsUp)} {
+	// Both seeds compress, which must give the same bytes in a browser. JavaScript would round the second seed.
+	backsUp, compressesStream := mentions("S2sTwO"), mentions(`"compression":"s2"`)
+	for _, o := range []simulate.Options{findSeed(t, 0, 3, hasFewScenarios, backsUp), findSeed(t, 1<<63+1, 1, hasFewScenarios, compressesStream)} {
 		r.do(`
 			await click("Change it");
 			type("[name=seed]", args[0]);

@@ -11,6 +11,7 @@ import (
 	"weir/model/archive"
 	"weir/model/consumer"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/snappy"
 )
 
 // Archive is the backup of a stream.
@@ -166,7 +167,7 @@ func (c *contents) encode() []byte {
 		entry := archive.Message{Seq: m.seq, Time: m.time, Subject: []byte(m.subject), Header: []byte(m.header), Payload: []byte(m.payload)}
 		plain = archive.AppendMessage(plain, &entry)
 	}
-	return archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
+	return archive.Encoder(snappy.Encode).AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
 }
 
 // find returns the message with a sequence, or nil.

@@ -7,6 +7,7 @@ import (
 	"weir/model/archive"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/sites"
+	"weir/sim/internal/snappy"
 )
 
 // backup reads the stream into an archive.
@@ -61,8 +62,8 @@ func (s *story) cutArchive() {
 	s.client.API("$JS.API.STREAM.DELETE."+s.name, "", nil)
 
 	kept := s.rand.Between(1, len(entries)-1)
-	front := archive.AppendFrames(archive.AppendFrameStart(nil), slices.Concat(entries[:kept]...))
-	whole := archive.AppendFrames(slices.Clone(front), archive.AppendEnd(slices.Concat(entries[kept:]...)))
+	front := archive.Encoder(snappy.Encode).AppendFrames(archive.AppendFrameStart(nil), slices.Concat(entries[:kept]...))
+	whole := archive.Encoder(snappy.Encode).AppendFrames(slices.Clone(front), archive.AppendEnd(slices.Concat(entries[kept:]...)))
 	cut := keyed.Pick(s.rand, len(front), s.rand.Between(1, len(whole)-1))
 	if s.upload(whole[:cut]) || s.request("STREAM.INFO."+s.name, "").Succeeded() {
 		s.Fail("restored-in-part", "%s has been restored from the first %d of the %d bytes of its archive", s.name, cut, len(whole))
