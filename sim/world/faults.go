@@ -94,7 +94,7 @@ func (m *machine) beginFault(i int) bool {
 	}
 
 	// A crash may wait for disk work that never comes, so it is counted when it happens. Other faults do not count against a server that is down.
-	strikesNow := f.Kind != plan.FaultCrash && m.Node != nil
+	strikesNow := f.Kind != plan.FaultCrash && m.Node != nil && (f.Kind != plan.FaultStop || !m.Paused)
 	if strikesNow || f.Kind == plan.FaultJoin {
 		m.w.countFault(f, m.Index)
 	} else if !slices.Contains(faultsOfProcesses, f.Kind) {

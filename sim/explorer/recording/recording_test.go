@@ -93,6 +93,27 @@ func TestEveryCrashOfAFaultIsShownWhenItHappens(t *testing.T) {
 	}
 }
 
+func TestARestartIsShownUntilItsServerHasStarted(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
+	for seed, checked := uint64(0), false; !checked; seed++ {
+		p := plan.Generate(seed, plan.Options{Swarm: true})
+		if !slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultStop }) {
+			continue
+		}
+		r, result := Run(p, sim.Options{})
+		for _, f := range r.Faults {
+			if !strings.HasPrefix(f.Text, faultNames[plan.FaultStop]+":") {
+				continue
+			}
+			checked = true
+			if !slices.ContainsFunc(result.Trace.Records, func(r trace.Record) bool { return r.Code == trace.Boot && r.At == f.End }) {
+				t.Errorf("seed %d: no server starts at the end of %+v", seed, f)
+			}
+		}
+	}
+}
+
 func TestTheLossOfAUsersPlanIsShownAtTheRestart(t *testing.T) {
 	q, err := question.Parse([]byte("servers: 1\nduration: 2s\nunsafe_ack_before_sync: 1h\nfaults: [{at: 1s, power_cut: 1, for: 100ms}]\n"))
 	if err != nil {

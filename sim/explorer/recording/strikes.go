@@ -61,8 +61,11 @@ func (b *builder) markInjections() {
 func (b *builder) faults() (all []Fault) {
 	for i, s := range b.strikes {
 		f := Fault{At: s.at, End: s.at + s.fault.DurMillis*1_000_000, Event: max(s.event, 0)}
-		if s.fault.Kind == plan.FaultCrash {
+		switch s.fault.Kind {
+		case plan.FaultCrash:
 			f.Event, f.End = b.outage(s)
+		case plan.FaultStop:
+			_, f.End = b.outage(s) // the server hands its streams over first
 		}
 		named := s.node != watch.Several && s.fault.Kind != plan.FaultReset
 		if i > 0 && b.strikes[i-1].at == s.at && b.strikes[i-1].fault == s.fault && all[len(all)-1].End == f.End {
