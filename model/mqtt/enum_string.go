@@ -56,7 +56,7 @@ const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOverOccupied
 var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49, 57, 66}
 
 func (i Outcome) String() string {
-	if i < 0 || i > 7 {
+	if i < 0 || i > 8 {
 		return "Outcome(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0
