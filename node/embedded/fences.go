@@ -120,9 +120,25 @@ func namesLoopback(host string) bool {
 // cutOffPorts returns the ports that a cluster on several machines needs, and that would serve only this machine.
 func (s *settings) cutOffPorts(o *Options) []config.Port {
 	return slices.DeleteFunc([]config.Port{config.ClientPort, config.ClusterPort}, func(port config.Port) bool {
-		isFenced := s.LocalOnly(port) || s.SentinelLocalOnly(port) && s.sentinelIsGuest()
-		return s.Cluster.Port == 0 || !isFenced || port == config.ClientPort && o.DontListen
+		return s.Cluster.Port == 0 || !s.refusesStrangers(o, port)
 	})
+}
+
+// refusesStrangers reports whether a port is open, and refuses other machines that it would admit from its own.
+func (s *settings) refusesStrangers(o *Options, port config.Port) bool {
+	isFenced := s.LocalOnly(port) || s.SentinelLocalOnly(port) && s.sentinelIsGuest()
+	return isFenced && !(port == config.ClientPort && o.DontListen)
+}
+
+// noticeFences is announceFences for a check. Such a server starts, so the operator would otherwise hear of it from the refused clients.
+func (s *settings) noticeFences(o *Options) {
+	for port := range config.PortCount {
+		takesClientHost := port == config.MonitoringPort || port == config.ProfilingPort
+		isOnLoopback := takesClientHost && (config.IsLoopback(s.Host) || s.HostNamesLoopback)
+		if s.refusesStrangers(o, port) && !isOnLoopback {
+			s.notice(s.StrangerRefusal(port))
+		}
+	}
 }
 
 // sentinelIsGuest reports whether the account of the default_sentinel is known, and admits that user without asking a callout service.

@@ -33,6 +33,29 @@ func inFile(t *testing.T, text string) Options {
 	return Options{ConfigFile: file}
 }
 
+func TestCheckNamesThePortsThatWouldRefuseOtherMachines(t *testing.T) {
+	const login = "authorization { user: a, password: a }\n"
+	for text, want := range map[string]string{
+		"port: 4222":                             "clients",
+		"port: 4222, leafnodes { port: 7422 }":   "clients, leaf nodes",
+		"host: 127.0.0.1, leaf { port: 7422 }":   "leaf nodes",
+		login + "http: 8222":                     "monitoring",
+		login + `http: "0.0.0.0:8222"`:           "",
+		"host: 0.0.0.0, http: 8222":              "",
+		"host: 127.0.0.1, http: 1, prof_port: 2": "",
+	} {
+		_, notices, err := Check(inFile(t, text))
+		var ports []string
+		for _, notice := range notices {
+			port, _, _ := strings.Cut(strings.TrimPrefix(notice, "the port for "), " serves only its own machine")
+			ports = append(ports, port)
+		}
+		if err != nil || strings.Join(ports, ", ") != want {
+			t.Errorf("%s: got %q and %v, want notices for %q", text, notices, err, want)
+		}
+	}
+}
+
 func TestStrangersLearnOnlyTheStatusFromHealthz(t *testing.T) {
 	s := start(t, inFile(t, `port: -1, http_port: -1, http_base_path: "/m"
 		leafnodes { remotes: [{ url: "nats://127.0.0.1:1" }] }`))
