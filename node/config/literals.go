@@ -30,7 +30,7 @@ func (v value) checkWhole() {
 	if cut.Quoted {
 		cause = ", not counting its quotes, because text follows the closing quote; if that text is not meant, remove it"
 	}
-	stored := v.keyAdvice("the shortened value")
+	stored := v.secretAdvice("the shortened value")
 	if isOneOf(v.key, storeDirNames+" dir") {
 		stored = fmt.Sprintf(". A server that has run with the shortened value has its data in %q; name that path, or move the data first",
 			fmt.Sprint(v.raw))
@@ -39,13 +39,15 @@ func (v value) checkWhole() {
 		v.key, part, cut.Name, cause, syntax.QuotingAdvice(cut.Name), stored)
 }
 
-// keyAdvice returns a sentence on how to open the data that was encrypted with a misread key, or "" if v is no encryption key.
-func (v value) keyAdvice(misread string) string {
+// secretAdvice returns a sentence on what still depends on a misread secret, or "" if v is no encryption key, password or token.
+func (v value) secretAdvice(misread string) string {
 	switch {
 	case isOneOf(v.key, keyNames):
 		return ". If data has been encrypted with " + misread + ", set the key to exactly that, or give it as prev_key beside a new key"
 	case isOneOf(v.key, previousKeyNames):
 		return ". If data has been encrypted with " + misread + ", set prev_key to exactly that"
+	case isOneOf(v.key, "password pass token"):
+		return ". If clients or the other servers of a cluster log in with " + misread + ", keep exactly that until they change too"
 	}
 	return ""
 }
@@ -59,7 +61,7 @@ func (v value) credential(dst *string) {
 	if m := shellVariable.FindStringSubmatch(*dst); m != nil && m[0] == *dst {
 		v.problem("%q is the name of a variable in double quotes, so that text itself would be the secret; write $NAME without quotes, "+
 			"braces or a default to use the variable. If the text is meant, put it in single quotes%s",
-			v.key, v.keyAdvice("the quoted text"))
+			v.key, v.secretAdvice("the quoted text"))
 	}
 }
 

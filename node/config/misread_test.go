@@ -80,6 +80,8 @@ func TestRefusalsGiveAdviceThatFits(t *testing.T) {
 		{"authorization { user: a, password: $E }", "it's", `apostrophe, as in E="\"...\""`, "encrypted"},
 		{`authorization { user: a, password: "${PW:-hunter2}" }`, "", "without quotes, braces or a default", "hunter2"},
 		{`authorization { user: a, password: "$PW" }`, "", "single quotes", "encrypted"},
+		{`cluster { authorization { user: a, password: "$PW" } }`, "", "log in with the quoted text, keep exactly that", "encrypted"},
+		{"cluster { authorization { user: a, password: $E } }", "k}7", "log in with the shortened value, keep exactly that", "k}7"},
 	} {
 		tree, err := syntax.Parse("a.conf", c.text, syntax.Host{LookupEnv: func(string) (string, bool) { return c.variable, true }})
 		if err != nil {
