@@ -37,6 +37,14 @@ type part struct {
 	opaque bool
 	// granted is set if the user may read all of these messages under the subjects that they had before a transform.
 	granted bool
+	// numbered is set if the first token of these subjects is a number, although the pattern has a wildcard there.
+	numbered bool
+}
+
+// overlaps reports whether an entry of the rules can match one of the part's subjects.
+func (p part) overlaps(entry string) bool {
+	beginsWithWord := !hasAnyRoot(entry) && strings.Trim(subject.Token(entry, 0), "0123456789") != ""
+	return subject.Overlaps(p.pattern, entry) && !(p.numbered && beginsWithWord)
 }
 
 // Scope returns what the rules mean for a stream.
@@ -93,7 +101,7 @@ func (t *tracer) scope(parts []part) *Scope {
 func (t *tracer) readable(p part) bool {
 	// A transform that puts a wildcard or a partition first yields a pattern that overlaps entries such as "$SYS.>" only by accident.
 	denies := func(entry string) bool {
-		return subject.Overlaps(p.pattern, entry) && (isData(entry) || !hasAnyRoot(p.pattern))
+		return p.overlaps(entry) && (isData(entry) || !hasAnyRoot(p.pattern))
 	}
 	return p.granted && !slices.ContainsFunc(t.rules.deny, denies) || t.rules.Covers(p.pattern)
 }
@@ -103,9 +111,12 @@ func hasAnyRoot(pattern string) bool { return subject.HasWildcard(subject.Token(
 
 // known returns the part for a pattern that a configuration shows.
 func (t *tracer) known(pattern string) part {
-	t.mentioned = t.mentioned || t.subscriber.mentions(pattern)
-	return part{pattern: pattern}
+	p := part{pattern: pattern}
+	t.noteMention(p)
+	return p
 }
+
+func (t *tracer) noteMention(p part) { t.mentioned = t.mentioned || t.subscriber.mentions(p) }
 
 // stored returns the parts of a stream.
 func (t *tracer) stored(config *jsapi.StreamConfig) []part {
@@ -222,10 +233,10 @@ func (t *tracer) rename(parts []part, transform jsapi.SubjectTransform) (result 
 
 	var denied []string
 	for _, p := range parts {
-		renamed := part{pattern: mapped(p.pattern), opaque: p.opaque, granted: !p.opaque && t.readable(p)}
+		renamed := part{pattern: mapped(p.pattern), opaque: p.opaque, granted: !p.opaque && t.readable(p), numbered: mapping.BeginsWithNumber()}
 		result = append(result, renamed)
 		if !p.opaque {
-			t.known(renamed.pattern)
+			t.noteMention(renamed)
 		}
 		// An operator who allows the new subjects by name has meant the user to read them.
 		if !t.subscriber.allowsAll() && containedIn(renamed.pattern, t.subscriber.allow) {

@@ -68,6 +68,7 @@ const (
 	renamed  = `"sources":[{"name":"ORDERS","subject_transforms":[{"src":"orders.>","dest":"copy.>"}]}]`
 
 	partitioned = `"subjects":["jobs.*"],"subject_transform":{"src":"jobs.*","dest":"{{partition(3,1)}}.{{wildcard(1)}}"}`
+	tenantFirst = `"subjects":["jobs.*"],"subject_transform":{"src":"jobs.*","dest":"{{wildcard(1)}}.jobs"}`
 )
 
 func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
@@ -92,6 +93,12 @@ func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
 		"renamed for the user":     {allow: list("copy.>"), deny: list("orders.>"), stream: renamed},
 		"partitioned":              {deny: list("$SYS.>"), stream: partitioned},
 		"partitioned, $SYS stored": {deny: list("$SYS.>"), stream: partitioned, holds: stored{"$SYS.a"}, refusal: `"$SYS.>"`},
+		"partitioned, unmentioned": {allow: list("news.>"), stream: partitioned, holds: stored{"0.a"}},
+		"partitioned, not denied":  {deny: list("admin.>"), stream: partitioned, holds: stored{"0.a"}},
+		"one partition allowed":    {allow: list("1.>"), stream: partitioned, refusal: `all of "*.*"`, readable: "1.a"},
+		"one partition denied":     {deny: list("1.>"), stream: partitioned, refusal: `"1.>"`, readable: "0.>"},
+		"a key of all partitions":  {allow: list("*.a"), stream: partitioned, refusal: `all of "*.*"`, readable: "0.a"},
+		"a tenant first":           {allow: list("news.>"), stream: tenantFirst, refusal: `all of "*.jobs"`, readable: "news.jobs"},
 		"a far filter":             {deny: list("$SYS.>"), stream: `"mirror":{"name":"FAR","filter_subject":"*.orders"}`},
 		"an MQTT topic":            {deny: list("door.>"), stream: sessions, refusal: `"$MQTT.weir.door.>"`, readable: "$MQTT.weir.lamp"},
 		"no MQTT topic":            {deny: list("$SYS.>"), stream: sessions},

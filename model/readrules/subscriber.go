@@ -172,9 +172,9 @@ func isData(pattern string) bool {
 // allowsAll reports whether only the denied patterns restrict the user.
 func (s *Subscriber) allowsAll() bool { return slices.Contains(s.allow, ">") }
 
-// mentions reports whether any entry overlaps a pattern.
-func (s *Subscriber) mentions(pattern string) bool {
-	return overlapsAny(pattern, s.allow) || overlapsAny(pattern, s.merged) || overlapsAny(pattern, s.deny)
+// mentions reports whether any entry overlaps a part of a stream.
+func (s *Subscriber) mentions(p part) bool {
+	return slices.ContainsFunc(s.allow, p.overlaps) || slices.ContainsFunc(s.merged, p.overlaps) || slices.ContainsFunc(s.deny, p.overlaps)
 }
 
 func overlapsAny(pattern string, others []string) bool {
