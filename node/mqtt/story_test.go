@@ -541,6 +541,9 @@ func (n *native) send(text string) {
 // varying matches the members of responses and advisories that depend on time and chance.
 var varying = regexp.MustCompile(`"(id|time|timestamp|disconnected)":"[^"]*"`)
 
+// timestamp matches the header field of a direct get that says when the message was stored.
+var timestamp = regexp.MustCompile("Nats-Time-Stamp: .*\r\n")
+
 // take notes subject, reply subject and content of each message. Of the JetStream API it shows only whether there is an error.
 func (n *native) take(out event.ConnOut) bool {
 	for rest := string(out.Bytes); rest != ""; {
@@ -563,7 +566,7 @@ func (n *native) take(out event.ConnOut) bool {
 		if strings.HasPrefix(body, `{"type":"io.nats`) && !strings.Contains(body, `"error"`) {
 			body = "ok"
 		}
-		body = varying.ReplaceAllString(body, `"$1":"-"`)
+		body = varying.ReplaceAllString(timestamp.ReplaceAllString(body, ""), `"$1":"-"`)
 		if before, after, has := strings.Cut(body, "Nats-Msg-Id: mqtt-"); has {
 			body = before + "Nats-Msg-Id: mqtt-ID" + after[strings.Index(after, "\r"):]
 		}
