@@ -90,7 +90,8 @@ const (
 	MQTTProgress Kind = 56
 	// MQTTWake reports that the deliveries to MQTT connections have changed, or that they have lost their sessions: Server, Payload (their uvarints).
 	MQTTWake Kind = 57
-	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload, Changed (it is retained).
+	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload, Changed (it is retained), Seq (its
+	// number as an unrouted will, or 0 if the sessions do not keep it).
 	MQTTWill Kind = 58
 	// MQTTDropped reports that an MQTT session has lost messages: Name (the client id) or Payload (the filter of a shared subscription),
 	// Count, Reason, Seq (the count since the session began).

@@ -21,6 +21,8 @@ const (
 	controlSweep
 	// This needs rules.MQTTChecksUsers.
 	controlWithdrawWill
+	// This needs rules.MQTTKeepsUnroutedWills.
+	controlWillsRouted
 )
 
 // Control applies a control. It returns how many sessions, wills or retained messages that has removed, the work done, and false if the
@@ -40,6 +42,8 @@ func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
 		t.sweepNamed(&r)
 	case controlWithdrawWill:
 		removed = t.withdrawWill(&r)
+	case controlWillsRouted:
+		t.forgetRouted(&r)
 	case controlEndSession:
 		removed = t.endByRequest(string(r.Rest()))
 	case controlRemoveRetained:

@@ -33,7 +33,7 @@ func (t *Table) ReadSection(r *fields.Reader, section uint64, packed bool) {
 		r.Fail()
 	case section == headSection && t.gateways == nil:
 		t.readHead(r)
-	case section&^chunkMask == sessionSections && number <= StateBytesMax/sessionBytes/sessionsPerSection:
+	case section&^chunkMask == sessionSections && number <= 2*StateBytesMax/sessionBytes/sessionsPerSection: // each may have an unrouted will
 		readSlots(r, &t.sessions, int(number), sessionsPerSection, t.readSession)
 	case section&^chunkMask == retainedSections && number <= StateBytesMax/retainedBytes/retainedPerSection:
 		readSlots(r, &t.retained, int(number), retainedPerSection, t.readRetained)
@@ -190,6 +190,9 @@ func (t *Table) Restored() bool {
 		}
 		if named {
 			t.byClientID[s.clientID] = s
+		}
+		if s.ended && s.will != nil {
+			t.unrouted.add(s)
 		}
 		t.bytes += sessionBytes + len(s.clientID)
 		if s.gateway != nil {

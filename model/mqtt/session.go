@@ -106,6 +106,7 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	if s != nil {
 		t.vacate(s, l.Clean)
 	}
+	t.outdateUnrouted(l.ClientID)
 	outcome := Resumed
 	if s == nil || s.ended {
 		outcome = Done
@@ -267,7 +268,7 @@ func willBytes(will *Message) int {
 	return len(will.Subject) + len(will.Header) + len(will.Payload)
 }
 
-// publishWill publishes the will of a session, and forgets it. Storage limits do not hold it back, since nobody could repeat it.
+// publishWill publishes the will of a session, and takes it from there. Storage limits do not hold it back, since nobody could repeat it.
 func (t *Table) publishWill(s *Session) {
 	t.touch(s)
 	will := s.will
@@ -277,6 +278,9 @@ func (t *Table) publishWill(s *Session) {
 		t.distribute(s, will, t.routes.match(will.Subject), true)
 	}
 	e := t.stream.Emit(effect.MQTTWill)
+	if t.has(rules.MQTTKeepsUnroutedWills) {
+		e.Seq = t.keepUnrouted(s.clientID, will)
+	}
 	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload
 	e.Changed = will.Retain && t.stream.Rules().Has(rules.MQTTImports)
 }

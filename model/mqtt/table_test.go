@@ -282,6 +282,7 @@ func checkLeavesNothing(t *rapid.T, f *fixture) {
 	for f.sessionTimers.due(f.now) {
 		f.Tick()
 	}
+	f.Control(WillsRouted(f.UnroutedWills()))
 	if f.Stats() != (Stats{}) || f.bytes != 0 || f.sum != 0 || len(f.sizes) > 0 || f.Deadline() != 0 || f.routes.byPattern.Len() > 0 {
 		t.Fatalf("%+v, %d bytes and the messages %v are left", f.Stats(), f.bytes, f.sizes)
 	}

@@ -57,6 +57,9 @@ func expect[T any](t rapid.TB, what string, got, want T) {
 
 func drawControl(t *rapid.T, f *fixture) []byte {
 	switch rapid.IntRange(0, 24).Draw(t, "control") {
+	case 18, 19:
+		unrouted := f.UnroutedWills()
+		return WillsRouted(unrouted[len(unrouted)/2:])
 	case 20:
 		return f.PlanShortening(BytesPerMessage, 0).Control
 	case 21:

@@ -4,42 +4,37 @@ import (
 	"weir/model/effect"
 	"weir/model/mqtt"
 	"weir/node/broker/subs"
-	"weir/node/internal/mapping"
 	"weir/node/multiraft"
 	"weir/node/replica"
 )
 
 // Effect carries out an effect of the MQTT sessions in a stream. batch is nil unless this process has proposed the entry.
 func (s *Service) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
-	if f.Kind != effect.MQTTWill {
+	switch {
+	case f.Kind != effect.MQTTWill:
 		s.leader.Effect(g, f)
-		return
+	case f.Seq != 0 && s.leader.Serves(g.ID):
+		s.willLink(g).routeWill(f.Seq)
+	case f.Seq == 0 && batch != nil: // before rules.MQTTKeepsUnroutedWills, only the proposer routes a will
+		a := s.Broker.Account(g.Entry.Account)
+		if stream := a.StreamOf(f.Subject); stream != 0 {
+			a.Store(stream, subs.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload})
+		}
+		s.publishWill(g.Entry.Account, mqtt.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload, Retain: f.Changed})
 	}
-	if batch != nil { // only the proposer, so that NATS does not get it twice
-		s.routeWill(g.Entry.Account, f)
-	}
-}
-
-// routeWill publishes a will, which the MQTT sessions have, to NATS subscribers and streams, and to other accounts and systems.
-func (s *Service) routeWill(account string, f *effect.Effect) {
-	a := s.Broker.Account(account)
-	m := subs.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload}
-	if stream := a.StreamOf(m.Subject); stream != 0 {
-		a.Store(stream, m)
-	}
-
-	will := mqtt.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload, Retain: f.Changed, Expiry: mapping.Expiry(f.Header)}
-	will.QoS, _ = mapping.QoS(f.Header)
-	m.Logged, m.Audience = true, s.export(a, &will, 0, nil)
-	a.Publish(m.Subject, m)
 }
 
 // StreamServed reports that this server has begun to serve a stream as its leader. Streams without sessions are ignored.
 func (s *Service) StreamServed(g *multiraft.Group) {
-	if holdsSessions(g) {
-		s.leader.Serve(g)
-		s.LeaderFound(g.ID)
+	if !holdsSessions(g) {
+		return
 	}
+
+	if !s.leader.Serves(g.ID) {
+		s.leader.Serve(g)
+		s.repeatWills(g)
+	}
+	s.LeaderFound(g.ID)
 }
 
 // LeadershipLost reports that this server no longer leads a group.

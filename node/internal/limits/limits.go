@@ -56,6 +56,7 @@ const (
 	MQTTDeferred
 	MQTTSlowRoute
 	MQTTRefused
+	MQTTWill
 	MQTTImports
 	MQTTUndeliverable
 	MQTTWindow
@@ -109,6 +110,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	MQTTDeferred:      {"mqtt_deferred", "the oldest messages at QoS 0 for an MQTT client are dropped because too many wait behind its unacknowledged ones"},
 	MQTTSlowRoute:     {"mqtt_slow_route", "the route to a server is so slow that its MQTT clients may get a message at QoS 0 after later ones"},
 	MQTTRefused:       {"mqtt_refused", "a stream will never take a message of an MQTT client, so only subscribers get it; correct the stream or the device"},
+	MQTTWill:          {"mqtt_will", "the will of an MQTT client has reached the MQTT sessions, but streams or NATS subscribers may lack it"},
 	MQTTImports:       {"mqtt_imports", "MQTT messages from another account or a leaf connection are not queued or retained, because the sessions lack room or a leader"},
 	MQTTUndeliverable: {"mqtt_undeliverable", "a message is withheld from an MQTT client because it exceeds its maximum packet size, or its subject is no topic"},
 	MQTTWindow: {"mqtt_window", "an MQTT client gets no more messages until it acknowledges some; " +

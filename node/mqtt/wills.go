@@ -1,0 +1,255 @@
+package mqtt
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/mqtt"
+	"weir/model/stream"
+	"weir/node/broker/subs"
+	"weir/node/internal/limits"
+	"weir/node/internal/mapping"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// The leader of the sessions routes each will that the table has published: to NATS subscribers, to other accounts and systems, and to the
+// stream that captures it. Once that stream has stored the will, the leader tells the table to forget it. A new leader routes the wills
+// that the table still has, so subscribers can get a will twice. A stream recognizes the repetition by its message id.
+//
+// A will is not repeated once its client has connected again. It could follow the client's newer messages, and so declare a live device dead.
+
+const (
+	// willPatience is how long a will is offered to a stream that has no leader or no room.
+	willPatience = time.Minute
+	// willsPerControl bounds the wills that one control confirms.
+	willsPerControl = 1024
+	// willToken precedes the number in the reply subject of a will.
+	willToken = "will-"
+)
+
+// willRouter has the wills that this server has routed as the leader of an account's sessions, and that the table has not forgotten yet.
+type willRouter struct {
+	// group is the session stream to which the wills belong.
+	group ident.Group
+	// storing are the wills that wait for a stream, by the numbers in their reply subjects. The last such number was lastReply.
+	storing   map[uint64]*storingWill
+	lastReply uint64
+	// routed are the numbers that the table has yet to be told. confirming is set while a control with the first of them is proposed.
+	routed     []uint64
+	confirming bool
+}
+
+// storingWill is a will that waits for the PubAck of a stream.
+type storingWill struct {
+	number uint64
+	// oversized is as in answer.
+	oversized bool
+	// refusal is why the stream has refused the last attempt, or empty while that is unanswered.
+	refusal string
+	// repeatAt and giveUpAt are monotonic times.
+	repeatAt, giveUpAt int64
+}
+
+// routesWills reports whether more time could keep the next leader from repeating a will.
+func (l *link) routesWills() bool {
+	r := &l.wills
+	for _, w := range r.storing { // order-free: any one decides
+		if w.refusal == "" {
+			return true
+		}
+	}
+	return r.confirming || l.confirmationDue()
+}
+
+// publishWill publishes a will to NATS subscribers, and to other accounts and systems.
+func (s *Service) publishWill(account string, will mqtt.Message) {
+	a := s.Broker.Account(account)
+	will.Expiry = mapping.Expiry(will.Header)
+	will.QoS, _ = mapping.QoS(will.Header)
+	audience := s.export(a, &will, 0, nil)
+	a.Publish(will.Subject, subs.Message{Subject: will.Subject, Header: will.Header, Payload: will.Payload, Logged: true, Audience: audience})
+}
+
+// repeatWills routes the wills that earlier leaders of a session stream have left unconfirmed.
+func (s *Service) repeatWills(g *multiraft.Group) {
+	table := g.Stream.MQTT()
+	if table == nil {
+		return
+	}
+
+	for _, number := range table.UnroutedWills() {
+		l := s.willLink(g)
+		if will, _ := table.UnroutedWill(number); will.Outdated {
+			l.abandonWill(&will, "the leader of the sessions has changed, and the client has connected again")
+		} else {
+			l.routeWill(number)
+		}
+	}
+}
+
+// willLink returns the link that routes the wills of a session stream.
+func (s *Service) willLink(g *multiraft.Group) *link {
+	l := s.linkFor(g.Account)
+	if r := &l.wills; r.group != g.ID {
+		*r = willRouter{group: g.ID, storing: map[uint64]*storingWill{}, lastReply: r.lastReply}
+	}
+	return l
+}
+
+// unroutedWill returns a will of the table, and false if the table has forgotten it or this server does not lead the sessions.
+func (l *link) unroutedWill(number uint64) (mqtt.UnroutedWill, bool) {
+	g := l.service.Groups.Get(l.wills.group)
+	if g == nil || !g.Leads() || g.Stream.MQTT() == nil {
+		return mqtt.UnroutedWill{}, false
+	}
+	return g.Stream.MQTT().UnroutedWill(number)
+}
+
+// routeWill routes an unrouted will of the table.
+func (l *link) routeWill(number uint64) {
+	will, found := l.unroutedWill(number)
+	if !found {
+		return
+	}
+
+	r := &l.wills
+	r.lastReply++
+	r.storing[r.lastReply] = &storingWill{number: number, giveUpAt: l.service.Step.Mono + int64(willPatience)}
+	l.storeWill(r.lastReply, &will)
+	l.service.publishWill(l.account.Name(), *will.Message)
+}
+
+// storeWill hands the will with a reply number to the stream that captures it, if any.
+func (l *link) storeWill(reply uint64, will *mqtt.UnroutedWill) {
+	s, m := l.service, will.Message
+	g := l.capturer(m.Subject)
+	if g == nil {
+		l.willStored(reply)
+		return
+	}
+
+	stored := subs.Message{Subject: m.Subject, Header: withMessageID(m.Header, will.Token), Payload: m.Payload}
+	if g.Entry.Config.NoAck {
+		l.core.Store(g.ID, stored)
+		l.willStored(reply)
+		return
+	}
+
+	w := l.wills.storing[reply]
+	w.oversized = stream.ExceedsMaxBytes(g.Entry.Config, stored.Subject, stored.Header, stored.Payload)
+	w.refusal, w.repeatAt = "", s.Step.Mono+int64(s.timeout())
+	stored.Reply = strconv.AppendUint([]byte(l.inbox+willToken), reply, 10)
+	l.armTick()
+	if !l.core.Store(g.ID, stored) {
+		w.refused(noLeader)
+	}
+}
+
+const noLeader = "the stream has no leader"
+
+// refused has the will offered again at the next tick.
+func (w *storingWill) refused(why string) { w.refusal, w.repeatAt = why, 0 }
+
+func (l *link) willStored(reply uint64) {
+	r := &l.wills
+	r.routed = append(r.routed, r.storing[reply].number)
+	delete(r.storing, reply)
+	l.markDirty()
+}
+
+// abandonWill reports a will that may not have reached everybody, and has the table forget it.
+func (l *link) abandonWill(will *mqtt.UnroutedWill, why string) {
+	l.service.Step.Reached(limits.MQTTWill, l.account.Name(), will.ClientID, why)
+	l.wills.routed = append(l.wills.routed, will.Number)
+	l.markDirty()
+}
+
+// willAnswered handles the response of a stream to a will.
+func (l *link) willAnswered(token []byte, m *subs.Message) {
+	reply, _ := strconv.ParseUint(string(token), 10, 64)
+	w := l.wills.storing[reply]
+	if w == nil {
+		return
+	}
+
+	var ack struct {
+		Error *jsapi.Error `json:"error"`
+	}
+	switch {
+	case json.Unmarshal(m.Payload, &ack) != nil: // no responders
+		w.refused(noLeader)
+	case ack.Error == nil:
+		l.willStored(reply)
+	default:
+		w.refused(ack.Error.Description)
+		if (&answer{oversized: w.oversized}).final(ack.Error) {
+			w.giveUpAt = 0
+		}
+	}
+}
+
+// repeatStoringWills offers the wills again that their streams have refused or left unanswered, or gives them up.
+func (l *link) repeatStoringWills() {
+	r, now := &l.wills, l.service.Step.Mono
+	for _, reply := range slices.Sorted(maps.Keys(r.storing)) {
+		w := r.storing[reply]
+		if w == nil || w.repeatAt > now {
+			continue
+		}
+
+		switch will, found := l.unroutedWill(w.number); {
+		case !found:
+			delete(r.storing, reply)
+		case will.Outdated || w.giveUpAt <= now:
+			delete(r.storing, reply)
+			l.abandonWill(&will, cmp.Or(w.refusal, "the stream has not answered"))
+		default:
+			l.storeWill(reply, &will)
+		}
+	}
+}
+
+// confirmationDue reports whether the table has to be told of routed wills, and can be.
+func (l *link) confirmationDue() bool {
+	groups, r := l.service.Groups, &l.wills
+	if len(r.routed) == 0 || r.confirming {
+		return false
+	}
+	g := groups.Get(r.group)
+	return g == nil || !g.Leads() || groups.CheckManageable(g) == nil
+}
+
+// confirmRoutedWills tells the table of the wills that are routed.
+func (l *link) confirmRoutedWills() {
+	if !l.confirmationDue() {
+		return
+	}
+
+	s, r := l.service, &l.wills
+	g := s.Groups.Get(r.group)
+	if g == nil || !g.Leads() {
+		r.routed = nil // the next leader repeats them
+		return
+	}
+
+	count := min(len(r.routed), willsPerControl)
+	r.confirming = true
+	s.Groups.Propose(g, new(command.MQTTControlArgs{Control: mqtt.WillsRouted(r.routed[:count])}.Command()), func(result *effect.Effect) {
+		if r.group != g.ID {
+			return
+		}
+		r.confirming = false
+		if result != nil {
+			r.routed = r.routed[count:]
+			l.markDirty()
+		}
+	})
+}
