@@ -147,7 +147,7 @@ func (s *Session) appendRecord(dst []byte) []byte {
 
 	dst = appendUvarints(dst, uint64(len(s.subscriptions)))
 	for _, sub := range s.subscriptions {
-		dst = sub.Reader.Append(appendUvarints(sub.Options.Append(sub.Filter.Append(dst)), uint64(sub.shared)))
+		dst = sub.Reader.withoutDigests().Append(appendUvarints(sub.Options.Append(sub.Filter.Append(dst)), uint64(sub.shared)))
 	}
 
 	dst = appendUvarints(dst, uint64(len(s.unreleased)))

@@ -32,7 +32,7 @@ func readClaim(r *fields.Reader) *Claim { return &Claim{Reader: ReadReader(r), A
 func (r Reader) Foreign(subscriptions []*Subscription) iter.Seq[Filter] {
 	return func(yield func(Filter) bool) {
 		for _, sub := range subscriptions {
-			own := sub.Reader != Reader{} && (sub.Reader.User == r.User || sub.Reader.Permissions == r.Permissions)
+			own := sub.Reader != Reader{} && (r.sameUser(sub.Reader) || r.samePermissions(sub.Reader))
 			if !own && !yield(sub.Filter) {
 				return
 			}

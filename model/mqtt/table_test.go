@@ -157,6 +157,7 @@ func drawOp(t *rapid.T) Op {
 		op.Reader.Permissions = rapid.Uint32Range(0, 1).Draw(t, "reader")
 	case Subscribe, Unsubscribe, Suspend:
 		op.Reader.Permissions = rapid.Uint32Range(0, 1).Draw(t, "reader")
+		op.Reader.Digests.Permissions = rapid.Uint64Range(0, 2).Draw(t, "digest")
 		op.Filter = Filter{
 			Pattern: rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern"), Group: rapid.SampledFrom([]string{"", "g"}).Draw(t, "group"),
 		}

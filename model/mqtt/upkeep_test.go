@@ -104,7 +104,7 @@ func (f *fixture) lasting() (lines []string) {
 			add(s.expiry, s.lastNumber, slices.Sorted(maps.Keys(s.unreleased)))
 		}
 		for _, sub := range s.subscriptions {
-			add(sub.Filter, sub.Options, sub.Reader)
+			add(sub.Filter, sub.Options, sub.Reader.withoutDigests())
 		}
 		for _, d := range s.flight {
 			if d.QoS > 0 {

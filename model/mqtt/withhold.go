@@ -3,7 +3,6 @@ package mqtt
 import (
 	"slices"
 
-	"weir/model/fields"
 	"weir/model/rules"
 )
 
@@ -14,23 +13,10 @@ import (
 // WithheldMax bounds the withheld deliveries of a connection, and WindowBytesMax their size.
 const WithheldMax = 16384
 
-// Reader identifies a user and its permissions to subscribe by a checksum of each. The zero value is unknown.
-type Reader struct{ User, Permissions uint32 }
-
-// Append appends the encoding of the reader.
-func (r Reader) Append(dst []byte) []byte {
-	return appendUvarints(dst, uint64(r.User), uint64(r.Permissions))
-}
-
-// ReadReader decodes the output of Reader.Append.
-func ReadReader(r *fields.Reader) Reader {
-	return Reader{User: uint32(r.Uvarint()), Permissions: uint32(r.Uvarint())}
-}
-
 // nextReader returns whose a subscription is once a reader has repeated it, as most clients do at each connect. It does not pass to another
 // user with other permissions while messages wait, because those that this user may not read would then be skipped.
 func (s *Subscription) nextReader(next Reader) Reader {
-	foreign := s.Reader != Reader{} && s.Reader.User != next.User && s.Reader.Permissions != next.Permissions
+	foreign := s.Reader != Reader{} && !s.Reader.sameUser(next) && !s.Reader.samePermissions(next)
 	waiting := len(s.session.flight) > 0 || s.session.Behind()
 	if foreign && waiting {
 		return s.Reader
@@ -115,9 +101,9 @@ func (t *Table) owes(s *Session, op *Op) (owed, toAnother bool) {
 		if !found {
 			continue
 		}
-		if maker := s.subscriptions[at].Reader; maker.Permissions != op.Reader.Permissions {
+		if maker := s.subscriptions[at].Reader; !maker.samePermissions(op.Reader) {
 			owed = true
-			toAnother = toAnother || maker != Reader{} && maker.User != op.Reader.User
+			toAnother = toAnother || maker != Reader{} && !maker.sameUser(op.Reader)
 		}
 	}
 	return owed, toAnother

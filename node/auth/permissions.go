@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -253,17 +255,34 @@ func (p *Permissions) SameRules(o *Permissions) bool {
 
 // SubscribeChecksum identifies the rules for subscribing, in any order; it is 0 without any. MQTT sessions store it, so it must never change.
 func (p *Permissions) SubscribeChecksum() (sum uint32) {
+	p.eachSubscribeRule(func(rule []byte) { sum += crc32.ChecksumIEEE(rule) })
+	return sum
+}
+
+// SubscribeDigest is like SubscribeChecksum, but made of a cryptographic hash.
+func (p *Permissions) SubscribeDigest() (sum uint64) {
+	p.eachSubscribeRule(func(rule []byte) { sum += Digest(rule) })
+	return sum
+}
+
+// Digest returns the first 64 bits of the SHA-256 hash of a text.
+func Digest(text []byte) uint64 {
+	hash := sha256.Sum256(text)
+	return binary.BigEndian.Uint64(hash[:])
+}
+
+// eachSubscribeRule passes the text of each rule for subscribing that the configuration has. p may be nil.
+func (p *Permissions) eachSubscribeRule(take func(rule []byte)) {
 	if p == nil {
-		return 0
+		return
 	}
 
 	for _, r := range p.subscribeAllow {
-		sum += crc32.ChecksumIEEE([]byte("allow " + r.pattern + " " + r.queue))
+		take([]byte("allow " + r.pattern + " " + r.queue))
 	}
 	for _, r := range p.subscribeDeny {
 		if !r.implied {
-			sum += crc32.ChecksumIEEE([]byte("deny " + r.pattern + " " + r.queue))
+			take([]byte("deny " + r.pattern + " " + r.queue))
 		}
 	}
-	return sum
 }

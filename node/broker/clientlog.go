@@ -22,7 +22,8 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded, wire.MaxPayloadExceeded, wire.MaxControlLineExceeded,
 		wire.MaxSubscriptionsExceeded, wire.ParseError, wire.ProtocolViolation, wire.MessageHeaderViolation,
 		wire.NoRespondersRequiresHeaders, wire.BadClientProtocolVersion,
-		wire.WrongPort, wire.DuplicateLeafNode, wire.ClusterNamesIdentical, wire.MinimumVersionRequired, wire.SessionsUnavailable:
+		wire.WrongPort, wire.DuplicateLeafNode, wire.ClusterNamesIdentical, wire.MinimumVersionRequired, wire.SessionsUnavailable,
+		wire.ForeignSession:
 		text = reason.String()
 	default:
 		return line

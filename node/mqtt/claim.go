@@ -28,7 +28,7 @@ type contest struct {
 // claim returns what the Connect says about its user, or nil if that user may have any session.
 func (c *client) claim() *mqtt.Claim {
 	reader := c.reader()
-	if reader.Permissions == 0 || !c.service.Groups.Version().Has(rules.MQTTChecksUsers) {
+	if reader.Digests.Permissions == 0 || !c.service.Groups.Version().Has(rules.MQTTChecksUsers) {
 		return nil
 	}
 	return &mqtt.Claim{Reader: reader, Approved: c.contest.approved}
@@ -43,7 +43,7 @@ func (c *client) contested(subscriptions []*mqtt.Subscription) {
 	discards := c.login.Clean || c.login.SessionExpiry == 0
 	for f := range foreign {
 		if !c.permitted(f) || discards && c.session.DeniesPartOf(f.Pattern) {
-			c.close(mqttwire.NotAuthorized, wire.SessionsUnavailable, c.errForeignSession(f))
+			c.close(mqttwire.NotAuthorized, wire.ForeignSession, c.errForeignSession(f))
 			return
 		}
 	}

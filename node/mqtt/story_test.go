@@ -150,6 +150,7 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed, rekeyed,
 		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
 		{Name: "visitor", Password: "visitor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.secret.>"}}})},
+		{Name: "plumless", Password: "plumless", Account: "A"}, {Name: "buckeroo", Password: "buckeroo", Account: "A", Permissions: limited},
 		{Name: "sys", Password: "sys", Account: "$SYS"},
 	}})
 	if err != nil {

@@ -38,6 +38,7 @@ const (
 	MinimumVersionRequired
 	DuplicateClientID
 	SessionsUnavailable
+	ForeignSession
 	reasonEnd
 )
 
@@ -73,6 +74,7 @@ var reasonNames = [reasonEnd]string{
 	MinimumVersionRequired:        "Minimum Version Required",
 	DuplicateClientID:             "Duplicate Client ID",
 	SessionsUnavailable:           "MQTT Sessions Unavailable",
+	ForeignSession:                "MQTT Session Not Authorized",
 }
 
 // String returns the name that monitoring shows for the reason.
