@@ -17,6 +17,13 @@ func (c *StreamConfig) CheckKeepTTL() *Error {
 	return nil
 }
 
+// LeaseOutlastsMaxAge returns the error for a compare-and-set whose TTL is longer than the max_age of a stream with MetadataKeepTTL.
+func LeaseOutlastsMaxAge() *Error {
+	err := *CodeMessageTTLInvalid.Err()
+	err.Description += ": the bucket's own TTL (max_age) would end this lease early; shorten the lease, or raise the TTL of the bucket"
+	return &err
+}
+
 // keepTTLProblem says what is wrong with the option, or returns "".
 func (c *StreamConfig) keepTTLProblem() string {
 	switch value, present := c.Metadata[MetadataKeepTTL]; {

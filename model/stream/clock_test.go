@@ -27,7 +27,7 @@ func newClockRun(t *testing.T, version rules.Version, configure func(*jsapi.Stre
 	config := unlimited()
 	config.Name, config.Subjects, config.AllowMsgTTL = "S", []string{"S.>"}, true
 	configure(&config)
-	return &clockRun{t: t, Machine: New(Options{Account: "A", Name: "S", Config: &config, Incarnation: 3, Version: version})}
+	return &clockRun{t: t, Machine: New(Options{Account: "A", Name: config.Name, Config: &config, Incarnation: 3, Version: version})}
 }
 
 func (r *clockRun) now() int64 { return int64(55*year + r.offset) }
@@ -134,5 +134,39 @@ func TestMessageFromTheFutureDoesNotSuspendMaxAge(t *testing.T) {
 func TestReplacedValueFromTheFutureDoesNotReturn(t *testing.T) {
 	r := afterMistypedYear(t, 5)
 	r.setClock(day)
+	r.expect(1, 2, 3)
+}
+
+// newBucketRun returns a bucket with a history, and a max_age of an hour.
+func newBucketRun(t *testing.T, version rules.Version) *clockRun {
+	return newClockRun(t, version, func(c *jsapi.StreamConfig) { c.Name, c.MaxAge, c.MaxMsgsPerSubject = "KV_b", time.Hour, 5 })
+}
+
+func (r *clockRun) put(keys ...string) {
+	for _, key := range keys {
+		r.do(command.Command{Kind: command.Publish, Subject: []byte("$KV.b." + key)})
+	}
+}
+
+func TestValueFromTheFutureDelaysNoOtherFromVersion16(t *testing.T) {
+	for version, left := range map[rules.Version][]uint64{rules.V15: {1, 2, 3, 4}, rules.Latest: {2}} { // order-free: separate buckets
+		r := newBucketRun(t, version)
+		r.setClock(year)
+		r.put("replaced", "kept")
+		r.setClock(0)
+		r.put("replaced", "new")
+		r.setClock(time.Hour - 1)
+		r.expect(1, 2, 3, 4)
+		r.setClock(time.Hour)
+		r.expect(left...)
+	}
+}
+
+func TestCorrectionOfAClockThatWasBehindEndsNoKey(t *testing.T) {
+	r := newBucketRun(t, rules.Latest)
+	r.put("a")
+	r.setClock(-3 * day)
+	r.put("a", "b")
+	r.setClock(0, time.Hour-1)
 	r.expect(1, 2, 3)
 }

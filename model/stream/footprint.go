@@ -9,6 +9,7 @@ const (
 	messageIDBytes      = 90
 	consumerStateBytes  = 3 << 10
 	ackPendingBytes     = 64
+	uploadBytes         = 80
 )
 
 // EstimateMemory returns about how many bytes the index, with the duplicate window, and the consumers take. It goes by their counts.
@@ -25,7 +26,7 @@ func (m *Machine) EstimateMemory() (index, consumers int64) {
 		perSubject += 2 * int64(max(len(m.index.Subject(oldest))-typicalSubjectBytes, 0))
 	}
 
-	index = int64(state.Msgs)*perMessage + int64(state.NumSubjects)*perSubject + m.EstimateMessageIDs()
+	index = int64(state.Msgs)*perMessage + int64(state.NumSubjects)*perSubject + int64(m.uploads.Len())*uploadBytes + m.EstimateMessageIDs()
 	consumers = int64(state.Consumers)*consumerStateBytes + int64(m.consumers.AckPending())*ackPendingBytes
 	return index, consumers
 }

@@ -79,6 +79,52 @@ func TestWhichWritesInheritATTL(t *testing.T) {
 	}
 }
 
+func TestLeaseThatMaxAgeWouldEndIsRefused(t *testing.T) {
+	const creates = header.ExpectedLastSubjectSeq + ": 0,"
+	for _, c := range []struct {
+		name, fields, want string
+		adjust             func(*Options)
+	}{
+		{name: "longer", fields: creates + "Nats-TTL: 11", want: "refused"},
+		{name: "a fraction longer", fields: creates + "Nats-TTL: 10.1s", want: "refused"},
+		{name: "as long", fields: creates + "Nats-TTL: 10", want: "10"},
+		{name: "never", fields: creates + "Nats-TTL: never", want: "never"},
+		{name: "put", fields: "Nats-TTL: 11", want: "11"},
+		{name: "purge", fields: creates + "Nats-TTL: 11,KV-Operation: PURGE", want: "11"},
+		{name: "no leases", fields: creates + "Nats-TTL: 11", want: "11", adjust: func(o *Options) { o.Config.Metadata = nil }},
+		{name: "old entry", fields: creates + "Nats-TTL: 11", want: "11", adjust: func(o *Options) { o.Version = rules.V15 }},
+	} {
+		m := leaseBucket(func(o *Options) {
+			o.Config.MaxAge = 10 * time.Second
+			if c.adjust != nil {
+				c.adjust(o)
+			}
+		})
+		if got := storedTTL(m, time.Second, keyWrite("S.a", c.fields, 0)); got != c.want {
+			t.Errorf("%s: the TTL is %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestRenewalOfALeaseThatMaxAgeWouldEndIsRefused(t *testing.T) {
+	m := leaseBucket(func(o *Options) { o.Config.MaxAge = 10 * time.Second })
+	storedTTL(m, time.Second, keyWrite("S.a", "Nats-TTL: 11", 0))
+	if got := storedTTL(m, 2*time.Second, keyWrite("S.a", expectsFirst, 0)); got != "refused" {
+		t.Errorf("the renewal has the TTL %q", got)
+	}
+}
+
+func TestValueDoesNotInheritFromADeleteThatIsOlderThanTheLeases(t *testing.T) {
+	for version, want := range map[rules.Version]string{rules.V15: "5s", rules.Latest: ""} { // order-free: separate buckets
+		m := leaseBucket(func(o *Options) { o.Name, o.Config.Name, o.Version, o.Config.Metadata = "KV_b", "KV_b", version, nil })
+		storedTTL(m, time.Second, keyWrite("S.a", "Nats-TTL: 5,KV-Operation: DEL", 0))
+		(&ruleRun{Machine: m, t: t, now: time.Second}).reconfigure(leaseBucket(func(o *Options) { o.Config.Name = "KV_b" }).config)
+		if got := storedTTL(copyOf(t, m), 2*time.Second, keyWrite("S.a", expectsFirst, 0)); got != want {
+			t.Errorf("version %v: the TTL is %q, want %q", version, got, want)
+		}
+	}
+}
+
 func TestEstimateCountsAnInheritedTTL(t *testing.T) {
 	m := leaseBucket(nil)
 	update := keyWrite("S.a", expectsFirst, 10)

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,19 +58,18 @@ func (s *objectStore) purgeSubject(subject string) uint64 {
 	return s.apply(command.PurgeArgs{Filter: "$O.b." + subject}.Command())
 }
 
-func TestPurgeSparesChunksWhileTheirObjectIsNewAndCurrent(t *testing.T) {
+func TestPurgeSparesChunksWhileTheirObjectIsCurrent(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		then   func(*objectStore)
 		purged uint64
 	}{
 		{name: "current", purged: 0, then: func(s *objectStore) { s.put("other", "v") }},
-		{name: "almost a day old", purged: 0, then: func(s *objectStore) { s.now += 24*time.Hour - 1 }},
+		{name: "a year old", purged: 0, then: func(s *objectStore) { s.now += year }},
 		{name: "renamed", purged: 0, then: func(s *objectStore) {
 			s.publish("M.renamed", `{"nuid":"u","chunks":2}`)
 			s.purgeSubject("M.o")
 		}},
-		{name: "a day old", purged: 2, then: func(s *objectStore) { s.now += 24 * time.Hour }},
 		{name: "replaced", purged: 2, then: func(s *objectStore) { s.put("o", "v") }},
 		{name: "deleted", purged: 2, then: func(s *objectStore) { s.publish("M.o", `{"nuid":"u","chunks":2,"deleted":true}`) }},
 		{name: "without metadata", purged: 2, then: func(s *objectStore) { s.purgeSubject("M.o") }},
@@ -185,8 +185,6 @@ func TestObjectStoreForgetsTheOldestPostponedPurge(t *testing.T) {
 		t.Errorf("%d purges wait, and that for message %d is reported as forgotten", s.postponed.Len(), s.result.LastSeq)
 	}
 
-	// The upload of the second purge is no longer recent, but the purge still waits.
-	s.put("other", "other")
 	s.Machine = copyOf(t, s.Machine)
 	s.put("0", "new0")
 	s.put("1", "new1")
@@ -248,14 +246,96 @@ func TestOtherPurgesRemoveChunksOfNewObjects(t *testing.T) {
 	}
 }
 
-func TestObjectStoreRemembersABoundedNumberOfUploads(t *testing.T) {
-	const remembered = 16384
-	s := newObjectStore(rules.Latest)
-	for i := range remembered + 1 {
-		s.put(fmt.Sprint(i), fmt.Sprint(i))
+func TestPurgeSparesAnOldObjectFromVersion16(t *testing.T) {
+	for _, c := range []struct {
+		version      rules.Version
+		age          time.Duration
+		laterUploads int
+		purged       uint64
+	}{
+		{version: rules.V15, age: day - 1, laterUploads: 16383, purged: 0},
+		{version: rules.V15, age: day, purged: 2},
+		{version: rules.V15, laterUploads: 16384, purged: 2},
+		{version: rules.Latest, age: day, laterUploads: 16384, purged: 0},
+	} {
+		s := newObjectStore(c.version)
+		s.put("o", "u")
+		for i := range c.laterUploads {
+			s.put(fmt.Sprint(i), fmt.Sprint(i))
+		}
+		s.now += c.age
+		s.Machine = copyOf(t, s.Machine)
+		if got := s.purgeSubject("C.u"); got != c.purged {
+			t.Errorf("%+v: purged %d chunks", c, got)
+		}
 	}
-	s.Machine = copyOf(t, s.Machine)
-	if first, second := s.purgeSubject("C.0"), s.purgeSubject("C.1"); first != 2 || second != 0 {
-		t.Errorf("purged %d chunks of the first upload and %d of the second, want 2 and 0", first, second)
+}
+
+func TestObjectStoreForgetsTheUploadsThatAreGone(t *testing.T) {
+	s := newObjectStore(rules.Latest)
+	s.put("old", "u")
+	for i := range 1000 {
+		s.put("busy", fmt.Sprint(i))
+		s.purgeSubject(fmt.Sprint("C.", i-1))
+	}
+	if remembered, purged := s.uploads.Len(), s.purgeSubject("C.u"); remembered > 7 || purged != 0 {
+		t.Errorf("two objects have %d uploads, and %d chunks of the old one were purged", remembered, purged)
+	}
+
+	for i := range 1000 {
+		s.put(fmt.Sprint(i), fmt.Sprint("many", i))
+	}
+	s.apply(command.PurgeArgs{}.Command())
+	s.put("only", "v")
+	if s.uploads.Len() != 1 {
+		t.Errorf("one object has %d uploads", s.uploads.Len())
+	}
+}
+
+func TestLateUpdateDoesNotBringAnOldVersionBack(t *testing.T) {
+	const update, deleted = `{"nuid":"u","chunks":2}`, `{"nuid":"u","deleted":true}`
+	for _, c := range []struct {
+		name    string
+		version rules.Version
+		// meanwhile follows the put of the upload u as the object o. Then the update is published as the object p if renames is set.
+		meanwhile        func(*objectStore)
+		renames, refused bool
+	}{
+		{name: "replaced", refused: true, meanwhile: func(s *objectStore) { s.put("o", "v") }},
+		{name: "emptied", refused: true, meanwhile: func(s *objectStore) { s.publish("M.o", `{"nuid":"v","chunks":0}`) }},
+		{name: "deleted", refused: true, meanwhile: func(s *objectStore) { s.publish("M.o", deleted) }},
+		{name: "replaced in a busy store", refused: true, meanwhile: func(s *objectStore) {
+			s.purgeSubject("M.o")
+			for i := range 100 {
+				s.put("o", fmt.Sprint(i))
+			}
+		}},
+		{name: "old entry", version: rules.V15, meanwhile: func(s *objectStore) { s.put("o", "v") }},
+		{name: "updated", meanwhile: func(s *objectStore) { s.publish("M.o", update) }},
+		{name: "renamed as in Rust", renames: true, meanwhile: func(s *objectStore) { s.purgeSubject("M.o") }},
+		{name: "renamed to a deleted name", renames: true, meanwhile: func(s *objectStore) { s.publish("M.p", `{"nuid":"v","deleted":true}`) }},
+	} {
+		s := newObjectStore(cmp.Or(c.version, rules.Latest))
+		s.put("o", "u")
+		c.meanwhile(s)
+		s.Machine = copyOf(t, s.Machine)
+		if c.renames {
+			s.publish("M.p", update)
+		} else {
+			s.publish("M.o", update)
+		}
+		if err := s.result.Err; (err != nil) != c.refused || c.refused && err.Description != jsapi.ObjectReplaced {
+			t.Errorf("%s: the update gets the error %v", c.name, err)
+		}
+	}
+}
+
+func TestSlowPutReplacesAFasterOne(t *testing.T) {
+	s := newObjectStore(rules.Latest)
+	s.publish("C.slow", "x")
+	s.put("o", "fast")
+	s.publish("M.o", `{"nuid":"slow","chunks":1}`)
+	if s.result.Err != nil {
+		t.Error(s.result.Err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 const statusBadRequest = 400
 
 // finalStoreFailures are the descriptions of error 10077 that no free room would end.
-var finalStoreFailures = []string{"message too large", "maximum sequence exceeded", jsapi.ChunksMissing}
+var finalStoreFailures = []string{"message too large", "maximum sequence exceeded", jsapi.ChunksMissing, jsapi.ObjectReplaced}
 
 // final reports whether the stream of an answer would refuse the message again whenever it came.
 func (a *answer) final(refusal *jsapi.Error) bool {

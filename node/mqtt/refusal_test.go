@@ -32,7 +32,7 @@ var finalByCode = map[string]bool{
 
 var finalByStoreFailure = map[string]bool{
 	"maximum messages exceeded": false, "maximum bytes exceeded": false, "maximum messages per subject exceeded": false,
-	"message too large": true, "maximum sequence exceeded": true, jsapi.ChunksMissing: true,
+	"message too large": true, "maximum sequence exceeded": true, jsapi.ChunksMissing: true, jsapi.ObjectReplaced: true,
 }
 
 // inSource returns the submatches of an expression in the files that match the patterns, except for tests.

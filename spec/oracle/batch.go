@@ -52,7 +52,7 @@ func (s *Stream) keepMember(now int64, m Message, sent string) {
 func (s *Stream) checkMemberForm(m Message, fields map[string]string) *jsapi.Error {
 	sizeless := *s.Config
 	sizeless.MaxMsgSize = -1 // was checked when the message came
-	form := Stream{Config: &sizeless}
+	form := Stream{Config: &sizeless, Version: s.Version}
 	delete(fields, "Nats-Batch-Id")
 	if err := form.checkForm(m, fields); err != nil {
 		return err

@@ -26,12 +26,20 @@ func lifeOf(text string) (seconds int64, valid bool) {
 	return int64(n), err == nil && text[0] != '+'
 }
 
-// give sets the TTL of a message about to be stored. A TTL shorter than the stream's marker TTL is raised to it.
-func (s *Stream) give(m *Message, fields map[string]string) {
-	seconds, valid := lifeOf(fields["Nats-TTL"])
-	if d, _ := time.ParseDuration(fields["Nats-TTL"]); valid && d%time.Second > 0 && s.Version.Has(rules.TTLsRoundUp) {
+// roundedLife is lifeOf, but rounds as the stream's version does.
+func (s *Stream) roundedLife(text string) (seconds int64, valid bool) {
+	seconds, valid = lifeOf(text)
+	if d, _ := time.ParseDuration(text); valid && d%time.Second > 0 && s.Version.Has(rules.TTLsRoundUp) {
 		seconds = int64(d/time.Second) + 1
 	}
+	return seconds, valid
+}
+
+// give sets the TTL of a message about to be stored. A TTL shorter than the stream's marker TTL is raised to it.
+func (s *Stream) give(m *Message, fields map[string]string) {
+	seconds, valid := s.roundedLife(fields["Nats-TTL"])
+	marksDeletes := s.keepsTTL() || strings.HasPrefix(s.Config.Name, "KV_") && valid && s.Version.Has(rules.ExpiringDeletesMarked)
+	m.expiringDelete = seconds != 0 && marksDeletes && fields["KV-Operation"] == "DEL"
 	if !s.Config.AllowMsgTTL {
 		if valid && seconds > 0 && s.Version.Has(rules.DormantTTLs) {
 			m.Life = seconds // counts once the stream allows it
@@ -49,7 +57,6 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 		m.Header = strings.Join(append(lines, fmt.Sprintf("Nats-TTL: %d", least)), "\r\n") + "\r\n\r\n"
 	}
 	m.Life = seconds
-	m.expiringDelete = seconds != 0 && s.keepsTTL() && fields["KV-Operation"] == "DEL"
 }
 
 // ends returns when the message's own TTL expires; never if it has none.
@@ -72,7 +79,8 @@ func (s *Stream) TTLsDue(now int64) (due int) {
 
 // holdsUp reports whether max_age spares the later messages as long as it spares this one.
 func (s *Stream) holdsUp(m *Message, now int64) bool {
-	return m.Life >= 0 && (s.ageStart(m) <= now || s.Config.MaxMsgsPerSubject > 1)
+	bucket := strings.HasPrefix(s.Config.Name, "KV_") && s.Version.Has(rules.KeysAgeOnTime)
+	return m.Life >= 0 && (s.ageStart(m) <= now || s.Config.MaxMsgsPerSubject > 1 && !bucket)
 }
 
 // expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the

@@ -6,7 +6,9 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
+	"weir/model/jsapi"
 	"weir/model/rules"
 )
 
@@ -46,6 +48,18 @@ func (s *Stream) inherit(m *Message, fields map[string]string) {
 	m.Header = strings.TrimSuffix(m.Header, "\r\n") + line + "\r\n"
 	m.inheritedBytes = len(line)
 	fields["Nats-TTL"] = ttl
+}
+
+// checkLease refuses a compare-and-set of a value that max_age would remove before the end of its TTL.
+func (s *Stream) checkLease(m Message, fields map[string]string) *jsapi.Error {
+	_, hasOperation := fields["KV-Operation"]
+	isLease := s.keepsTTL() && fields["Nats-Expected-Last-Subject-Sequence"] != "" && !hasOperation && !m.isMarker()
+	seconds, valid := s.roundedLife(fields["Nats-TTL"])
+	tooLong := valid && s.Config.MaxAge > 0 && min(seconds, math.MaxUint32-1) > int64(s.Config.MaxAge/time.Second)
+	if isLease && tooLong && s.Version.Has(rules.LeasesFitMaxAge) {
+		return jsapi.LeaseOutlastsMaxAge()
+	}
+	return nil
 }
 
 // isMarker reports whether a message neither passes its TTL on, nor leaves a marker when it expires.

@@ -24,6 +24,9 @@ func TestExpiringKeysAgreeWithOracle(t *testing.T) {
 			field := oneOf(t, "field", "A: b", "Nats-TTL: 1", "Nats-TTL: 1.1s", "Nats-TTL: 2.9s", "Nats-TTL: never",
 				"Nats-TTL: 1\r\nKV-Operation: DEL", "Nats-TTL: 1\r\nKV-Operation: PURGE")
 			r.publishMessage(oneOf(t, "key", "$KV.b.a", "$KV.b.b", "S.a"), "NATS/1.0\r\n"+field+"\r\n\r\n", "")
+			if oneOf(t, "clock", false, false, false, false, true) {
+				r.stepClock()
+			}
 			if oneOf(t, "tick", false, true) {
 				r.tick()
 			}

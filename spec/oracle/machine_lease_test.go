@@ -24,7 +24,7 @@ func startLeases(t *rapid.T) *machineRun {
 		config.AllowMsgTTL, config.MaxMsgsPerSubject = true, 1
 	}
 	r := newMachineRun(t, config)
-	r.raiseTo(oneOf(t, "version", rules.Latest, rules.Latest, rules.Latest, rules.V10))
+	r.raiseTo(oneOf(t, "version", rules.Latest, rules.Latest, rules.Latest, rules.V15, rules.V10))
 	r.often = slices.Repeat([]string{"publish", "publish", "batch", "fast"}, 6)
 	return r
 }
@@ -38,7 +38,7 @@ func (r *machineRun) asLease(d oracle.Draft) oracle.Draft {
 	revision, field := uint64(0), "Nats-TTL: 2"
 	if last := r.oracle.LastBySubject(d.Subject); last != nil {
 		revision = last.Seq
-		field = oneOf(r.t, "lease field", "A: b", "A: b", "Nats-TTL: 3", "Nats-TTL: never", "Nats-TTL: 00", "KV-Operation: DEL",
+		field = oneOf(r.t, "lease field", "A: b", "A: b", "Nats-TTL: 3", "Nats-TTL: 11", "Nats-TTL: never", "Nats-TTL: 00", "KV-Operation: DEL",
 			"KV-Operation: DEL\r\nNats-TTL: 1", "KV-Operation: PURGE\r\nNats-TTL: 1", "Nats-Expected-Last-Subject-Sequence-Subject: S.a",
 			"A: "+strings.Repeat("b", 195))
 	}

@@ -131,7 +131,7 @@ func (s *Stream) checkForm(m Message, fields map[string]string) *jsapi.Error {
 	if life, valid := lifeOf(fields["Nats-TTL"]); valid && life != 0 && !s.Config.AllowMsgTTL {
 		return jsapi.CodeMessageTTLDisabled.Err()
 	}
-	return nil
+	return s.checkLease(m, fields)
 }
 
 // checkExpected compares sequences with the expectations of the publisher.
@@ -176,7 +176,7 @@ func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if _, valid := lifeOf(fields["Nats-TTL"]); !valid {
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m, fields))
+	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m, fields), s.checkVersion(m))
 }
 
 // checkLimits refuses what a stream that discards new messages has no room for.

@@ -103,7 +103,7 @@ func (s *Stream) checkChunks(m Message, fields map[string]string) *jsapi.Error {
 		switch old.Subject {
 		case m.Subject:
 			exists, replaced = true, false
-		case "$O." + strings.TrimPrefix(s.Config.Name, "OBJ_") + ".C." + o.NUID:
+		case s.chunkSubject(o):
 			held++
 			replaced = exists
 		}

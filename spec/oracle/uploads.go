@@ -25,13 +25,44 @@ func (s *Stream) noteUpload(m Message) {
 	if !s.Version.Has(rules.PurgeSparesNewObject) || o.NUID == "" || o.Chunks == 0 || o.Deleted {
 		return
 	}
-	subject := "$O." + strings.TrimPrefix(s.Config.Name, "OBJ_") + ".C." + o.NUID
+	subject := s.chunkSubject(o)
 	if chunks := s.seqsOn(subject); uint64(len(chunks)) >= o.Chunks {
+		// Under the old rule, the oldest upload is forgotten if it is one too many, or if its metadata is gone.
+		for !s.Version.Has(rules.PurgeSparesEveryObject) && len(s.uploads) > 0 && (len(s.uploads) == 16384 || s.at(s.uploads[0].metadata) == nil) {
+			s.uploads = s.uploads[1:]
+		}
 		s.uploads = append(s.uploads, upload{firstChunk: chunks[0], metadata: m.Seq})
 	}
 	if slices.ContainsFunc(s.postponed, func(p postponedPurge) bool { return p.chunks == subject }) {
 		s.postpone(subject, m)
 	}
+}
+
+func (s *Stream) chunkSubject(o object) string {
+	return "$O." + strings.TrimPrefix(s.Config.Name, "OBJ_") + ".C." + o.NUID
+}
+
+// checkVersion refuses metadata for chunks that have lost all their names, if its own name has been written since they last got one.
+func (s *Stream) checkVersion(m Message) *jsapi.Error {
+	o := s.objectOf(m)
+	if !s.Version.Has(rules.ReplacedObjectsStayReplaced) || o.NUID == "" || o.Chunks == 0 || o.Deleted {
+		return nil
+	}
+	chunks, versions := s.seqsOn(s.chunkSubject(o)), s.seqsOn(m.Subject)
+	if len(chunks) == 0 || len(versions) == 0 || s.currentMetadata(s.chunkSubject(o)) != nil {
+		return nil
+	}
+
+	outdated := false
+	for _, u := range s.uploads {
+		if u.firstChunk == chunks[0] {
+			outdated = u.metadata < slices.Max(versions)
+		}
+	}
+	if outdated {
+		return jsapi.CodeStreamStoreFailed.With(jsapi.ObjectReplaced)
+	}
+	return nil
 }
 
 // postpone lets the purge of a subject wait for a message, and for no other. Of more than 16,384 purges, that with the oldest metadata is
@@ -85,7 +116,7 @@ func (s *Stream) carryOutPurges(due func(postponedPurge) bool) {
 }
 
 // SparedObject returns the sequence of the metadata for whose sake Purge removes nothing yet with these arguments, or 0. That takes a purge of
-// exactly the chunks of a current object, which is among the last 16,384 and less than a day old.
+// exactly the chunks of a current object. Under the old rule, the object must be less than a day old.
 func (s *Stream) SparedObject(filter string, seq, keep uint64) uint64 {
 	wildcard := slices.Contains(split(filter), "*") || slices.Contains(split(filter), ">")
 	refused := s.Config.Sealed || s.Config.DenyPurge
@@ -95,16 +126,16 @@ func (s *Stream) SparedObject(filter string, seq, keep uint64) uint64 {
 	}
 
 	metadata := s.currentMetadata(filter)
-	if metadata == nil || s.Clock-metadata.Time >= int64(24*time.Hour) {
+	if metadata == nil || s.Clock-metadata.Time >= int64(24*time.Hour) && !s.Version.Has(rules.PurgeSparesEveryObject) {
 		return 0
 	}
 	return metadata.Seq
 }
 
-// currentMetadata returns the newest of the last 16,384 uploads that names the chunks on a subject and is the last message under its name.
+// currentMetadata returns the newest upload that names the chunks on a subject and is the last message under its name.
 func (s *Stream) currentMetadata(subject string) (current *Message) {
 	chunks := s.seqsOn(subject)
-	for _, u := range s.uploads[max(len(s.uploads)-16384, 0):] {
+	for _, u := range s.uploads {
 		if len(chunks) == 0 || u.firstChunk != chunks[0] {
 			continue
 		}

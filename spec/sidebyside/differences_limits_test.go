@@ -34,7 +34,17 @@ var limitDifferences = []difference{
 		reference: `"seq":3`, weir: "chunks of the object are missing",
 	},
 	{
-		what: "a purge of the chunks of a new object is postponed while the object's metadata names them",
+		what: "metadata is refused if it names the chunks of a replaced version",
+		why:  "Clients update the metadata that they have read without a condition. On the reference server, such an update can undo a put.",
+		script: `api STREAM.CREATE.OBJ_O {"name":"OBJ_O","subjects":["$O.O.C.>","$O.O.M.>"],"discard":"new","allow_rollup_hdrs":true}
+			pub $O.O.C.1 piece
+			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"1","size":5,"chunks":1}
+			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"2","size":0,"chunks":0}
+			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"1","size":5,"chunks":1}`,
+		reference: `"seq":4`, weir: "the object was replaced or deleted meanwhile",
+	},
+	{
+		what: "a purge of the chunks of an object is postponed while the object's metadata names them",
 		why: "Clients purge the chunks of an upload whose last PubAck was lost. The reference server then has metadata without chunks, and no " +
 			"readable version of the object.",
 		script: `api STREAM.CREATE.OBJ_O {"name":"OBJ_O","subjects":["$O.O.C.>","$O.O.M.>"],"discard":"new","allow_rollup_hdrs":true}

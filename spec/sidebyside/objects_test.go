@@ -17,7 +17,7 @@ import (
 // Each client library writes the chunks, the metadata and the purges of an object in an order of its own. These scripts draw any order,
 // and check after every call that both servers hold the same messages. There are two exceptions, which docs/differences.md names:
 //
-//   - Weir refuses metadata that names missing chunks. That call fails, so the script ends there.
+//   - Weir refuses metadata that names missing or replaced chunks. That call fails, so the script ends there.
 //   - Weir postpones a purge of chunks while current metadata names them, because the purge may be the cleanup after a lost PubAck.
 //     The purge goes on waiting if a request removes that metadata, because a rename may begin with that.
 
@@ -97,7 +97,7 @@ func (s *objectScript) fail(format string, args ...any) {
 func (s *objectScript) call(subject, header, body string, m objectMessage) {
 	s.trace = append(s.trace, fmt.Sprintf("%s %q %s", subject, header, body))
 	want, got := s.ask(subject, header, body)
-	if s.refused = strings.Contains(got, jsapi.ChunksMissing); s.refused {
+	if s.refused = strings.Contains(got, jsapi.ChunksMissing) || strings.Contains(got, jsapi.ObjectReplaced); s.refused {
 		return
 	}
 	if strings.Contains(want+got, `"error"`) {

@@ -147,7 +147,7 @@ func (c *Checker) checkMemberForm(p *Message) *jsapi.Error {
 	case !valid:
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return nil
+	return c.checkLease(p)
 }
 
 // checkMemberID rejects an ID that is in the duplicate window or earlier in the batch. An atomic batch cannot skip a duplicate.

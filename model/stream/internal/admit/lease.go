@@ -3,8 +3,10 @@ package admit
 import (
 	"bytes"
 	"strconv"
+	"time"
 
 	"weir/model/header"
+	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
@@ -66,11 +68,26 @@ func (c *Checker) updatedSeq(p *Message) uint64 {
 	if expectsOtherSubject || subject.HasWildcard(p.Subject) {
 		return 0
 	}
-	isMarker := f.tombstone || header.Has(p.Header, header.KVOperation)
-	if isMarker || header.Has(p.Header, header.TTL) {
+	if isMarker(p) || header.Has(p.Header, header.TTL) {
 		return 0
 	}
 	return header.ParseSequence(f.expectedSubjectSeq)
+}
+
+// isMarker reports whether a message says that its key has no value.
+func isMarker(p *Message) bool { return p.Fields.tombstone || header.Has(p.Header, header.KVOperation) }
+
+// checkLease refuses to grant or renew a lease that max_age would end before its TTL, because the holder would still rely on it.
+func (c *Checker) checkLease(p *Message) *jsapi.Error {
+	if !c.keepsTTL || c.config.MaxAge == 0 || !p.Rules.Has(rules.LeasesFitMaxAge) {
+		return nil
+	}
+	ttl, valid := index.ParseTTLUnder(p.Rules, p.Fields.ttl)
+	isLease := valid && ttl != index.NeverExpires && len(p.Fields.expectedSubjectSeq) > 0 && !isMarker(p)
+	if isLease && time.Duration(ttl)*time.Second > c.config.MaxAge {
+		return jsapi.LeaseOutlastsMaxAge()
+	}
+	return nil
 }
 
 // inheritableTTL returns the TTL of the message at seq if that is the current value of the key, and otherwise NoTTL.

@@ -5,11 +5,14 @@ import "weir/model/rules"
 // A setback does not say whether the clock was wrong before it or after it, so it must not make a message older than its timestamp.
 
 // AdoptRules tells the index which version is in force for its stream.
-func (x *Index) AdoptRules(v rules.Version) { x.agesByTimestamp = v.Has(rules.ExpiryByTimestamp) }
+func (x *Index) AdoptRules(v rules.Version) { x.version = v }
+
+// Rules returns the version that AdoptRules has named. Unlike that of the current entry, it is also known right after a checkpoint is loaded.
+func (x *Index) Rules() rules.Version { return x.version }
 
 // AgeStart returns the time from which max_age and TTLs count, for a timestamp at a sequence. It decreases only at a setback.
 func (x *Index) AgeStart(seq uint64, stamp int64) int64 {
-	if x.agesByTimestamp {
+	if x.version.Has(rules.ExpiryByTimestamp) {
 		return max(stamp, x.Effective(seq, stamp))
 	}
 	return x.Effective(seq, stamp)
@@ -17,7 +20,7 @@ func (x *Index) AgeStart(seq uint64, stamp int64) int64 {
 
 // AgesInOrder reports whether no message from a sequence on can be older than one before it.
 func (x *Index) AgesInOrder(from uint64) bool {
-	if !x.agesByTimestamp || len(x.timeline) == 0 {
+	if !x.version.Has(rules.ExpiryByTimestamp) || len(x.timeline) == 0 {
 		return true
 	}
 	seq, ok := x.live.Next(from)

@@ -9,6 +9,7 @@ package index
 
 import (
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/digest"
@@ -41,9 +42,9 @@ type Index struct {
 	// Slice is the budget of one slice of long work; see SliceDefault and SetSlice. It has no effect on the state.
 	Slice int
 
-	// agesByTimestamp is rules.ExpiryByTimestamp. firstAging is like that of a setback, for the messages before the first one.
-	agesByTimestamp bool
-	firstAging      uint64
+	// version is that of the stream's rules. firstAging is like that of a setback, for the messages before the first one.
+	version    rules.Version
+	firstAging uint64
 
 	fileSizes   bool // account bytes as for file storage, not memory storage
 	compressed  bool

@@ -153,9 +153,11 @@ func (e *Expiry) findAgedAcrossSetbacks(now int64) {
 }
 
 // horizon returns the latest timestamp that holds up later messages: one mistyped year must not suspend max_age for a year. A stream with
-// a history for each key keeps its order all the same, or a replaced value would become the current one again.
+// a history for each subject keeps its order all the same, or a replaced message would become the last one again. A bucket need not,
+// because an expired key takes its history along.
 func (e *Expiry) horizon(now int64) int64 {
-	if e.config.MaxMsgsPerSubject > 1 {
+	agesOnTime := e.isBucket() && e.index.Rules().Has(rules.KeysAgeOnTime)
+	if e.config.MaxMsgsPerSubject > 1 && !agesOnTime {
 		return deadline.Never
 	}
 	return now
@@ -223,9 +225,10 @@ func (e *Expiry) removeExpired() {
 
 // keysLoseHistory reports whether the stream is a bucket in which the expiry of a value could uncover the value that it has replaced.
 func (e *Expiry) keysLoseHistory() bool {
-	return e.config.MaxMsgsPerSubject != 1 && strings.HasPrefix(e.config.Name, jsapi.KeyValuePrefix) &&
-		e.remover.entry.Rules.Has(rules.ExpiredKeysLoseHistory)
+	return e.config.MaxMsgsPerSubject != 1 && e.isBucket() && e.remover.entry.Rules.Has(rules.ExpiredKeysLoseHistory)
 }
+
+func (e *Expiry) isBucket() bool { return strings.HasPrefix(e.config.Name, jsapi.KeyValuePrefix) }
 
 // expireReplaced adds the older messages of a key to e.expired, if the expired message at seq is the key's last.
 func (e *Expiry) expireReplaced(seq uint64) {

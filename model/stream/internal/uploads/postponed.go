@@ -19,8 +19,8 @@ import (
 
 // These bound the postponed purges, which share one section of the checkpoint. Changing either needs a new cluster version.
 const (
-	// PostponedMax lets every recent upload have its purge postponed at once.
-	PostponedMax = recentCount
+	// PostponedMax is far above the number of puts that run at once, each of which can have one purge postponed.
+	PostponedMax = 16384
 	// ChunkSubjectBytesMax leaves room for the longest name of a bucket, and for ten times the usual NUID.
 	ChunkSubjectBytesMax = 512
 )

@@ -51,7 +51,7 @@ type Objects struct {
 	ids int
 	// abandoned has the subjects of failed uploads, whose chunks may arrive after their purge.
 	abandoned map[string]bool
-	// sparesObjects is set if the servers must take every object of the run for a recent one, and spare its chunks.
+	// sparesObjects is set if the servers must spare the chunks of every object of the run.
 	sparesObjects bool
 	// mixesVersions is set if some of the run may go by the rules of the previous release.
 	mixesVersions bool
@@ -91,8 +91,8 @@ func startObjects(e *scenario.Env) scenario.Running {
 		o.names[i] = o.nextID()
 	}
 	o.mixesVersions = scenario.MixedVersions(p)
-	// An object is recent for a day, so a clock that leaps can end that time.
-	o.sparesObjects = plan.ClocksOf(p).Leap(math.MaxInt64) < int64(12*time.Hour)
+	// The previous release spares an object for a day, so a clock that leaps can end that time.
+	o.sparesObjects = !o.mixesVersions || plan.ClocksOf(p).Leap(math.MaxInt64) < int64(12*time.Hour)
 	return o.run(o.story)
 }
 
@@ -147,7 +147,7 @@ func (o *Objects) step(r *keyed.Rand) {
 	if !o.mixesVersions && r.Chance(250) {
 		partial := o.upload(r.Below(2))
 		partial.chunks++
-		o.offerUnreadable(i, partial)
+		o.offerInVain(i, partial)
 		o.purge(partial)
 	}
 
@@ -159,18 +159,18 @@ func (o *Objects) step(r *keyed.Rand) {
 
 	if !o.mixesVersions && v.chunks > 0 && r.Chance(500) {
 		v.description = o.nextID()
-		o.offerUnreadable(i, v)
+		o.offerInVain(i, v)
 	}
 }
 
-// offerUnreadable publishes metadata for object i that names missing chunks, and checks that the object stays as it is.
-func (o *Objects) offerUnreadable(i int, unreadable version) {
+// offerInVain publishes metadata for object i that names missing or replaced chunks, and checks that the object stays as it is.
+func (o *Objects) offerInVain(i int, offered version) {
 	const storeFailed = 10077
 	subject, v := metadataSubject(o.names[i]), o.current[i]
-	o.client.Ensure(scenario.Request{Subject: subject, Header: scenario.Header("Nats-Rollup: sub"), Body: unreadable.metadata()}, storeFailed)
+	o.client.Ensure(scenario.Request{Subject: subject, Header: scenario.Header("Nats-Rollup: sub"), Body: offered.metadata()}, storeFailed)
 
 	stored := o.lastOn(subject).Message.Data
-	o.expect(bytes.Equal(stored, v.metadata()), "object-destroyed", "%s, which lacks chunks, has replaced %q", stored, v.metadata())
+	o.expect(bytes.Equal(stored, v.metadata()), "object-destroyed", "%s, which must be refused, has replaced %q", stored, v.metadata())
 	if v.chunks > 0 {
 		o.download(v)
 	}
@@ -208,9 +208,13 @@ func (o *Objects) replace(i int, v version) {
 	previous := o.current[i]
 	o.current[i] = v
 	o.writeMetadata(i)
-	if !o.purged[previous.id] {
-		o.purge(previous)
+	if o.purged[previous.id] {
+		return
 	}
+	if !o.mixesVersions && previous.chunks > 0 {
+		o.offerInVain(i, previous) // an update that overlaps the put
+	}
+	o.purge(previous)
 }
 
 // update writes other metadata for the same chunks.
