@@ -106,7 +106,7 @@ func TestOnlyReplicaOnAnOldVolumeDoesNotWaitForAFormerHolder(t *testing.T) {
 	c.run(600)
 
 	c.expect(former, "S", "next", `"seq":2`)
-	if !slices.ContainsFunc(c.rigs[former].disk.Files("data"), func(name string) bool { return strings.Contains(name, "set-aside") }) {
+	if !c.rigs[former].hasQuarantined() {
 		t.Error("the last copy of the second message is gone")
 	}
 }
@@ -166,5 +166,96 @@ func TestReplicaOfAForgottenStreamDoesNotJoinTheOneThatReusesItsGroup(t *testing
 	c.run(5)
 	if old.Leader() != 0 || old.LastIndex() != last || old.Broken() != nil {
 		t.Errorf("the replica of OLD follows %d, its log has gone from %d to %d, and its error is %v", old.Leader(), last, old.LastIndex(), old.Broken())
+	}
+}
+
+// mount restarts a server on another volume, and returns the volume that it has had.
+func (c *cluster) mount(server int, volume *memfs.FS) (previous *memfs.FS) {
+	r := c.rigs[server]
+	c.kill(server)
+	previous, r.disk = r.disk.Crash(memfs.KeepAll, 0), volume
+	r.config.Seed += 100
+	r.forgetRequestConn()
+	c.restart(server)
+	c.run(300)
+	return previous
+}
+
+// withOldVolume returns a cluster in which the only replica of the stream S has two messages, and a volume of its server that lacks at
+// least the second one. The volume is from before the given event.
+func withOldVolume(t *testing.T, before string) (c *cluster, holder int, old *memfs.FS) {
+	c = newCluster(t, 3)
+	var volumes []*memfs.FS
+	precede := func(event string) {
+		c.run(20)
+		for _, r := range c.rigs {
+			if event == before {
+				volumes = append(volumes, r.disk.Crash(memfs.KeepAll, 0))
+			}
+		}
+	}
+
+	precede("the creation")
+	c.create("S", 1)
+	c.expect(0, "S", "first", `"seq":1`)
+	precede("the move")
+	if before == "the move" {
+		c.expect(0, "$JS.API.STREAM.PEER.REMOVE.S", fmt.Sprintf(`{"peer":%q}`, c.leaderOf("S")), `"success":true`)
+		c.run(100)
+	}
+	precede("the last message")
+	c.expect(0, "S", "second", `"seq":2`)
+	c.run(20)
+
+	holder = c.holders(meta.FirstGroup)[0]
+	return c, holder, volumes[holder]
+}
+
+func TestDeletionOnAnOldVolumeSparesTheNewerOne(t *testing.T) {
+	for _, before := range []string{"the creation", "the move", "the last message"} {
+		t.Run("a volume from before "+before, func(t *testing.T) {
+			c, holder, old := withOldVolume(t, before)
+			newer := c.mount(holder, old)
+			c.expect(holder, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+			c.run(100)
+			if c.rigs[holder].hasQuarantined() {
+				t.Error("the replica that the client has deleted is quarantined")
+			}
+
+			// Another stream makes the witnesses save what they know, which has to outlast their restart.
+			c.create("OTHER", 1)
+			c.run(100)
+			c.restartAll()
+			c.run(100)
+
+			c.mount(holder, newer)
+			if !c.rigs[holder].hasQuarantined() {
+				t.Error("the only copy of the second message is erased")
+			}
+		})
+	}
+}
+
+func TestDeletionErasesAStreamWhoseNewerVolumeHasReturned(t *testing.T) {
+	for _, before := range []string{"the creation", "the move", "the last message"} {
+		t.Run("a volume from before "+before, func(t *testing.T) {
+			c, holder, old := withOldVolume(t, before)
+			c.mount(holder, c.mount(holder, old))
+			c.expect(holder, "S", "third", `"seq":3`)
+			c.expect(holder, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+			c.run(100)
+			if c.rigs[holder].hasQuarantined() {
+				t.Error("the deleted stream is quarantined")
+			}
+		})
+	}
+}
+
+func TestOldVolumeErasesAStreamThatWasDeletedSince(t *testing.T) {
+	c, holder, old := withOldVolume(t, "the last message")
+	c.expect(holder, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	c.mount(holder, old)
+	if c.rigs[holder].hasQuarantined() {
+		t.Error("the deleted stream is quarantined")
 	}
 }

@@ -31,7 +31,8 @@ func (k *Keeper) Irreplaceable(g Group, unstarted bool) bool {
 	case k.forked:
 		return true
 	case entry == nil:
-		return !k.env.Catalog().Deleted(g.ID, k.config.Server)
+		// Whoever has deleted a stream that had gone back to an old volume has not seen the entries that only this replica has.
+		return !k.env.Catalog().Deleted(g.ID, k.config.Server) || r != nil && k.leftBehind(g)
 	case len(entry.Replicas) == 1 && entry.Replicas[0].Server == k.config.Server && entry.IsConverged():
 		return true // its only successor was on this very disk, before that went back
 	case r == nil || entry.Created != g.Entry.Created || errors.Is(r.Broken(), replica.ErrLogDiverged):

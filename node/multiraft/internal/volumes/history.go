@@ -92,10 +92,10 @@ func (h groupHistory) FirstTerm() uint64 {
 	}
 	if r.SoleVoter() {
 		if !r.Last().Before(witnessed) {
-			return 0
+			return h.resumed(g).Term // the newest volume is back, and its next entry ends what NoteLost has said
 		}
 		h.noteWentBack(g)
-		return witnessed.Term + 1
+		return max(witnessed.Term+1, h.resumed(g).Term)
 	}
 
 	unheard := func(m replica.Member) bool { return !m.Learner && !h.heardFrom(m.Server) }
