@@ -42,6 +42,7 @@ func draw(rng *rand.Rand) content {
 		if rng.IntN(2) == 0 {
 			p.Exhausted = append(p.Exhausted, consumer.Outstanding{Seq: 2, Deliveries: 5})
 			p.Terminated = []uint64{3}
+			p.SetReason(3, "not UTF-8: \xff")
 		}
 		name := fmt.Sprintf("c%d", i)
 		c.consumers = append(c.consumers, Consumer{Name: name, Config: &jsapi.ConsumerConfig{Name: name, AckPolicy: jsapi.AckExplicit}, Progress: p})

@@ -22,6 +22,8 @@ type progressDocument struct {
 	Terminated []uint64 `json:"weir_terminated,omitempty"`
 	// Due has that of consumer.Outstanding, by sequence.
 	Due map[uint64]int64 `json:"weir_due,omitempty"`
+	// Reasons has those of consumer.Progress. They are bytes, because a worker need not send UTF-8.
+	Reasons map[uint64][]byte `json:"weir_term_reasons,omitempty"`
 }
 
 type pair struct {
@@ -38,7 +40,12 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 	d := &progressDocument{
 		Delivered: pair{p.Delivered.Consumer, p.Delivered.Stream}, AckFloor: pair{p.AckFloor.Consumer, p.AckFloor.Stream},
 		Pending: map[uint64]*pendingDocument{}, Redelivered: map[uint64]uint64{}, Selected: p.Selected, Next: p.Next,
-		Terminated: p.Terminated, Due: map[uint64]int64{},
+		Terminated: p.Terminated, Due: map[uint64]int64{}, Reasons: map[uint64][]byte{},
+	}
+	for _, seq := range p.Terminated {
+		if reason := p.Reasons[seq]; reason != "" {
+			d.Reasons[seq] = []byte(reason)
+		}
 	}
 	for _, o := range p.Pending {
 		d.Pending[o.Seq] = &pendingDocument{Sequence: o.ConsumerSeq, Timestamp: o.Time}
@@ -61,6 +68,9 @@ func (d *progressDocument) progress() consumer.Progress {
 		Delivered: consumer.Position{Consumer: d.Delivered.Consumer, Stream: d.Delivered.Stream},
 		AckFloor:  consumer.Position{Consumer: d.AckFloor.Consumer, Stream: d.AckFloor.Stream},
 		Selected:  d.Selected, Next: d.Next, Terminated: d.Terminated,
+	}
+	for _, seq := range d.Terminated {
+		p.SetReason(seq, string(d.Reasons[seq]))
 	}
 	for seq, pending := range d.Pending { // order-free: sorted below
 		if pending != nil {

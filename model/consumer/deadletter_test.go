@@ -50,10 +50,10 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 	refused, waiting := log.store("job", 1, 10), log.store("job", 1, 10)
 	config := &jsapi.ConsumerConfig{AckPolicy: jsapi.AckExplicit, Metadata: map[string]string{jsapi.MetadataDeadLetter: "dead"}}
 	params := Params{ID: 1, Name: "C", Config: config}
-	s, b := New(params, &log, 1), &Batch{Time: 1, Index: 1, Out: new(effect.List), Retains: true}
+	s, b := New(params, &log, 1), &Batch{Time: 1, Index: 1, Out: new(effect.List), Retains: true, Rules: rules.Latest}
 	s.Deliver(b, Request{Count: 2})
 	s.Term(b, Delivery{StreamSeq: refused, ConsumerSeq: 1, Deliveries: 1}, "")
-	s.Term(b, Delivery{StreamSeq: waiting, ConsumerSeq: 2, Deliveries: 1}, "")
+	s.Term(b, Delivery{StreamSeq: waiting, ConsumerSeq: 2, Deliveries: 1}, "declined")
 	s.GiveUp(b, Failure{Seq: refused}, false)
 	progress, err := ParseProgress(new(s.Capture().Progress()).AppendBinary(nil))
 	if err != nil {
@@ -61,7 +61,7 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 	}
 	restored := New(params, &log, 2)
 	restored.Resume(&progress, rules.Latest)
-	if f, _ := restored.Failures().Next(0); f.Seq != waiting || !f.Terminated {
+	if f, _ := restored.Failures().Next(0); f.Seq != waiting || !f.Terminated || f.TermReason != "declined" {
 		t.Errorf("the first failure is %+v", f)
 	}
 	if !restored.Owes(refused) {
@@ -128,5 +128,21 @@ func TestTermReasonWaitsForItsDeadLetter(t *testing.T) {
 		if len(loaded.pending.reasons.bySeq) > 0 || loaded.pending.reasons.hash != 0 {
 			t.Error("the reason outlives its dead letter")
 		}
+	}
+}
+
+func TestProgressBoundsTheReasonsOfTerms(t *testing.T) {
+	const kept = capturedReasonsMax / TermReasonMax
+	config := explicit()
+	config.MaxAckPending, config.Metadata = -1, map[string]string{jsapi.MetadataDeadLetter: "dead"}
+	s, b := New(Params{ID: 1, Config: config}, denseLog{n: kept + 1}, 0), &Batch{Index: 1, Out: new(effect.List), Rules: rules.Latest}
+	for s.Deliverable() {
+		s.Deliver(b, Request{Count: DeliverMax})
+	}
+	for seq := uint64(1); seq <= kept+1; seq++ {
+		s.Term(b, Delivery{StreamSeq: seq, ConsumerSeq: seq, Deliveries: 1}, strings.Repeat("x", TermReasonMax))
+	}
+	if p := s.Capture().Progress(); len(p.Terminated) != kept+1 || len(p.Reasons) != kept {
+		t.Errorf("%d Terms have %d reasons", len(p.Terminated), len(p.Reasons))
 	}
 }

@@ -23,8 +23,10 @@ type Progress struct {
 	Exhausted []Outstanding
 	// Terminated are the sequences in Pending that a client terminated and that wait for their dead letter, in ascending order.
 	Terminated []uint64
-	// Selected are the undelivered messages that last_per_subject selected, in ascending order. Next is the cursor, or 0 if that follows
-	// the last delivery.
+	// Reasons has what the workers gave as the reasons of those Terms, by sequence. Only rules.DeadLettersExplain can restore them.
+	Reasons map[uint64]string
+	// Selected are the undelivered messages that last_per_subject selected, in ascending order. Next is the cursor. It is 0 if the cursor
+	// follows the last delivery, unless the consumer waits for a sequence beyond the end of its stream.
 	Selected []uint64
 	Next     uint64
 }
@@ -53,7 +55,13 @@ type Capture struct {
 	// source is the consumer until the Capture is complete, and next the position in its pending entries at which Step continues.
 	source *State
 	next   int
+	// streamLast is the last sequence of the stream when the Capture began.
+	streamLast uint64
 }
+
+// capturedReasonsMax bounds the bytes of Progress.Reasons, so that the consumer fits into an archive. Later Terms lose their reasons. A
+// Term normally waits for its dead letter only for a moment.
+const capturedReasonsMax = 4 << 20
 
 // Progress lists the messages and returns the complete Progress.
 func (c *Capture) Progress() Progress {
@@ -65,6 +73,7 @@ func (c *Capture) Progress() Progress {
 	}
 	assert.True(r.Done(), "captured pending messages can be decoded", uint64(len(c.pending)))
 	p.Pending = slices.Grow(p.Pending, pending.live)
+	reasonBytes := 0
 	for _, e := range pending.entries {
 		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
 		if e.queuedByTime() {
@@ -84,6 +93,11 @@ func (c *Capture) Progress() Progress {
 		p.Pending = append(p.Pending, o)
 		if e.phase == terminated {
 			p.Terminated = append(p.Terminated, e.seq)
+			reason := pending.reasons.of(e.seq)
+			reasonBytes += len(reason)
+			if reasonBytes <= capturedReasonsMax {
+				p.SetReason(e.seq, reason)
+			}
 		}
 	}
 	p.Exhausted = slices.Grow(p.Exhausted, int(c.exhausted.Len()))
@@ -96,6 +110,17 @@ func (c *Capture) Progress() Progress {
 	return p
 }
 
+// SetReason records the reason of a Term, unless that is empty.
+func (p *Progress) SetReason(seq uint64, reason string) {
+	if reason == "" {
+		return
+	}
+	if p.Reasons == nil {
+		p.Reasons = map[uint64]string{}
+	}
+	p.Reasons[seq] = shortReason(reason)
+}
+
 // Capture records the consumer's Progress in O(pending).
 func (s *State) Capture() *Capture {
 	c := s.BeginCapture()
@@ -104,12 +129,14 @@ func (s *State) Capture() *Capture {
 }
 
 // BeginCapture returns a Capture that Step completes. The consumer must not change until then.
-func (s *State) BeginCapture() *Capture { return &Capture{source: s, next: s.pending.head} }
+func (s *State) BeginCapture() *Capture {
+	return &Capture{source: s, next: s.pending.head, streamLast: s.log.Last()}
+}
 
 // Step records about budget messages, deducts them, and reports whether the Capture is complete.
 func (c *Capture) Step(budget *int) (done bool) {
 	s := c.source
-	part := pendingSet{entries: s.pending.entries[c.next:]}
+	part := pendingSet{entries: s.pending.entries[c.next:], reasons: s.pending.reasons}
 	part.entries = part.entries[:min(len(part.entries), max(*budget, 0))]
 	for i := range part.entries {
 		if part.entries[i].phase != gone {
@@ -125,7 +152,8 @@ func (c *Capture) Step(budget *int) (done bool) {
 		// Messages that may not have been sent are delivered again after a restore.
 		p.Delivered.Stream, p.AckFloor.Stream = s.unsent-1, s.unsent-1
 	}
-	if s.unsent == 0 && s.cursor != s.delivered.Stream+1 {
+	waitsBeyondEnd := s.delivered.Stream > c.streamLast
+	if s.unsent == 0 && (s.cursor != s.delivered.Stream+1 || waitsBeyondEnd) {
 		p.Selected, p.Next = s.skip.all(nil), s.cursor
 	}
 	*budget -= len(p.Selected)
@@ -140,6 +168,11 @@ func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 	end := s.log.Last()
 	if s.config.DeliverPolicy == jsapi.DeliverByStartSequence {
 		end = max(end, s.delivered.Stream) // a consumer may wait for a sequence beyond the end of the stream
+	}
+	// So may one that was reset. Only Next says so, because other archives can have consumers that were saved later than the messages.
+	wasReset := p.Next > 0 && p.Next-1 == p.Delivered.Stream && p.Delivered.Consumer == 0 && s.checkReset(p.Next) == nil
+	if wasReset && version.Has(rules.RestoreKeepsReset) {
+		end = max(end, p.Delivered.Stream)
 	}
 	s.skip, s.unsent, s.unconfirmed = skipList{}, 0, unconfirmed{}
 	s.delivered = Position{Consumer: min(p.Delivered.Consumer, SequenceMax), Stream: min(p.Delivered.Stream, end)}
@@ -164,6 +197,9 @@ func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 		}
 		if _, found := slices.BinarySearch(p.Terminated, e.seq); found && s.policy.deadLetters {
 			e.phase, e.deadline = terminated, never
+			if version.Has(rules.DeadLettersExplain) {
+				s.pending.reasons.add(e.seq, p.Reasons[e.seq])
+			}
 		}
 		s.pending.restore(e)
 		refiltered = refiltered || !s.log.Matches(s.policy.filters, e.seq)
@@ -231,8 +267,8 @@ func (s *State) resumable(o *Outstanding, before *entry) bool {
 }
 
 // AppendBinary appends the encoding used in the log: the two positions; Pending and Exhausted, each as a count and per message the sequence
-// delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; Terminated likewise; and the Due of each pending
-// message. The last two are left out as far as they are empty. Numbers are varints.
+// delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; Terminated likewise; the Due of each pending
+// message; and the reason of each terminated one. The last three are left out as far as they are empty. Numbers are varints.
 func (p *Progress) AppendBinary(dst []byte) []byte {
 	dst = appendPosition(appendPosition(dst, p.Delivered), p.AckFloor)
 	for _, list := range [...][]Outstanding{p.Pending, p.Exhausted} {
@@ -248,13 +284,18 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 		}
 	}
 	dst = appendSequences(binary.AppendUvarint(dst, p.Next), p.Selected)
-	delays := p.HasDelays()
-	if len(p.Terminated) > 0 || delays {
+	delays, reasons := p.HasDelays(), len(p.Reasons) > 0
+	if len(p.Terminated) > 0 || delays || reasons {
 		dst = appendSequences(dst, p.Terminated)
 	}
-	if delays {
+	if delays || reasons {
 		for i := range p.Pending {
 			dst = binary.AppendVarint(dst, p.Pending[i].Due)
+		}
+	}
+	if reasons {
+		for _, seq := range p.Terminated {
+			dst = fields.AppendText(dst, p.Reasons[seq])
 		}
 	}
 	return dst
@@ -299,6 +340,11 @@ func ParseProgress(data []byte) (Progress, error) {
 	if r.Len() > 0 {
 		for i := range p.Pending {
 			p.Pending[i].Due = r.Varint()
+		}
+	}
+	if r.Len() > 0 {
+		for _, seq := range p.Terminated {
+			p.SetReason(seq, string(r.Bytes()))
 		}
 	}
 	if !r.Done() {

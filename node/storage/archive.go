@@ -31,7 +31,9 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 	for i := range order.Consumers {
 		plain = archive.AppendConsumer(plain, &order.Consumers[i], order.Now)
 	}
+	added := 0
 	add := func(m msgstore.Msg) {
+		added++
 		plain = archive.AppendMessage(plain, &archive.Message{
 			Seq: m.Seq, Time: m.Time, Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 		})
@@ -48,6 +50,7 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 			return nil, err
 		}
 	}
+	order.Erased = len(order.Messages) + len(order.Locs) - added
 	if s.plain = plain; order.Last {
 		plain, s.plain = archive.AppendEnd(plain), nil
 	}

@@ -113,7 +113,7 @@ func (e *ending) trim(state *archive.State, consumers []archive.Consumer) uint64
 	if state.LastSeq <= e.limit {
 		return 0
 	}
-	last := e.lastSeq
+	last, formerLast := e.lastSeq, state.LastSeq
 	state.FirstSeq, state.LastSeq, state.LastTime = min(state.FirstSeq, last+1), last, e.lastTime
 	state.Lineage = string(stream.Lineage(state.Lineage).Through(last))
 
@@ -121,7 +121,9 @@ func (e *ending) trim(state *archive.State, consumers []archive.Consumer) uint64
 	deliveredLater := func(o consumer.Outstanding) bool { return later(o.Seq) }
 	for i := range consumers {
 		p := &consumers[i].Progress
-		p.Delivered.Stream, p.AckFloor.Stream, p.Next = min(p.Delivered.Stream, last), min(p.AckFloor.Stream, last), min(p.Next, last+1)
+		if waitsBeyondEnd := p.Next > formerLast+1; !waitsBeyondEnd {
+			p.Delivered.Stream, p.AckFloor.Stream, p.Next = min(p.Delivered.Stream, last), min(p.AckFloor.Stream, last), min(p.Next, last+1)
+		}
 		p.Pending, p.Exhausted = slices.DeleteFunc(p.Pending, deliveredLater), slices.DeleteFunc(p.Exhausted, deliveredLater)
 		p.Terminated, p.Selected = slices.DeleteFunc(p.Terminated, later), slices.DeleteFunc(p.Selected, later)
 	}

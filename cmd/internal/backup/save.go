@@ -140,7 +140,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 	from.State.Increment, to.Created = nil, int64(t.info.Created)
 
 	end := t.end()
-	var count uint64
+	var received, count uint64
 	var bytes int
 	for {
 		m, err := from.Next(ctx)
@@ -150,6 +150,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 		if m == nil {
 			break
 		}
+		received++
 		if !end.includes(m) {
 			continue
 		}
@@ -162,6 +163,10 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 	}
 	if bytes < smallDownloadBytes {
 		release()
+	}
+
+	if announced := from.State.Msgs; kept+received < announced {
+		r.Out.say("%s: %d of its %d messages were removed during the backup, and are left out", t.name, announced-kept-received, announced)
 	}
 
 	to.Below = end.trim(from.State, from.Consumers)

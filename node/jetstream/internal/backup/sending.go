@@ -75,6 +75,7 @@ type sending struct {
 	packing, done bool   // an operation is under way; everything is packed
 	first         bool   // nothing is packed yet
 	sent, acked   int    // full chunks
+	erased        int    // messages that were left out
 	began         int64
 	patience      int64 // nanoseconds for an acknowledgement
 	heard         bool  // the client has subscribed, or its time to do so is up
@@ -222,6 +223,7 @@ func (s *sending) pack() {
 			s.fail("500 "+oneLine(c.Err.Error()), c.Err)
 		default:
 			s.ready = append(s.ready, c.Data...)
+			s.erased += order.Erased
 			s.pump()
 		}
 	})
@@ -261,6 +263,10 @@ func (s *sending) acknowledged() {
 func (s *sending) finish() {
 	if len(s.ready) > 0 && !s.send(s.ready, "") {
 		return
+	}
+	if s.erased > 0 {
+		s.sessions.step.Log(event.Info, fmt.Sprintf("Backup of stream '%s > %s' leaves out the messages that were erased while it ran: %d",
+			s.order.Account, s.order.Stream, s.erased))
 	}
 	var header []byte
 	if s.sent > 0 {
