@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/monitor"
 )
 
 // TestOneFastClockExpiresNothing sets the clock of one server of three an hour ahead or back, at run time or before its start, and makes it
@@ -70,5 +73,44 @@ func wrongClock(t *testing.T, ahead int64, restart bool) {
 		if got := r.health(); got != healthy {
 			t.Errorf("health of server %d with the right time: %s", i+1, got)
 		}
+	}
+}
+
+// resumedAlone returns a cluster whose machines were suspended for an hour. Only the server with the stream S, whose messages last half an
+// hour, has resumed, and a publish to S has got no answer from it.
+func resumedAlone(t *testing.T) (c *cluster, holder int) {
+	c = newClusterOf(t, 3, systemUsers(t))
+	c.asker("app", 0)("$JS.API.STREAM.CREATE.S", `{"name":"S","max_age":1800000000000}`, `"did_create":true`)
+	c.run(20)
+	holder = c.holders(meta.FirstGroup)[0]
+	c.kill((holder + 1) % 3)
+	c.kill((holder + 2) % 3)
+	c.stepClocks(time.Hour, 0, 1, 2)
+
+	if got := c.as("app", holder, "S", "x"); got != "" {
+		t.Errorf("before the clocks are compared, a publish gets %q", got)
+	}
+	if got := c.rigs[holder].node.Engine().Snapshot(c.rigs[holder].now, monitor.Want{}).Cluster.Clock; !strings.Contains(got, "hold writes back") {
+		t.Errorf("the problem with the clock is %q", got)
+	}
+	return c, holder
+}
+
+func TestWriteAfterASuspendWaitsForAnotherClock(t *testing.T) {
+	c, holder := resumedAlone(t)
+	other := (holder + 1) % 3
+	c.rigs[other].now.Wall = c.rigs[holder].now.Wall
+	c.restart(other)
+	c.run(100)
+	c.asker("app", holder)("$JS.API.STREAM.INFO.S", "", `"messages":1,`)
+}
+
+func TestRescueEndsTheWaitForAnotherClock(t *testing.T) {
+	c, holder := resumedAlone(t)
+	c.asker("sys", holder)(rescueSubject, `{"quorum_needed":1}`, `"new_quorum":1`)
+	c.run(100)
+	c.asker("app", holder)("S", "x", `"seq":2`)
+	if stamp, now := c.rigs[holder].replica(meta.FirstGroup).Machine().LastTime(), c.rigs[holder].now.Wall; now-stamp > int64(time.Minute) {
+		t.Errorf("the newest entry is %v old", time.Duration(now-stamp))
 	}
 }

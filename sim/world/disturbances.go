@@ -179,7 +179,7 @@ func (w *World) Disconnection(servers uint64, since int64) excuse.Name {
 
 // Disturbance is like Disconnection, but also returns faults of the disks, and losses of Raft's messages.
 func (w *World) Disturbance(servers uint64, since int64) excuse.Name {
-	return w.firstCause(servers,
+	return w.firstCause(w.withClocks(servers, since),
 		func(h *serverHistory) excuse.Name { return cmp.Or(h.process.since(since), h.disk.since(since)) },
 		func(h *routeHistory) excuse.Name { return cmp.Or(h.broken.since(since), h.lossy.since(since)) })
 }

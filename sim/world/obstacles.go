@@ -36,12 +36,17 @@ type obstacles struct {
 	slowed disturbance
 	// askedAt is when the server was last asked for its problems.
 	askedAt int64
+	// awaitedClocksAt is when the server was last seen to wait for the clocks of others, after a fault has made its own leap, or 0.
+	awaitedClocksAt int64
 }
 
 func (m *machine) noteObstacles(h *serverHistory) {
 	o, now := &h.obstacles, m.w.now
 	if m.slow > 1 || h.disk.cause == excuse.SlowDisk && h.disk.until == now {
 		o.slowed.note(excuse.SlowDisk, now)
+	}
+	if mayHaveLeapt := m.w.disturbances.clockWasWrong || m.sleep.nanos > 0; mayHaveLeapt && m.Node != nil && m.Node.Engine().AwaitsClocks() {
+		o.awaitedClocksAt = now
 	}
 	switch {
 	case len(m.active) > 0 || m.failed || m.Disk.Capacity() > 0:
@@ -89,9 +94,19 @@ func (h *serverHistory) obstacleSince(at int64) excuse.Name {
 	return cmp.Or(h.process.since(at), h.obstacles.failed.since(at), h.obstacles.stalled.since(at))
 }
 
+// withClocks adds all other servers to a set if one of its members has waited for their clocks at or after a time.
+func (w *World) withClocks(servers uint64, since int64) uint64 {
+	for i := range w.disturbances.servers {
+		if servers>>i&1 == 1 && w.disturbances.servers[i].obstacles.awaitedClocksAt >= max(since, 1) {
+			return servers | w.ServersSince(since)
+		}
+	}
+	return servers
+}
+
 // Obstacle is like Disturbance, but returns only a fault that can keep a Raft group from serving although the group keeps its leader.
 func (w *World) Obstacle(servers uint64, since int64) excuse.Name {
-	return w.firstCause(servers,
+	return w.firstCause(w.withClocks(servers, since),
 		func(h *serverHistory) excuse.Name { return h.obstacleSince(since) },
 		func(h *routeHistory) excuse.Name { return h.blocked.since(since) })
 }

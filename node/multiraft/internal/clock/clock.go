@@ -8,7 +8,7 @@
 // the earlier of two clocks, which expires nothing early, unless its log is newer. A standalone server uses its own clock.
 //
 // A machine that resumes from a suspend sees its wall clock leap ahead, just as if that clock had gone wrong. Only new samples of the
-// other clocks tell the two apart. The time is in doubt until enough of them arrive, so a silent minority delays nothing (DoubtUntil).
+// other clocks tell the two apart. The time is in doubt until enough of them arrive, so a silent minority delays nothing (InDoubt).
 //
 // The caller supplies all clock readings, in nanoseconds; wall times are unix times.
 package clock
@@ -26,8 +26,7 @@ const (
 	roundMax = int64(1e9)
 	// samplesMax is the number of samples kept per server.
 	samplesMax = 8
-	// doubtNanos is how long the time stays in doubt if samples fail to come. It suffices to connect the routes again, and is shorter
-	// than clients wait for a PubAck.
+	// doubtNanos is how long samples may take to come after a leap before they are overdue. It suffices to connect the routes again.
 	doubtNanos = int64(2e9)
 )
 
@@ -44,7 +43,8 @@ type Clock struct {
 	compared bool
 	// logged is the newest time in the server's logs.
 	logged int64
-	// doubtEnd is doubtNanos after the monotonic time at which the local clock last leapt ahead of the cluster time, or 0.
+	// doubtEnd is doubtNanos after the monotonic time at which the local clock has leapt ahead of the cluster time. It is 0 unless that
+	// leap is in doubt.
 	doubtEnd int64
 	// beforeLeap is what trusted was before that leap.
 	beforeLeap int64
@@ -88,6 +88,8 @@ func (c *Clock) Read(mono, wall int64) int64 {
 	}
 	if jumped > Tolerance && c.Ahead() > 0 {
 		c.doubtEnd, c.beforeLeap = mono+doubtNanos, before
+	} else if !c.wrong {
+		c.doubtEnd = 0 // the local clock has gone back
 	}
 	c.last = max(mono+c.trusted, c.last+max(mono-c.lastMono, 0))
 	if c.last-(mono+c.trusted) > Tolerance {
@@ -97,16 +99,24 @@ func (c *Clock) Read(mono, wall int64) int64 {
 	return c.last
 }
 
-// DoubtUntil returns the monotonic time until which the cluster time is in doubt at the latest, or 0 if it is not in doubt. The doubt
-// begins when the local clock leaps ahead. It ends when the leap is confirmed, when at least half of the other clocks have been sampled
-// since and have not leapt, or when all of them have been sampled since.
-//
-// If the leap is right, the cluster time is behind meanwhile, and a message with such a timestamp would expire too early.
+// InDoubt reports whether the cluster time may be behind, so that a message with such a timestamp would expire too early. The doubt begins
+// when the local clock leaps ahead. It ends when the leap is confirmed, when at least half of the other clocks have been sampled since and
+// have not leapt, or when all of them have been sampled since. It has no timeout, because waiting does not show which time is right.
+func (c *Clock) InDoubt() bool { return c.doubtEnd != 0 }
+
+// DoubtUntil returns the monotonic time by which samples should end the doubt. It is 0 if there is no doubt, or if they are Overdue.
 func (c *Clock) DoubtUntil() int64 {
-	if !c.wrong || c.lastMono >= c.doubtEnd {
+	if c.Overdue() {
 		return 0
 	}
+	return c.doubtEnd
+}
 
+// Overdue reports whether the time has been InDoubt for longer than it takes to compare clocks with servers in reach.
+func (c *Clock) Overdue() bool { return c.InDoubt() && c.lastMono >= c.doubtEnd }
+
+// leapDecided reports whether the samples that were taken since the leap suffice to end the doubt.
+func (c *Clock) leapDecided() bool {
 	leapAt := c.doubtEnd - doubtNanos
 	sampled, refuting := 0, 0
 	for i := range c.peers {
@@ -118,10 +128,12 @@ func (c *Clock) DoubtUntil() int64 {
 			}
 		}
 	}
-	if sampled > 0 && (2*refuting >= len(c.peers) || sampled == len(c.peers)) {
-		return 0
-	}
-	return c.doubtEnd
+	return sampled > 0 && (2*refuting >= len(c.peers) || sampled == len(c.peers))
+}
+
+// StandAlone makes the local clock the cluster time, because the cluster has no other server that could end a doubt.
+func (c *Clock) StandAlone() {
+	c.trusted, c.wrong, c.compared, c.doubtEnd = c.own, false, false, 0
 }
 
 // Heard records a reading of another server's wall clock, taken between the local monotonic times sent and mono. It ignores a reading
@@ -150,6 +162,9 @@ func (c *Clock) Heard(server ident.Server, sent, mono, wall int64) {
 	p.samples[p.count%samplesMax] = s
 	p.count++
 	c.decide()
+	if c.InDoubt() && (!c.wrong || c.leapDecided()) {
+		c.doubtEnd = 0
+	}
 }
 
 // Logged records the timestamp of a log entry, which is a lower bound for the current time.

@@ -184,7 +184,7 @@ func TestALeapIsInDoubtUntilOtherClocksAreSampled(t *testing.T) {
 		ahead   int64
 	}{
 		{name: "no sample yet", servers: 3, leap: hour, doubted: true, ahead: hour},
-		{name: "nobody answers", servers: 3, leap: hour, waits: 2 * second, ahead: hour},
+		{name: "nobody answers", servers: 3, leap: hour, waits: hour, doubted: true, ahead: hour},
 		{name: "a step back shortens no life", servers: 3, leap: -hour, ahead: -hour},
 
 		{name: "the local clock is wrong", servers: 2, leap: hour, answers: []int64{0}, ahead: hour},
@@ -213,9 +213,30 @@ func TestALeapIsInDoubtUntilOtherClocksAreSampled(t *testing.T) {
 		}
 		c.Read(leapAt+test.waits, start+leapAt+test.waits+test.leap)
 
-		if doubted := c.DoubtUntil() != 0; doubted != test.doubted || c.Ahead() != test.ahead {
+		if doubted := c.InDoubt(); doubted != test.doubted || c.Ahead() != test.ahead {
 			t.Errorf("%s (%d servers): in doubt: %t, ahead by %d; want %t and %d",
 				test.name, test.servers, doubted, c.Ahead(), test.doubted, test.ahead)
+		}
+	}
+}
+
+func TestDoubtEndsForGood(t *testing.T) {
+	const start, hour, leapAt = 1_700_000_000 * second, 3600 * second, 10 * second
+	for name, end := range map[string]func(*clock.Clock) (ahead int64){
+		"another clock refutes the leap": func(c *clock.Clock) int64 {
+			c.Heard(1, 2*leapAt, 2*leapAt, start+2*leapAt)
+			return hour
+		},
+		"the local clock is corrected": func(*clock.Clock) int64 { return 0 },
+	} {
+		c := clock.New(0, start)
+		c.Heard(1, second, second, start+second)
+		c.Read(leapAt, start+leapAt+hour)
+
+		ahead := end(&c)
+		c.Forget(1)
+		if now := c.Read(3*leapAt, start+3*leapAt+ahead); c.InDoubt() || now != start+3*leapAt {
+			t.Errorf("%s: in doubt: %t, and the time is off by %d", name, c.InDoubt(), now-start-3*leapAt)
 		}
 	}
 }
