@@ -1,6 +1,6 @@
 # Values that run Weir with the NATS Helm chart (https://github.com/nats-io/k8s). Build and push the image of the Dockerfile, then:
 #
-#     kubectl create secret generic weir-routes --from-literal=password="p$(openssl rand -hex 24)"
+#     kubectl create secret generic weir-routes --from-literal=password="p$(openssl rand -hex 24)" --from-literal=admin="$(openssl rand -hex 24)"
 #     helm install weir nats/nats -f deploy/helm-values.yaml --set container.image.repository=REGISTRY/weir
 #
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
@@ -17,9 +17,10 @@ container:
       valueFrom:
         secretKeyRef: { name: weir-routes, key: password }
     # Draining and removing a server need a user of the system account. Unless your values define users, this is the password of "admin".
+    # It differs from the route password, with which its holder could add a server and read the streams of every account.
     WEIR_SYSTEM_PASSWORD:
       valueFrom:
-        secretKeyRef: { name: weir-routes, key: password, optional: true }
+        secretKeyRef: { name: weir-routes, key: admin, optional: true }
   merge:
     # The chart adds the port and scheme of config.monitor, which must stay enabled.
     # A rollout waits until the replicas of a pod have caught up. A full volume or a damaged stream keeps no client away.

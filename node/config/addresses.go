@@ -100,6 +100,9 @@ func (c *Config) clientAddressOpens(port Port) bool {
 	if c.hostIsDefault || c.HostNamesLoopback || IsLoopback(c.Host) || c.HasLogin(ClientPort) {
 		return false
 	}
+	if port == ClusterPort && c.systemHasLogin() {
+		return false
+	}
 	// A no_auth_user is confined to its account and its permissions, but these ports are not.
 	reachesAllAccounts := port == ClusterPort || port == MonitoringPort || port == ProfilingPort
 	return !reachesAllAccounts || !c.HasUsers() || c.OnlySystemHasUsers()
@@ -134,7 +137,7 @@ func (c *Config) remedies(port Port) string {
 	switch {
 	case o.login == "":
 		return address
-	case port == ClusterPort && (c.HasUsers() || c.Cluster.TLS != nil):
+	case port == ClusterPort && (c.HasUsers() || c.systemHasLogin() || c.Cluster.TLS != nil):
 		return o.login + ", or set trusted_network: true in that block" // checkClusterLogin would refuse an address alone
 	case port == ClusterPort:
 		return o.login + ", or, if clients are to need no login either, " + address

@@ -29,10 +29,15 @@ func (c *Config) checkClusterLogin(r *refusals) {
 	}
 
 	const (
-		danger   = "clients need a login, but a server on another machine could join through the cluster port without one, and read everything; "
 		trusted  = `if a firewall already protects the port, add "trusted_network: true" to the cluster block`
 		password = `"authorization { user: route, password: ... }"`
 	)
+	guarded := "clients need"
+	if !c.clientsNeedLogin() {
+		guarded = "the system account needs"
+	}
+	danger := guarded + " a login, but a server on another machine could join through the cluster port without one, and read everything; "
+
 	_, hasBlock := c.positions["cluster"]
 	login, hasPassword := c.positions["cluster.authorization.password"]
 	switch {
@@ -41,13 +46,13 @@ func (c *Config) checkClusterLogin(r *refusals) {
 	case k.TLS != nil:
 		r.add("cluster.tls", "the tls block of the cluster has no ca_file, so a certificate from any public authority admits a server; "+
 			"name your own authority in ca_file, or add "+password+" to the cluster block; "+trusted)
-	case !c.clientsNeedLogin():
+	case !c.clientsNeedLogin() && !c.systemHasLogin():
 	case hasPassword:
-		r.add("cluster.authorization", danger+"the URL of --cluster replaces this authorization, so write it as nats://USER:PASSWORD@HOST:PORT")
+		r.add("cluster.authorization", "%s", danger+"the URL of --cluster replaces this authorization, so write it as nats://USER:PASSWORD@HOST:PORT")
 	case !hasBlock:
-		r.add("", danger+"write the URL of --cluster as nats://USER:PASSWORD@HOST:PORT; "+trusted+" of a file")
+		r.add("", "%s", danger+"write the URL of --cluster as nats://USER:PASSWORD@HOST:PORT; "+trusted+" of a file")
 	default:
-		r.add(c.positions.first("cluster.listen", "cluster.host", "cluster.port"),
+		r.add(c.positions.first("cluster.listen", "cluster.host", "cluster.port"), "%s",
 			danger+"add "+password+", or tls with a ca_file, to the cluster block of every server; "+trusted)
 	}
 }
@@ -63,6 +68,12 @@ func (c *Config) clientsNeedLogin() bool {
 	}
 	return c.WebSocket.Port != 0 && c.HasLogin(WebSocketPort) || c.MQTT.Port != 0 && c.HasLogin(MQTTPort) ||
 		c.LeafNodes.Port != 0 && c.HasLogin(LeafPort)
+}
+
+// systemHasLogin reports whether the file or the environment gives the system account a user. A server that joins needs no such login.
+func (c *Config) systemHasLogin() bool {
+	hasUsers := func(a Account) bool { return a.Name == c.SystemAccount && len(a.Users) > 0 }
+	return c.SystemLoginFromEnvironment && c.SystemAccount != "" || slices.ContainsFunc(c.Accounts, hasUsers)
 }
 
 // guestReachesEverything reports whether the no_auth_user has no restrictions, and its account is the only one beside the system account.

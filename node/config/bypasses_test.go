@@ -67,9 +67,8 @@ func TestClusterPortDoesNotBypassLogins(t *testing.T) {
 		publicClients:          false,
 		localClients:           false,
 		publicClients + device: false,
-		publicClients + "tls { " + certificate + " }":                                               false,
-		publicClients + system + "accounts { " + admin + " }":                                       false,
-		publicClients + system + guest + "accounts { A { users: [{user: guest}] }, " + admin + " }": false,
+		publicClients + "tls { " + certificate + " }":                                        false,
+		publicClients + system + guest + "accounts { A { users: [{user: guest}] }, SYS {} }": false,
 	}
 	const public = `listen: "0.0.0.0:6222"`
 	isOpen := map[string]bool{
@@ -88,6 +87,19 @@ func TestClusterPortDoesNotBypassLogins(t *testing.T) {
 		public + ", trusted_network: true":                         false,
 		public + ", authorization { user: r, password: p }":        false,
 		public + ", tls { ca_file: own.pem, " + certificate + " }": false,
+	}
+	for _, clients := range []string{
+		publicClients + system + "accounts { " + admin + " }",
+		localClients + system + "accounts { " + admin + " }",
+		publicClients + system + guest + "accounts { A { users: [{user: guest}] }, " + admin + " }",
+	} {
+		for cluster, open := range isOpen {
+			want := ""
+			if open {
+				want = "a.conf:2:3: the system account needs a login, but a server on another machine could join"
+			}
+			expectRefusal(t, fmt.Sprintf("cluster { name: c\n  %s\n}\n%s", cluster, clients), want)
+		}
 	}
 	for clients, login := range needsLogin {
 		for cluster, open := range isOpen {

@@ -52,6 +52,8 @@ type Config struct {
 	ClusterHostNamesLoopback bool `json:"-"`
 	// HostFromEnvironment, unless empty, is the address of every port that has none. It counts as a written address.
 	HostFromEnvironment string `json:"-"`
+	// SystemLoginFromEnvironment says that the environment defines a user of the system account.
+	SystemLoginFromEnvironment bool `json:"-"`
 	// ServerName defaults to the server's id.
 	ServerName string
 	// ClientAdvertise is the host or host:port that INFO names in place of the listening address.

@@ -121,7 +121,7 @@ func TestWhoGetsIn(t *testing.T) {
 		{"TLS without a login", logins{encrypts, encrypts, encrypts, encrypts}, byPassword,
 			[...]string{"MMMMMMM", "mMMMMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
 		{"only the system account", logins{"accounts { SYS { users: [{ user: u, password: p }] } }, system_account: SYS"}, byPassword,
-			[...]string{"GGGGMMM", "mGGGMmm", "AAAAAAA", "AAAAAAA", "AAAAAAA"}},
+			[...]string{"GGGGMMM", "mGGGMmm", "AAAAMAA", "", ""}},
 		{"no_auth_user", logins{users + "no_auth_user: guest"}, byPassword,
 			[...]string{"GGGGMMM", "mGGGMmm", "AAAAMMM", "AAAAAAA", "AAAAAAA"}},
 		{"users", logins{users, config.ClusterPort: own}, byPassword,

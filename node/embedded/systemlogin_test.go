@@ -2,11 +2,13 @@ package embedded
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
 	"weir/node/auth"
+	"weir/node/config"
 	"weir/transport/wire"
 )
 
@@ -54,5 +56,22 @@ func TestSystemPasswordOpensTheSystemAccount(t *testing.T) {
 			t.Errorf("with the password %q, a request for the system account ends with %v", password, err)
 		}
 		nc.Close()
+	}
+}
+
+func TestTheClusterPortDoesNotBypassTheSystemPassword(t *testing.T) {
+	const clients = `server_name: a, host: "0.0.0.0"` + "\n"
+	for _, password := range []string{"", "secret"} {
+		t.Setenv("WEIR_SYSTEM_PASSWORD", password)
+		guarded := password != ""
+
+		_, _, err := Check(inFile(t, clients+`cluster { name: c, listen: "0.0.0.0:6222" }`))
+		if refused := err != nil && strings.Contains(err.Error(), "the system account needs a login"); refused != guarded {
+			t.Errorf("with the password %q, the check of a public cluster port ends with %v", password, err)
+		}
+		s := must(readOptions(&Options{Config: clients + "cluster { name: c, port: 6222 }"}))
+		if local := s.LocalOnly(config.ClusterPort); local != guarded {
+			t.Errorf("with the password %q, a cluster port without an address is local: %v", password, local)
+		}
 	}
 }

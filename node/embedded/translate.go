@@ -108,11 +108,13 @@ func accounts(s *settings) []engine.Account {
 	return translate.Accounts(&s.Config)
 }
 
+const systemPasswordVariable = "WEIR_SYSTEM_PASSWORD"
+
 // systemLogin returns the user of the system account that the environment defines, or nil. A user in the configuration would make the
 // server refuse the made-up credentials that it has ignored so far. An option would keep an earlier release from starting with the same
 // file, as pods do during a rollout.
 func systemLogin(c *config.Config) *auth.User {
-	password := os.Getenv("WEIR_SYSTEM_PASSWORD")
+	password := os.Getenv(systemPasswordVariable)
 	if password == "" || c.SystemAccount == "" {
 		return nil
 	}
