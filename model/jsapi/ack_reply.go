@@ -1,6 +1,9 @@
 package jsapi
 
-import "strconv"
+import (
+	"bytes"
+	"strconv"
+)
 
 // The acknowledgement protocol of consumers consists of the reply subjects of delivered messages, and the
 // bodies that clients send to them.
@@ -93,6 +96,23 @@ func ParseAckReply(subject string) (r AckReply, ok bool) {
 	r.TimeNanos = int64(nanos)
 	r.Pending, ok = parseDecimal(rest[6], ok)
 	return r, ok
+}
+
+// AckPrefix returns the part of an ack subject that is the same for all deliveries of one consumer, or nil for any other subject.
+func AckPrefix(reply []byte) []byte {
+	tokens, named := bytes.Count(reply, []byte("."))+1, 4
+	switch {
+	case !IsAck(reply), tokens != ackTokensFirst && tokens < ackTokensNext:
+		return nil
+	case tokens >= ackTokensNext:
+		named += 2 // the domain and the account hash
+	}
+
+	end := 0
+	for range named {
+		end += bytes.IndexByte(reply[end:], '.') + 1
+	}
+	return reply[:end]
 }
 
 func parseDecimal(token string, ok bool) (uint64, bool) {

@@ -21,7 +21,7 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, origins Origin
 	} else if rules := s.Scope(old, origins).Rules(nil); rules != nil && !keepsInputs(config, old) {
 		// The messages stay, so the configuration must still show that the rules concern them.
 		if after := s.Scope(config, origins).Rules(nil); after == nil || !after.within(rules) {
-			return rules.Refusal(">") + ", and this update would lift that restriction; keep the stream's subjects, sources and transform, " +
+			return rules.obstacle(">") + ", and this update would lift that restriction; keep the stream's subjects, sources and transform, " +
 				"or update it as a user who may read all of it"
 		}
 	}
@@ -94,7 +94,7 @@ func (t *tracer) checkCopy(parts []part, filter string, hidesNames bool) string 
 			continue
 		}
 		if p.opaque {
-			return scope.rules.Refusal(p.pattern) + ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
+			return scope.rules.obstacle(p.pattern) + ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
 		}
 		return scope.rules.Refusal(p.pattern)
 	}

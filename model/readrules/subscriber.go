@@ -157,6 +157,9 @@ func (s *Subscriber) String() string { return s.text }
 // s may be nil.
 func (s *Subscriber) DeniesData() bool { return s != nil && slices.ContainsFunc(s.deny, isData) }
 
+// ListsAllowed reports whether an allow list restricts the streams that it mentions. s may be nil.
+func (s *Subscriber) ListsAllowed() bool { return s != nil && !s.allowsAll() }
+
 // namesData is DeniesData for the entries of any kind.
 func (s *Subscriber) namesData() bool {
 	return s.DeniesData() || !s.allowsAll() && (slices.ContainsFunc(s.allow, isData) || slices.ContainsFunc(s.merged, isData))

@@ -26,12 +26,12 @@ func (g *guard) UnmetByExporter(exporter *subs.Table, from ident.Conn, claim sub
 	return g.broker.services.UnmetByExporter(g.routes, exporter, claim)
 }
 
-func (g *guard) hasCatalog() bool {
-	return g.broker.handlers.Catalog != nil && g.broker.config.Sessions.Info.JetStream
+func (b *Broker) hasCatalog() bool {
+	return b.handlers.Catalog != nil && b.config.Sessions.Info.JetStream
 }
 
 func (g *guard) Capturer(to []byte) *jsapi.StreamConfig {
-	if !g.hasCatalog() {
+	if !g.broker.hasCatalog() {
 		return nil
 	}
 	return g.broker.handlers.Catalog.Capturer(g.name, (*Account)(g).StreamOf(to), to)
@@ -39,7 +39,7 @@ func (g *guard) Capturer(to []byte) *jsapi.StreamConfig {
 
 func (g *guard) TakesAck(ack jsapi.AckReply) bool {
 	inScope := ack.Domain == "" || ack.Domain+"."+ack.AccountHash+"." == jsapi.ReplyScope(g.broker.config.Sessions.Info.Domain, g.name)
-	return inScope && g.hasCatalog() && g.broker.handlers.Catalog.HasStream(g.name, ack.Stream)
+	return inScope && g.broker.hasCatalog() && g.broker.handlers.Catalog.HasStream(g.name, ack.Stream)
 }
 
 func (g *guard) DomainAPI() string {

@@ -146,7 +146,7 @@ func TestNoResponderIsGivenARequestAsReplySubject(t *testing.T) {
 	for reply, shown := range map[string]bool{
 		"$JS.API.STREAM.PURGE.S": false, "$JS.far.API.STREAM.PURGE.S": false, "$SYS.REQ.SERVER.N.KICK": false,
 		"third.API.STREAM.PURGE.S": false, "purge.S": false,
-		"_INBOX.x": true, "replies.x": true, "$JS.M.x": true, "$JS.far.API.$KV.b.k": true,
+		"_INBOX.x": true, "replies.x": true, "$JS.M.x": true,
 	} {
 		for who, request := range requesters {
 			request(reply)
@@ -156,6 +156,16 @@ func TestNoResponderIsGivenARequestAsReplySubject(t *testing.T) {
 		}
 	}
 	c.expectLog("must not lead to a request")
+
+	// A key is no request, so whoever may write it may name it. Here that is only the user of the leaf node.
+	const key = "$JS.far.API.$KV.b.k"
+	for who, request := range requesters {
+		request(key)
+		if got := c.first.read(ownerConn); strings.Contains(got, key) != (who == "leaf node") {
+			t.Errorf("%s names %s, and the responder gets %q", who, key, got)
+		}
+	}
+	c.expectLog("must not lead into a stream")
 }
 
 func TestNoDestinationIsExecutedBeyondALink(t *testing.T) {

@@ -311,17 +311,91 @@ func TestARunningConsumerWithholdsADeniedSubjectThatItsStreamGains(t *testing.T)
 	}
 }
 
+func (r *reading) reload(users *auth.Authenticator) {
+	r.node.Step(event.Input{Kind: event.Reloaded, Reload: &event.Reload{
+		ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 100, PingIntervalNanos: 120e9, PingsOut: 2,
+		AuthTimeoutNanos: 2e9, Users: users,
+	}})
+	r.settle()
+}
+
+// allowing returns the permissions to subscribe to the clerk's inboxes and to some subjects.
+func allowing(subjects ...string) auth.PermissionsConfig {
+	return auth.PermissionsConfig{Subscribe: auth.Rules{Allow: append(subjects, "_INBOX.clerk.>")}}
+}
+
+func TestARunningConsumerFollowsTheAllowList(t *testing.T) {
+	r := newReading(t, allowing("s.>"), "S", "s", `"s.>"`)
+	r.consume("S", "", orderedPush)
+	r.received()
+
+	named := allowing("s.b.x")
+	named.Publish.Allow = []string{"$JS.API.CONSUMER.INFO.S.c"}
+	for _, step := range []struct {
+		permissions auth.PermissionsConfig
+		want        []string
+	}{
+		{allowing("s.a.>"), r.subjects[:2]}, {allowing("s.b.y"), r.subjects[3:]}, {allowing("s.>"), r.subjects},
+		{allowing("events.>"), r.subjects}, {allowing(), r.subjects}, {named, r.subjects},
+	} {
+		r.reload(usersWith(t, step.permissions))
+		r.fill()
+		if got, _ := r.received(); !slices.Equal(got, step.want) {
+			t.Errorf("with %+v, the consumer delivers %v", step.permissions, got)
+		}
+	}
+}
+
+func TestARunningConsumerWithholdsWhatItsStreamGainsBeyondTheAllowList(t *testing.T) {
+	r := newReading(t, allowing("s.>", "new.open"), "S", "s", `"s.>"`)
+	log := ""
+	r.logged = func(line event.LogLine) { log += line.Text }
+	r.consume("S", "", orderedPush)
+	r.received()
+
+	r.mustAPI("STREAM.UPDATE.S", `{"name":"S","subjects":["s.>","new.>"]}`)
+	r.subjects = []string{"new.open", "new.secret"}
+	r.fill()
+	if got, _ := r.received(); !slices.Equal(got, []string{"new.open"}) || !strings.Contains(log, "give the consumer a filter") {
+		t.Errorf("the consumer delivers %v, and the log says %q", got, log)
+	}
+}
+
+func TestAnAllowedDeliverSubjectGrantsItsConsumer(t *testing.T) {
+	r := newReading(t, allowing("deliveries", "s.a.x"), "S", "s", `"s.>"`)
+	r.send(clerkConn, "SUB deliveries 2\r\n")
+	r.mustAPI(creationOfC("S", "", `"deliver_subject":"deliveries"`))
+	if got, _ := r.received(); !slices.Equal(got, r.subjects) {
+		t.Errorf("the worker receives %v", got)
+	}
+}
+
+func TestAnObserverSeesNoFieldThatASessionHasAdded(t *testing.T) {
+	r := newReading(t, allowing("s.a.>"), "S", "s", `"s.>"`)
+	const observer ident.Conn = 3
+	r.open(observer, `"headers":true`)
+	r.send(observer, "SUB > 1\r\n")
+
+	r.ask("DIRECT.GET.S.s.b.x", "")
+	hdr := "NATS/1.0\r\nNats-Expected-Last-Msg-Id: 1\r\n\r\n"
+	r.send(clerkConn, fmt.Sprintf("HPUB s.a.x %d %[1]d\r\n%s\r\n", len(hdr), hdr))
+
+	got := r.read(observer)
+	if !strings.Contains("\n"+got, "\nMSG $JS.API.DIRECT.GET.S.s.b.x") || !strings.Contains(got, hdr) || strings.Contains(got, "Weir-") {
+		t.Errorf("the observer gets %q", got)
+	}
+	if got := r.read(clerkConn); !strings.Contains(got, "widen the user's subscribe permissions") {
+		t.Errorf("the refusal has no remedy: %q", got)
+	}
+}
+
 func TestAReloadDeniesASubjectToARunningConsumer(t *testing.T) {
 	r := newReading(t, auth.PermissionsConfig{}, "S", "s", `"s.>"`)
 	r.consume("S", "", orderedPush)
 	r.received()
 
 	for range 2 { // the second reload changes nothing, and must not undo the first
-		r.node.Step(event.Input{Kind: event.Reloaded, Reload: &event.Reload{
-			ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 100, PingIntervalNanos: 120e9, PingsOut: 2,
-			AuthTimeoutNanos: 2e9, Users: usersWith(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"s.a.>"}}}),
-		}})
-		r.settle()
+		r.reload(usersWith(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"s.a.>"}}}))
 		r.fill()
 		if got, _ := r.received(); !slices.Equal(got, []string{"s.b.x", "s.b.y"}) {
 			t.Errorf("the consumer delivers %v", got)

@@ -2,6 +2,9 @@ package jetstream
 
 import (
 	"weir/model/jsapi"
+	"weir/model/readrules"
+	"weir/model/rules"
+	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
 
@@ -20,3 +23,25 @@ func (s *Service) Capturer(account string, routed ident.Group, to []byte) *jsapi
 
 // HasStream implements broker.Catalog.
 func (s *Service) HasStream(account, name string) bool { return s.groups.Named(account, name) != nil }
+
+// ReadRules implements broker.Catalog.
+func (s *Service) ReadRules(account, stream string, subscriber *readrules.Subscriber) *readrules.Rules {
+	catalog := s.groups.Catalog()
+	// A leader of an earlier version admits the consumer without narrowing it, and its reader would wait for the withheld messages forever.
+	if catalog == nil || !s.groups.Version().Has(rules.SubscribeRulesProtectStreams) {
+		return nil
+	}
+	entry := catalog.Stream(account, stream)
+	if entry == nil {
+		return nil
+	}
+	return subscriber.Scope(entry.Config, api.Origins(catalog, account, s.config.Domain)).Rules(nil)
+}
+
+// CatalogIndex implements broker.Catalog.
+func (s *Service) CatalogIndex() uint64 {
+	if catalog := s.groups.Catalog(); catalog != nil {
+		return catalog.Applied()
+	}
+	return 0
+}

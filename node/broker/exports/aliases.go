@@ -20,7 +20,7 @@ type aliasSearch struct {
 }
 
 func (a *aliasSearch) published(account *subs.Table, mappings *Mappings, to []byte) bool {
-	for _, mapped := range mappings.destinations(to) {
+	for _, mapped := range mappings.Destinations(to) {
 		if a.routed(account, mapped) {
 			return true
 		}
@@ -57,8 +57,8 @@ func (s *Services) importsOf(account *subs.Table, to []byte) (found []*service) 
 	return found
 }
 
-// destinations returns all subjects among which Append chooses, apart from the unchanged one. The receiver may be nil.
-func (m *Mappings) destinations(literal []byte) (all [][]byte) {
+// Destinations returns all subjects among which Append chooses, apart from the unchanged one. The receiver may be nil.
+func (m *Mappings) Destinations(literal []byte) (all [][]byte) {
 	if m == nil {
 		return nil
 	}

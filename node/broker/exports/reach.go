@@ -86,7 +86,7 @@ func (m *Mappings) sourcesOf(to []byte) (sources [][]byte) {
 			}
 			// A function such as partition may give another subject, and a more specific mapping may take the source.
 			source := s.to.GuessSource(to)
-			produces := slices.ContainsFunc(m.destinations(source), isWanted)
+			produces := slices.ContainsFunc(m.Destinations(source), isWanted)
 			if subject.HasWildcard(to) {
 				// A pattern cannot be tried out like a subject.
 				produces = s.to.OnlyRenames() && !m.takenBefore(i, source)

@@ -144,7 +144,7 @@ func (q *needSearch) behind(v *service, r reach, to []byte) *rights.Need {
 
 	r.via, r.account = append(slices.Clip(r.via), r.account), v.Routes
 	there := v.names.AppendThere(nil, to)
-	for _, mapped := range append(v.Mappings.destinations(there), there) {
+	for _, mapped := range append(v.Mappings.Destinations(there), there) {
 		if unmet := q.routed(r, mapped); unmet != nil {
 			return unmet
 		}
@@ -180,6 +180,8 @@ func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
 		return r.meets(n, &far)
 	case far.subjects != nil && stream == nil:
 		return r.meets(n, &far)
+	case string(n.Subject) == rights.Everything && stream == nil && r.account.CrossesLink(to, origin):
+		return r.mayEmptyAnyStream(n, &far)
 	}
 
 	// Nothing tells a stream from a subscriber here, nor which rights would cover all of that stream. So a user is held only to the
@@ -191,6 +193,20 @@ func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
 		return r.sender.MaySubscribe(n.Subject)
 	}
 	return r.permits(n.Subject) || r.meets(n, &far)
+}
+
+// mayEmptyAnyStream is meets for a rollup of a whole stream beyond a leaf connection. The link shows neither the stream's name nor which
+// subjects belong to it, so the sender needs the right for all streams.
+func (r *reach) mayEmptyAnyStream(n *rights.Need, far *target) bool {
+	const purge = "STREAM.PURGE.*"
+	if r.meets(n, far) {
+		return true
+	}
+	if offered := r.account.CallsElsewhere(purge); len(offered) > 0 {
+		n.API, _, _ = strings.Cut(offered[0], "STREAM.PURGE.")
+		return false
+	}
+	return r.covers([]byte(localAPI + purge)) // the link hides the API, so the standard subject stands for the purge
 }
 
 // bucketOf returns the target for a subject of a stream elsewhere. Only the subjects of buckets show the name and extent of their stream.

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/readrules"
 	"weir/node/broker/subs"
+	"weir/node/internal/violations"
 )
 
 // The subscribe rules of a user without check_reads restrict the streams whose subjects they mention. The leader of a stream enforces that,
@@ -73,7 +74,7 @@ func consumerOfRequest(call []byte) (stream, consumer []byte) {
 // stream can gain subjects, and the rules can change, after the leader has checked the request for a consumer.
 func (p *policy) screenFor(pattern string) subs.Screen {
 	switch {
-	case !p.subscriber.DeniesData():
+	case !p.subscriber.DeniesData() && !p.subscriber.ListsAllowed():
 		return subs.Unscreened
 	case p.permissions.Overhears(pattern):
 		return subs.ScreenInboxes
@@ -88,7 +89,14 @@ func (p *policy) withholds(sub *subs.Sub, m *subs.Message, queue string) bool {
 	}
 	// What answers a pull request through an import has a subject of the exporting account, about which the rules say nothing.
 	isDelivery := !m.Imported && !bytes.Equal(m.To, m.Subject)
-	if !isDelivery || p.filtered || p.permissions.MayDeliver(m.Subject, queue) { // if filtered is set, the caller asks mayDeliver itself
+	if isDelivery && p.outsideAllowList(m) {
+		p.table.Guard.Withheld(violations.DeliveryNotAllowed, m.Subject)
+		return true
+	}
+	if !isDelivery || !p.subscriber.DeniesData() {
+		return false
+	}
+	if p.filtered || p.permissions.MayDeliver(m.Subject, queue) { // if filtered is set, the caller asks mayDeliver itself
 		return false
 	}
 	ack, valid := jsapi.ParseAckReply(string(m.Reply))

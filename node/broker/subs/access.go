@@ -5,6 +5,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/model/rights"
 	"weir/node/auth"
 	"weir/node/event"
@@ -83,6 +84,33 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	return nil
 }
 
+// admitImportedReply is AdmitReply for a message of a stream import. Its publisher has no permissions in this account, so a response must
+// not be stored here, unless this account has set up a way back for that subject.
+func (t *Table) admitImportedReply(exporter *Table, reply []byte) []byte {
+	reply = t.AdmitReply(reply)
+	if len(reply) == 0 || bytes.HasPrefix(reply, []byte("_INBOX")) || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
+		return reply
+	}
+	stored := InBucket(reply) || t.Guard.Capturer(reply) != nil
+	if !stored || exporter.Imports(t, reply) || t.ImportsService(reply) {
+		return reply
+	}
+	t.Guard.Withheld(violations.ReplyIsStored, reply)
+	return nil
+}
+
+// InBucket reports whether a subject is that of a key or an object, with or without a domain. No client receives responses there.
+func InBucket(to []byte) bool {
+	if len(to) == 0 || to[0] != '$' {
+		return false
+	}
+	if rest, ofJetStream := bytes.CutPrefix(to, []byte("$JS.")); ofJetStream {
+		_, rest, _ = bytes.Cut(rest, []byte("."))
+		return bytes.HasPrefix(rest, []byte("API.$KV.")) || bytes.HasPrefix(rest, []byte("API.$OBJ."))
+	}
+	return bytes.HasPrefix(to, []byte("$KV.")) || bytes.HasPrefix(to, []byte("$O."))
+}
+
 // admitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
 // because its publisher may have meant the fields for a stream of its own account, and need not know of the importer.
 func (t *Table) admitHeader(exporter *Table, m *Message) []byte {
@@ -126,6 +154,31 @@ func (t *Table) shownHeader(m *Message) []byte {
 	}
 	t.Guard.Withheld(violations.ForgedHeartbeat, m.Subject)
 	return header.Without(m.Header, header.ConsumerStalled)
+}
+
+// WithoutSessionFields returns a header of the message without the fields in which a session tells a stream's leader about its user. A
+// client whose pattern matches a request or a publish must not learn the sender's permissions. A leaf connection keeps the fields, because
+// the leader may be beyond it.
+func (m *Message) WithoutSessionFields(hdr []byte) []byte {
+	if len(hdr) == 0 {
+		return hdr // inlined, for the many messages without a header
+	}
+	return m.withoutSessionFields(hdr)
+}
+
+func (m *Message) withoutSessionFields(hdr []byte) []byte {
+	if !bytes.Contains(hdr, []byte("Weir-")) {
+		return hdr
+	}
+	if bytes.Contains(m.Subject, []byte("$JS.")) {
+		for _, name := range [...]string{readrules.Field, readrules.SubscriberField, header.LimitedClient} {
+			hdr = header.Delete(hdr, name)
+		}
+	}
+	if isStored := jsapi.IsAck(m.Reply) || header.Has(hdr, header.Stream); isStored {
+		return hdr // a reader gets what the stream has stored
+	}
+	return header.Delete(hdr, header.HideLastMsgID)
 }
 
 // ForgesHeartbeat reports whether a message could make a client publish to a subject of the sender's choice. Libraries can take a message

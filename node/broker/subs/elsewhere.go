@@ -35,6 +35,14 @@ func (x *index) LeadsElsewhere(to []byte, origin string) (stream ident.Group, le
 	return 0, leads
 }
 
+// CrossesLink reports whether a message from an origin goes to a leaf connection of this account, on any server of the cluster.
+func (x *index) CrossesLink(to []byte, origin string) bool {
+	return slices.ContainsFunc(x.matchSome(to, math.MaxInt), func(s *Sub) bool {
+		_, imported := s.Receiver.(*shadow)
+		return !imported && !s.gone() && s.Origin != "" && s.Origin != origin
+	})
+}
+
 // AnnouncedSubjects returns the subjects of a stream that LeadsElsewhere has returned.
 func (x *index) AnnouncedSubjects(stream ident.Group) (subjects []string) {
 	x.searched += uint64(x.internal.Len())

@@ -22,6 +22,10 @@ const (
 		"import and permit that pull request, or, if the ack is meant for another stream of the same name, narrow the import of acks"
 	RequesterCouldAnswer Rule = "a user with allow_responses could answer its own request beyond a leaf connection, " +
 		"and so publish to the reply subject; use an inbox that begins with _INBOX, or let the user publish to the reply subject"
+	DeliveryNotAllowed Rule = "a running consumer delivers a subject that its user may not subscribe to, so the user does not get the message; " +
+		"allow the subject, give the consumer a filter, or name the consumer in a publish rule"
+	ReplyIsStored Rule = "the reply subject of an imported message must not lead into a stream, because the exporter may not publish there; " +
+		"let the publisher use an inbox, or export the reply subject back to it"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
 )
 
