@@ -11,6 +11,7 @@ import (
 // checkBypasses refuses the ways around a login.
 func (c *Config) checkBypasses(r *refusals) {
 	c.checkClusterLogin(r)
+	c.checkClusterAuthority(r)
 	c.checkCertificateLogins(r)
 }
 
@@ -126,8 +127,16 @@ func (c *Config) checkCertificateLogins(r *refusals) {
 	}
 }
 
+// checkClusterAuthority refuses a cluster port on which a user could join with its certificate, and so escape its account and permissions.
+func (c *Config) checkClusterAuthority(r *refusals) {
+	if c.clientCertificatesAdmitServers() && !c.positions["cluster.authorization.password"].unreadable {
+		r.add("cluster.tls.ca_file", "clients and servers have the same ca_file, so a client's certificate also admits a server, which can "+
+			`read everything; add "authorization { user: route, password: ... }" to the cluster block of every server, or give the cluster `+
+			`an authority of its own; if a firewall already protects the port, add "trusted_network: true" to the cluster block`)
+	}
+}
+
 // clientCertificatesAdmitServers reports whether the authority that issues certificates to users is all that protects the cluster port.
-// That is no refusal, because the file does not say who holds those certificates.
 func (c *Config) clientCertificatesAdmitServers() bool {
 	k := &c.Cluster
 	if k.Port == 0 || k.TLS == nil || k.TLS.CAFile == "" || !c.HasUsers() || IsLoopback(k.Host) {

@@ -174,15 +174,16 @@ func TestRoutesNeedThePlainPasswordOfAHash(t *testing.T) {
 	}
 }
 
-func TestAuthorityOfClientsAndServersIsNoticed(t *testing.T) {
+func TestClientCertificatesAdmitNoServer(t *testing.T) {
 	const clients = publicClients + oneUser + "tls { verify: true, ca_file: ca.pem, " + certificate + " }\n"
 	for options, want := range map[string]bool{
-		"ca_file: ca.pem }":  true,
-		"ca_file: own.pem }": false,
+		"ca_file: ca.pem }":                                         true,
+		"ca_file: own.pem }":                                        false,
+		"ca_file: ca.pem }, trusted_network: true":                  false,
 		"ca_file: ca.pem }, authorization { user: r, password: p }": false,
 	} {
 		refusals, notices := judge(t, clients+`cluster { listen: "0.0.0.0:6222", tls { `+certificate+", "+options+" }")
-		if refusals != "" || strings.Contains(notices, "the same ca_file") != want {
+		if (refusals != "") != want || strings.Contains(refusals, "the same ca_file") != want {
 			t.Errorf("%s: refusals %q, notices %q", options, refusals, notices)
 		}
 	}
