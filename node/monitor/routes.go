@@ -95,7 +95,8 @@ type route struct {
 func (r *request) routez() *routez {
 	detail := strings.EqualFold(r.query.Get("subs"), "detail")
 	list, _ := strconv.ParseBool(r.query.Get("subs"))
-	s, snapshot := r.source.Server(), r.source.Snapshot(Want{Remote: list || detail})
+	s := r.source.Server()
+	snapshot := r.source.Snapshot(Want{Remote: (list || detail) && len(s.Routes) > 0}) // the search visits the local subscriptions too
 	now := snapshot.NowNanos
 	doc := &routez{ServerID: s.ID, ServerName: s.Name, Now: jsapi.Time(now), Count: len(s.Routes), Routes: make([]route, len(s.Routes))}
 	for i := range s.Routes {
