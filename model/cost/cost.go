@@ -18,6 +18,8 @@ const SliceVisits = 4096
 const (
 	// Command is applying the cheapest command, such as an ack or an empty publish.
 	Command Work = 1000
+	// Request is applying a command that comes from the API, such as one that creates a consumer, without its searches.
+	Request Work = 20_000
 	// Visit is one step through the messages or subjects of an index. A parameter named budget counts these.
 	Visit Work = 250
 	// Examine is reading what is at hand about one subject, message or consumer.

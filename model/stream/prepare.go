@@ -23,6 +23,7 @@ type Preparer struct {
 	expiry    *retention.Expiry
 	checker   *admit.Checker
 	estimator *Estimator
+	replay    *replayMeter
 
 	next preparation
 	// spent is the cost of the implied messages (see consumer.Batch) since the last call of Work.
@@ -39,12 +40,25 @@ const SliceDefault = index.SliceDefault
 // and reports whether the work is complete. The caller must call release once.
 func (p *Preparer) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
 	v := p.consumers.Views.Prepare(filters)
-	return p.inSlices(v, v.Fill)
+	return p.inSlices(v, p.metered(command.Purge, v.Fill))
 }
 
 // PrepareConsumer is like PrepareFilters for the creation or update of a consumer. It leaves out the messages before its position.
 func (p *Preparer) PrepareConsumer(name string, config *jsapi.ConsumerConfig) (step func(budget int) bool, release func()) {
-	return p.inSlices(p.consumers.PrepareView(name, config))
+	v, fill := p.consumers.PrepareView(name, config)
+	if !config.Ordered() { // an ordered consumer has no entry, so no replay repeats its search
+		fill = p.metered(command.PutConsumer, fill)
+	}
+	return p.inSlices(v, fill)
+}
+
+// metered returns a task that adds its work to the cost of replaying a kind of command.
+func (p *Preparer) metered(kind command.Kind, task retention.Task) retention.Task {
+	return func(budget int) bool {
+		p.replay.begin()
+		defer p.replay.end(kind)
+		return task(budget)
+	}
 }
 
 func (p *Preparer) inSlices(v *consumerset.View, fill func(budget int) bool) (step func(budget int) bool, release func()) {
@@ -63,6 +77,7 @@ func (p *Preparer) CaptureConsumers() *consumerset.Captures {
 // preparation is the work that precedes the next log entry.
 type preparation struct {
 	begun bool
+	kind  command.Kind      // of the entry's first command
 	tasks []retention.Task  // unfinished, in order
 	view  *consumerset.View // or nil
 	// config is the decoded configuration of a PutStream, or nil. version is its version.
@@ -77,6 +92,7 @@ func (p *Preparer) PrepareEntry(entry []byte) (ready bool) {
 	}
 	if !p.next.begun && (p.estimator.large() || len(entry) >= command.LargeConfigBytes) {
 		p.next.begun = true
+		p.replay.begin()
 		switch r, err := command.Read(entry); {
 		case err != nil || !r.Next(&p.cmd):
 		case r.Stamp() != 0 || p.afterStamped: // what is prepared holds for today's rules alone
@@ -88,6 +104,8 @@ func (p *Preparer) PrepareEntry(entry []byte) (ready bool) {
 			p.prepareCommand(&p.cmd, max(p.head.clock, r.Time()))
 			p.next.run(int(p.index.Few())) // enough for most commands, which then need not wait for another step
 		}
+		p.next.kind = p.cmd.Kind
+		p.replay.end(p.next.kind)
 		p.cmd = command.Command{}
 	}
 	return len(p.next.tasks) == 0
@@ -273,7 +291,9 @@ func (p *Preparer) Work() {
 	case p.consumers.Capturing():
 		p.consumers.Capture().Step()
 	case len(p.next.tasks) > 0:
+		p.replay.begin()
 		p.next.run(p.index.Slice)
+		p.replay.end(p.next.kind)
 	case p.consumers.Views.Reclaimable():
 		p.consumers.Views.Reclaim(p.index.Slice)
 	default:

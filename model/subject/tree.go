@@ -132,11 +132,14 @@ func (p *page) cutAt(i int) int {
 	return p.len() / 2
 }
 
-// split divides the leaf at the end of path, in which position i was filled last, and then every branch above that
-// became overfull.
+// split divides the leaf at the end of path, in which position i was filled last.
 func (t *Tree) split(leaf *page, i int) {
 	right, separator := leaf.split(i)
-	separator = leaf.shortest(separator)
+	t.attach(right, leaf.shortest(separator))
+}
+
+// attach inserts a leaf to the right of the one at the end of path, and splits every branch that becomes overfull.
+func (t *Tree) attach(right *page, separator []byte) {
 	for _, s := range slices.Backward(t.path) {
 		s.at.insertChild(s.child+1, separator, right)
 		if !s.at.overfull() {

@@ -26,6 +26,9 @@ const SliceDefault = cost.SliceVisits
 // removeEachCost is how many single removals take about as long as subtracting a set from one subject.
 const removeEachCost = 16
 
+// removalEffort is the Effort for each message or subject of a removal. It includes the work that follows in the message store.
+const removalEffort = uint64(cost.RemoveMessage / cost.Examine)
+
 // removal is the plan for removing a set of messages.
 type removal struct {
 	gone seqset.Set
@@ -118,6 +121,7 @@ func (r *removal) invalidate(seq uint64, subjectID uint32) {
 
 // examine continues a plan and reports whether it is complete.
 func (x *Index) examine(r *removal, budget int) (done bool) {
+	defer func(before int) { x.effort += uint64(before-budget) * removalEffort }(budget)
 	return r.pagesLeft.Drain(&budget, func(number uint64) int { return x.examinePage(r, number) }) &&
 		r.chunksLeft.Drain(&budget, func(chunk uint64) int { return x.examineChunk(r, chunk) }) &&
 		r.subjectsLeft.Drain(&budget, func(id uint64) int { return x.examineSubject(r, id) })
@@ -243,6 +247,7 @@ func (x *Index) RemoveAll(gone *seqset.Set) {
 		for seq, ok := gone.First(); ok; seq, ok = gone.Next(seq + 1) {
 			x.remove(seq, gone.Len() > x.Few())
 		}
+		x.effort += gone.Len() * removalEffort
 		return
 	}
 	x.completeCensuses()

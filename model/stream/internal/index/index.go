@@ -69,6 +69,8 @@ type Index struct {
 	newest     uint64 // the message that was added last; it may have been removed
 	// talliedIn holds for a chunk the IDs of the subjects that have or had a tally there.
 	talliedIn map[uint64]*seqset.Set
+	// effort is the part of Effort that Subjects and pages do not count.
+	effort uint64
 }
 
 // New returns an empty index that starts at the configured first sequence.
@@ -112,6 +114,11 @@ func (x *Index) Live() *seqset.Set { return &x.live }
 
 // Generation counts the calls of Restart. Sequences from different generations are unrelated. It is not replicated.
 func (x *Index) Generation() uint64 { return x.generation }
+
+// Effort counts the work of the index so far, in units of about cost.Examine. It never decreases, and is not replicated.
+func (x *Index) Effort() uint64 {
+	return x.effort + x.Subjects.visits + x.Subjects.examined + x.pages.collected
+}
 
 // SubjectID returns the ID of a message's subject.
 func (x *Index) SubjectID(seq uint64) uint32 {

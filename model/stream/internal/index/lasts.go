@@ -55,6 +55,7 @@ func (l *Lasts) Step(budget int) (done bool) {
 		if !ok || l.free == 0 {
 			return true
 		}
+		x.effort += uint64(rows % 2) // a row is read in about half a unit
 		if l.at = seq - 1; l.seen != nil {
 			id := x.SubjectID(seq)
 			if l.seen[id/64]&(1<<(id%64)) != 0 {

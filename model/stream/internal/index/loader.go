@@ -223,12 +223,7 @@ func (t *Subjects) read(r *fields.Reader, chunk uint64) {
 			r.Fail()
 			return
 		}
-		before := t.index.Len()
 		t.place(uint32(id), string(text))
-		if t.index.Len() == before { // the subject already has another ID
-			r.Fail()
-			return
-		}
 		t.next = max(t.next, uint32(id)+1)
 	}
 }

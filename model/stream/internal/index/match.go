@@ -138,6 +138,7 @@ func (t *pageTable) collect(ids []uint32, lo, hi uint64, into *seqset.Set) {
 	var found [chunkSeqs / wordBits]uint64
 	start := lo / wordBits * wordBits
 	t.ascend(lo, hi, func(g group) bool {
+		t.collected++
 		matches := &found[(g.first-start)/wordBits]
 		if wanted == nil {
 			for _, id := range ids {

@@ -8,6 +8,8 @@ type pageTable struct {
 	recent [2]cachedPage
 	// searches counts the calls of ascend.
 	searches uint64
+	// collected counts the groups that collect has searched.
+	collected uint64
 }
 
 // chunkTable holds the pages of a chunk, and nil for those without messages.

@@ -10,7 +10,8 @@ import (
 	"weir/model/stream/internal/section"
 )
 
-// rebuild derives the sequences per subject, the totals, the expiry queue and the free subject IDs from the rows, the live set and the summaries.
+// rebuild derives the sequences per subject, the totals, the expiry queue, the free subject IDs and the tree of subjects from the rows,
+// the live set and the summaries.
 func (l *Loader) rebuild() error {
 	x := l.index
 	x.newest, _ = x.live.Last()
@@ -31,6 +32,9 @@ func (l *Loader) rebuild() error {
 		} else if row.seqs.Len() == 0 {
 			return fmt.Errorf("%w: subject %d has no messages", section.ErrMalformed, id)
 		}
+	}
+	if !x.Subjects.buildIndex() {
+		return fmt.Errorf("%w: a subject has two IDs", section.ErrMalformed)
 	}
 	lowest, ok := x.live.First()
 	if x.live.Len() != l.count || x.bytes != l.bytes || ok && lowest != x.first {

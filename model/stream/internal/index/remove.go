@@ -69,6 +69,7 @@ func (x *Index) Clear(last uint64) {
 	x.DropPlan()
 	x.tallying = tallying{}
 	x.talliedIn = make(map[uint64]*seqset.Set)
+	x.effort = x.Effort()
 	x.pages, x.Subjects, x.expiries = newPageTable(), newSubjects(), expiryQueue{}
 	x.Schedules, x.Counters = timetable.New(x.dirty), counter.NewTable(x.dirty)
 	x.bytes, x.sum = 0, 0

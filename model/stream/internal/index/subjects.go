@@ -1,6 +1,8 @@
 package index
 
 import (
+	"math"
+
 	"weir/model/seqset"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -39,6 +41,8 @@ type Subjects struct {
 	// unindexed holds the stale IDs whose entries reindex has dropped.
 	unindexed seqset.Set
 	visits    uint64
+	// examined counts the entries of index that searches have compared with a pattern.
+	examined uint64
 }
 
 func newSubjects() Subjects {
@@ -122,12 +126,20 @@ func (t *Subjects) Match(pattern string, visit Visitor) {
 		}
 		return
 	}
-	t.index.Query([]byte(pattern), func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
+	t.query(pattern, math.MaxInt, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
+}
+
+// query is subject.Tree.QueryWithin, and counts its work.
+func (t *Subjects) query(pattern string, budget int, visit func(text []byte, id *uint32) bool) (complete bool) {
+	left := budget
+	_, complete = t.index.QueryWithin([]byte(pattern), &left, visit)
+	t.examined += uint64(budget - left)
+	return complete
 }
 
 // HasMatch reports whether a subject matches a valid pattern. sure is false if it has given up after examining budget subjects.
 func (t *Subjects) HasMatch(pattern string, budget int) (found, sure bool) {
-	_, complete := t.index.QueryWithin([]byte(pattern), &budget, func(_ []byte, id *uint32) bool {
+	complete := t.query(pattern, budget, func(_ []byte, id *uint32) bool {
 		found = !t.ended(*id)
 		return !found
 	})
@@ -147,7 +159,10 @@ func (t *Subjects) From(from string) (first string) {
 
 // Step continues a scan until the budget is spent, and reports whether the scan is complete.
 func (t *Subjects) Step(scan *subject.Scan, budget *int, visit Visitor) bool {
-	return t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
+	before := *budget
+	done := t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
+	t.examined += uint64(before - *budget)
+	return done
 }
 
 // create assigns an ID to a new subject. The caller must add a sequence to it.
@@ -167,11 +182,12 @@ func (t *Subjects) create(text []byte) uint32 {
 		assert.True(t.next < NoSubject, "subjects < 2^32-1", uint64(t.next))
 	}
 	t.place(id, string(text))
+	t.index.Put(text, id)
 	t.recent = id
 	return id
 }
 
-// place inserts a subject under a given free ID.
+// place fills the row of a free ID. It does not add the subject to index.
 func (t *Subjects) place(id uint32, text string) {
 	if len(t.chunks) == 0 {
 		t.chunks = append(t.chunks, nil)
@@ -185,7 +201,6 @@ func (t *Subjects) place(id uint32, text string) {
 	row := t.row(id)
 	assert.True(row.text == "", "id of a new subject is free", uint64(id))
 	row.text = text
-	t.index.Put([]byte(text), id)
 }
 
 // remove frees the ID of a subject that has no messages left. If lazily is set, its row becomes stale.
@@ -219,11 +234,24 @@ func (t *Subjects) removeAll(r *removal) {
 // reindex replaces the tree with one that has no garbage.
 func (t *Subjects) reindex() {
 	ids := t.IDs()
-	t.index, t.unindexed = subject.Tree{}, t.stale.Clone()
+	t.unindexed = t.stale.Clone()
 	t.unindexed.Subtract(&ids)
-	for id, ok := ids.First(); ok; id, ok = ids.Next(id + 1) {
-		t.index.Put([]byte(t.Text(uint32(id))), uint32(id))
-	}
+	distinct := t.buildIndex()
+	assert.True(distinct, "a subject has one ID")
+}
+
+// buildIndex replaces the tree with one of the IDs in use, and reports whether their subjects are distinct.
+func (t *Subjects) buildIndex() (distinct bool) {
+	ids := make([]uint32, 0, t.Len())
+	used := t.IDs()
+	used.Ranges(func(first, last uint64) bool {
+		for id := first; id <= last; id++ {
+			ids = append(ids, uint32(id))
+		}
+		return true
+	})
+	t.index, distinct = subject.BuildTree(ids, t.Text)
+	return distinct
 }
 
 // refresh updates a stale row.
