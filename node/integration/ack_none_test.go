@@ -7,6 +7,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/transport/peerwire"
 )
@@ -107,6 +108,49 @@ func TestPullWithoutAcksPassesOverWhatNoWaitingReaderMayReceive(t *testing.T) {
 	r.pub(user, next, "user", "1")
 	r.pub(admin, next, "admin", "1")
 	r.pub(admin, "s.secret", "", "x")
+	if got := r.read(admin); strings.Count(got, "MSG s.secret ") != 1 {
+		t.Errorf("the colleague has got %q", got)
+	}
+}
+
+func TestPullThroughAnImportPassesOverWhatItsReaderMayNotReceive(t *testing.T) {
+	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"s.secret"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	users, err := auth.New(auth.Config{Users: []auth.User{{Name: "admin", Account: "A"}, {Name: "user", Account: "B", Permissions: permissions}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const admin, user, next = 1, 2, "$JS.API.CONSUMER.MSG.NEXT.S.c"
+	r := newRig(t, func(c *engine.Config) {
+		c.Auth, c.Accounts = users, []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B"}}
+		c.Shared = []exports.Account{
+			{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: next, Responses: exports.Streamed}}},
+			{Name: "B", Imports: []exports.Import{{Kind: exports.Service, Account: "A", Subject: next}}},
+		}
+	})
+	r.open(admin, `"user":"admin","headers":true`)
+	r.open(user, `"user":"user","headers":true`)
+	r.send(admin, "SUB admin 1\r\n")
+	r.send(user, "SUB user 1\r\nSUB s.* 2\r\n") // deliveries are checked once a subscription overlaps the rule
+	r.pub(admin, "$JS.API.STREAM.CREATE.S", "admin", `{"name":"S","subjects":["s.*"]}`)
+	r.pub(admin, "$JS.API.CONSUMER.CREATE.S.c", "admin", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"none"}}`)
+	for _, subject := range []string{"s.a", "s.secret", "s.secret", "s.b"} {
+		r.pub(admin, subject, "", "x")
+	}
+
+	r.read(user)
+	r.pub(user, next, "user", "2")
+	if got := r.read(user); !strings.Contains(got, "MSG s.a ") || !strings.Contains(got, "MSG s.b ") || strings.Contains(got, "secret") {
+		t.Errorf("the user has got %q", got)
+	}
+
+	// A reader that has gone costs no message.
+	r.pub(user, next, "user", "1")
+	r.send(user, "UNSUB 1\r\n")
+	r.pub(admin, "s.secret", "", "x")
+	r.pub(admin, next, "admin", "1")
 	if got := r.read(admin); strings.Count(got, "MSG s.secret ") != 1 {
 		t.Errorf("the colleague has got %q", got)
 	}

@@ -195,6 +195,14 @@ func (in *inbox) Owns(to []byte) bool {
 	return r == nil || r.from == in.routes
 }
 
+// LeadsTo implements subs.ReturnPaths.
+func (in *inbox) LeadsTo(path []byte) (*subs.Table, []byte) {
+	if r := in.lookup(path); r != nil && !r.muted() {
+		return r.to, r.reply
+	}
+	return nil, nil
+}
+
 // Reaches implements subs.Forwarder.
 func (in *inbox) Reaches(to []byte) bool {
 	r := in.lookup(to)
@@ -242,7 +250,9 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	mutedBefore := in.owner.mutedResponses
 	delivered := r.to.Send(r.reply, &back) > 0
 	// In a chain of imports, the path that leads to a muted one has to stay open too.
-	requesterGone := !delivered && in.owner.mutedResponses == mutedBefore
+	undelivered := !delivered && in.owner.mutedResponses == mutedBefore
+	// A reader whose permissions deny one message still waits for the others.
+	denied := undelivered && ofConsumer && r.to.HasInterest(r.reply)
 	if delivered {
 		v.reportSuccess(measured, m.From)
 	} else {
@@ -252,7 +262,8 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		v.forget(next)
 	}
 	switch {
-	case requesterGone, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
+	case denied:
+	case undelivered, r.kind == Single, r.kind == Chunked && len(m.Payload) == 0:
 		v.forget(r)
 	case !r.withdrawn && in.owner.pending[r.subject] == r:
 		v.renew(r)
