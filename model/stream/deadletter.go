@@ -3,11 +3,13 @@ package stream
 import (
 	"math"
 	"slices"
+	"strings"
 
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
+	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/index"
 )
 
@@ -18,16 +20,27 @@ type FailedMessage struct {
 	Consumer uint64
 }
 
+// OrphanedSubjectsMax bounds the former dead-letter subjects that DeadLetters counts.
+const OrphanedSubjectsMax = consumerset.OrphanedSubjectsMax
+
 // HasDeadLetters reports whether any consumer has a dead-letter subject.
 func (m *Machine) HasDeadLetters() bool { return m.consumers.HasDeadLetters() }
 
-// DeadLetters counts the messages on each dead-letter subject of the consumers, in the order of the subjects. A count may be 0.
+// DeadLetters counts the messages on each dead-letter subject of the consumers, and the dead letters that are left on former ones. The counts
+// are in the order of the subjects, and may be 0.
 func (m *Machine) DeadLetters() (counts []jsapi.SubjectCount) {
 	subjects := m.consumers.DeadLetterSubjects()
 	slices.Sort(subjects)
-	for _, subject := range slices.Compact(subjects) {
+	subjects = slices.Compact(subjects)
+	for _, subject := range subjects {
 		counts = append(counts, jsapi.SubjectCount{Subject: subject, Msgs: m.CountFrom(subject, 1)})
 	}
+	for _, orphaned := range m.consumers.OrphanedDeadLetters() {
+		if _, inUse := slices.BinarySearch(subjects, orphaned.Subject); !inUse {
+			counts = append(counts, orphaned)
+		}
+	}
+	slices.SortFunc(counts, func(a, b jsapi.SubjectCount) int { return strings.Compare(a.Subject, b.Subject) })
 	return counts
 }
 

@@ -190,3 +190,24 @@ func TestDeadLettersAreAProblemUntilSomethingSelectsThem(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersStayAProblemWithoutTheirConsumer(t *testing.T) {
+	const unread = "dead_letters $G > S"
+	for name, request := range map[string][2]string{
+		"deleted": {"CONSUMER.DELETE.S.C", ""},
+		"turned off": {"CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",` +
+			`"filter_subject":"job.*","metadata":{"weir.dead_letter_subject":""}}}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 1)
+			failJobs(c, "", false)
+			c.expect(0, "$JS.API."+request[0], request[1], `_response"`)
+			c.expectProblems(unread)
+
+			// The subject is free for other messages now.
+			c.expect(0, "$JS.API.STREAM.PURGE.S", `{"filter":"dead"}`, `"purged":3`)
+			c.expect(0, "dead", "x", `"seq"`)
+			c.expectProblems()
+		})
+	}
+}

@@ -25,13 +25,20 @@ func (d *diagnosis) checkDeadLetters(g *Group) {
 			continue
 		}
 
+		// The command finds dead letters by the subjects that the consumers have now.
+		list := "weir dead-letters list"
+		inUse := func(c *consumer.State) bool { return c.Config().DeadLetterSubject() == letters.Subject }
+		if !slices.ContainsFunc(g.Stream.Consumers(), inUse) {
+			list += " --dead-letter-subject " + monitor.ShellWord(letters.Subject)
+		}
+
 		oldest, _ := g.Stream.NextBySubject(letters.Subject, 1)
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemDeadLetters, Account: g.Entry.Account, Stream: g.Entry.Name, Item: letters.Subject, Since: d.ago(d.age(oldest.Time)),
 			What: fmt.Sprintf("the stream has %s on %s, which no consumer or source selects",
 				english.Plural(int(letters.Msgs), "dead letter", ""), letters.Subject),
 			Remedy:  monitor.ProblemDeadLetters.Remedy(),
-			Command: monitor.ShellCommand("weir dead-letters list", g.Entry.Name),
+			Command: monitor.ShellCommand(list, g.Entry.Name),
 		})
 	}
 }

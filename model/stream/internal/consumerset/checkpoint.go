@@ -48,6 +48,7 @@ func (s *Set) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 type Loader struct {
 	lastID, count uint64
 	sections      []encoded
+	orphans       orphans
 }
 
 type encoded struct {
@@ -85,7 +86,7 @@ func (l *Loader) ReadSection(r *fields.Reader, id uint64) {
 
 // Finish decodes the consumers into the empty set s, whose index must be complete.
 func (l *Loader) Finish(s *Set) error {
-	s.lastID = l.lastID
+	s.lastID, s.orphans = l.lastID, l.orphans
 	if uint64(len(l.sections)) != l.count {
 		return fmt.Errorf("%w: %d consumers, the head has %d", section.ErrMalformed, len(l.sections), l.count)
 	}

@@ -229,6 +229,9 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	if refiltered {
 		s.markRefiltered(m)
 	}
+	if former := m.state.Config().DeadLetterSubject(); former != config.DeadLetterSubject() {
+		s.noteOrphans(former)
+	}
 	owed := m.state.LowestOwed()
 	// During the update the consumer queries both its old and its new filters.
 	m.next = s.Views.follow(config.Filters())
@@ -278,6 +281,7 @@ func (s *Set) delete(c command.DeleteConsumerArgs) {
 	s.remove(m)
 	s.retention.Abandoned(m.view, m.state.LowestOwed())
 	s.Views.Release(m.view)
+	s.noteOrphans(m.state.Config().DeadLetterSubject())
 	s.noteDeleted(m)
 	s.entry.Result().Consumer = m.id
 }

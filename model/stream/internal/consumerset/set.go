@@ -46,6 +46,8 @@ type member struct {
 	dirtyIn uint64
 	// held is consumer.State.FirstHeld while batch.uncounted is set, and otherwise 0.
 	held uint64
+	// forked is set for a local consumer that has begun as a copy of its record, and so has the same initial values.
+	forked bool
 	// listing is nil unless this is a local consumer with an active one.
 	listing *Listing
 }
@@ -85,6 +87,7 @@ type Set struct {
 	refiltered []*member
 	// deadLettering holds the members that have a dead-letter subject, sorted by ID.
 	deadLettering []*member
+	orphans       orphans
 	deadlines     deadlines
 	expected      expectation
 	decoded       decodedConfig
@@ -210,7 +213,8 @@ func (s *Set) Digest() uint64 {
 	return h
 }
 
-// DigestAttributes folds the state that Digest omits into the hash h: names, creation times, lags, and which consumers were refiltered.
+// DigestAttributes folds the state that Digest omits into the hash h: names, creation times, lags, which consumers were refiltered,
+// and the former dead-letter subjects.
 func (s *Set) DigestAttributes(h uint64) uint64 {
 	for _, m := range s.byID {
 		h = digest.Mix(h, digest.Mix(digest.Text(m.name), uint64(m.state.Created()))+uint64(m.lag))
@@ -218,7 +222,7 @@ func (s *Set) DigestAttributes(h uint64) uint64 {
 	for _, m := range s.refiltered {
 		h = digest.Mix(h, m.id)
 	}
-	return h
+	return s.orphans.digest(h)
 }
 
 // modify marks a consumer's checkpoint section as dirty and returns its state. Every change of a consumer must go through it.

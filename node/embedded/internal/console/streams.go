@@ -23,7 +23,7 @@ type Stream struct {
 	// Leader is empty if no server reports that it leads the stream. Followers are the other replicas.
 	Leader    string     `json:"leader,omitempty"`
 	Followers []Follower `json:"followers,omitempty"`
-	// DeadLetters counts the messages on the dead-letter subjects of its consumers.
+	// DeadLetters counts the messages on the present and former dead-letter subjects of its consumers.
 	DeadLetters uint64 `json:"dead_letters,omitempty"`
 	// CopyLag is the number of messages that its mirror or sources have yet to copy.
 	CopyLag  uint64   `json:"copy_lag,omitempty"`
