@@ -3,6 +3,7 @@ package consumer
 import (
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/assert"
 )
 
@@ -93,12 +94,17 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 			return effect.StopPending
 		}
 
+		cursor := s.cursor
 		seq, found := s.nextNew(d)
 		if !found {
 			return effect.StopCount // the search has used up its budget, and the next Deliver continues from the cursor
 		}
 		fits := s.deliverNew(d, seq)
 		if !fits {
+			// A subject that an update adds must begin after the last delivery, and not at a message that no client has seen.
+			if d.batch.Rules.Has(rules.UnfitMessageKeepsCursor) {
+				s.cursor = cursor
+			}
 			return effect.StopBytes
 		}
 	}

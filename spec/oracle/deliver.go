@@ -28,8 +28,8 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 		if firstDelivery := c.find(h.Seq) == nil; firstDelivery {
 			h.Pending--
 		}
-		if h.Seq >= c.cursor {
-			// The cursor moves past unmatched messages for good: a later filter change does not bring them back.
+		if h.Seq >= c.cursor && !c.stream.Version.Has(rules.UnfitMessageKeepsCursor) {
+			// Even if the message does not fit, the cursor moves past unmatched messages: a later filter change does not bring them back.
 			c.cursor = h.Seq
 		}
 		if c.blocked(h.Seq) { // it becomes pending without a delivery
