@@ -134,6 +134,9 @@ type SeekConsumerArgs struct {
 	Created int64
 	// Idle is set if the consumer had nothing left to send. Final is set if all further deliveries go through the log.
 	Idle, Final bool
+	// KeepsSelection is set if Progress leaves out the initial values of last_per_subject, which the consumer then keeps. It needs
+	// rules.SeekKeepsSelection.
+	KeepsSelection bool
 	// Progress is the position, for consumer.ParseProgress.
 	Progress []byte
 }
@@ -144,7 +147,24 @@ func (a SeekConsumerArgs) Command() Command { return Command{Kind: SeekConsumer,
 func (a SeekConsumerArgs) append(b []byte) []byte {
 	b = binary.AppendVarint(fields.AppendText(b, a.Name), a.Created)
 	b = fields.AppendBool(fields.AppendBool(b, a.Idle), a.Final)
+	if a.KeepsSelection {
+		b[len(b)-1] |= seekKeepsSelection
+	}
 	return append(b, a.Progress...)
+}
+
+// The flags in the byte of a SeekConsumer that precedes its Progress.
+const (
+	seekFinal = 1 << iota
+	seekKeepsSelection
+)
+
+func readSeekConsumer(r *fields.Reader) SeekConsumerArgs {
+	a := SeekConsumerArgs{Name: string(r.Bytes()), Created: r.Varint(), Idle: r.Bool()}
+	flags := r.Byte()
+	a.Final, a.KeepsSelection = flags&seekFinal != 0, flags&seekKeepsSelection != 0
+	a.Progress = r.Rest()
+	return a
 }
 
 // PurgeArgs are the arguments of Purge.
@@ -465,7 +485,7 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
 	case SeekConsumer:
-		return SeekConsumerArgs{Name: string(r.Bytes()), Created: r.Varint(), Idle: r.Bool(), Final: r.Bool(), Progress: r.Rest()}
+		return readSeekConsumer(r)
 	case RestoreConsumer:
 		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
 	case Purge:

@@ -424,6 +424,11 @@ func (g *generator) consumerCommand() command.Command {
 	s := pick(g, all...)
 	if g.version.Has(rules.LocalConsumers) && s.Config().AckPolicy == jsapi.AckNone && g.oneIn(3) {
 		to := s.Capture().Progress()
+		if g.version.Has(rules.SeekKeepsSelection) && s.Config().DeliverPolicy == jsapi.DeliverLastPerSubject && g.oneIn(2) {
+			to.Delivered.Stream = pick(g, 0, to.Delivered.Stream/2, to.Delivered.Stream, to.Delivered.Stream+1)
+			to.Next, to.Selected = pick(g, s.Cursor(), g.stream.State().LastSeq+1), nil
+			return command.SeekConsumerArgs{Name: s.Name(), Created: s.Created(), KeepsSelection: true, Progress: to.AppendBinary(nil)}.Command()
+		}
 		to.Delivered.Consumer++
 		to.Delivered.Stream = g.stream.State().LastSeq
 		to.Next, to.Selected = to.Delivered.Stream+1, nil

@@ -20,8 +20,9 @@ const (
 	StreamCopyBytesMax = consumerset.StreamCopyBytesMax
 )
 
-// The causes of fallbacks that only the owner of a Machine can see.
+// The causes of fallbacks that the owner of a Machine counts itself.
 const (
+	FallbackExpiry     = consumerset.FallbackExpiry
 	FallbackMarker     = consumerset.FallbackMarker
 	FallbackMemory     = consumerset.FallbackMemory
 	FallbackTime       = consumerset.FallbackTime

@@ -9,7 +9,7 @@ import (
 // names say Replicated.
 type Locals = consumerset.Locals
 
-// LocalSelectedMax bounds the messages that last_per_subject selects for a local consumer.
+// LocalSelectedMax bounds the messages that last_per_subject selects for a new local consumer.
 const LocalSelectedMax = consumerset.LocalSelectedMax
 
 // IsLocal reports whether an ID is that of a local consumer.

@@ -203,10 +203,10 @@ func TestListGetsNoExpiredValue(t *testing.T) {
 		name, ttl, update, want string
 		overwrite               bool
 	}{
-		{name: "expired", ttl: "2s", want: "a1/1 c3/0"},
+		{name: "expired", ttl: "2s", want: "a1/2 c3/0"},
 		{name: "copy expired", ttl: "2s", overwrite: true, want: "a1/2 c3/1 b5/0"},
 		{name: "max_age changed", ttl: "1h", overwrite: true, update: `,"max_age":600000000000`, want: "a1/2 c3/1 b5/0"},
-		{name: "replaced by a marker", ttl: "2s", update: `,"subject_delete_marker_ttl":60000000000`, want: "a1/2 c3/1"},
+		{name: "replaced by a marker", ttl: "2s", update: `,"subject_delete_marker_ttl":60000000000`, want: "a1/2 c3/0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := threeKeys(t, 1, 1)
@@ -221,6 +221,30 @@ func TestListGetsNoExpiredValue(t *testing.T) {
 			b.expectFallbacks("expiry", false)
 		})
 	}
+}
+
+func TestListOutlastsTheExpiryOfAKey(t *testing.T) {
+	for history := 1; history <= 2; history++ {
+		b := newListedBucket(newLockstep(t, 1, ""), "KV_B", fmt.Sprint(`,"max_msgs_per_subject":`, history))
+		b.write("Nats-TTL: 2s\r\n", 0, "a")
+		b.put("b", "c")
+		reader := b.list()
+		b.wait(3 * time.Second)
+		b.write(kvPurge, 0, "c")
+		b.expectValues(reader, "b2/1 c3/0 c4/0")
+		b.expectFallbacks("expiry", false)
+	}
+}
+
+// The key has had a value all the time, so the list must go on to the newer value.
+func TestListFallsBackWhenAReplacedValueExpires(t *testing.T) {
+	b := threeKeys(t, 1, 2)
+	b.write("Nats-TTL: 2s\r\n", 0, "b")
+	reader := b.list()
+	b.put("b")
+	b.wait(3 * time.Second)
+	b.expectValues(reader, "a1/2 c3/1 b5/0")
+	b.expectFallbacks("expiry", false)
 }
 
 func TestListSkipsAnOutdatedDeleteMarker(t *testing.T) {

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,23 +9,13 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Moving such a list selects all keys again, so a fleet that is moved at once would stall the new leader.
+// Until the upgrade is finalized, moving such a list writes all keys to the log, so a fleet that is moved at once would stall the leader.
 func TestLongListsOfNatsJSTakeTurnsToBeMoved(t *testing.T) {
 	gate.Only(t, "stores many messages")
 
 	const keys = 2 * stream.LocalSelectedMax
-	b := newListedBucket(newLockstep(t, 3, ""), "KV_B", `,"max_msgs_per_subject":2`)
-	writer := b.caller(b.leader)
-	var text strings.Builder
-	for i := 1; i <= keys; i++ {
-		fmt.Fprintf(&text, "PUB $KV.B.%d 0\r\n\r\n", i)
-		if i%256 == 0 {
-			writer.rig.send(writer.id, text.String())
-			text.Reset()
-			b.settle()
-		}
-	}
-	writer.ask("$JS.API.STREAM.INFO.KV_B", "", fmt.Sprintf(`"last_seq":%d,`, keys))
+	b := newListedBucket(&lockstep{cluster: newClusterOf(t, 3, holdAtOldest)}, "KV_B", `,"max_msgs_per_subject":2`)
+	b.fill(keys)
 
 	readers := make([]*caller, 4)
 	for i := range readers {

@@ -30,3 +30,25 @@ func (c *Consumer) Seek(delivered Position, chosen []uint64, next uint64) {
 		}
 	}
 }
+
+// InitialValues returns the messages after seq and below end that last_per_subject has chosen from all those below end. Where the
+// consumer no longer knows that, they are the last message below end of each subject.
+func (c *Consumer) InitialValues(seq, end uint64) (chosen []uint64) {
+	lastOf := map[string]uint64{}
+	for _, m := range c.stream.Messages {
+		if m.Seq < end {
+			lastOf[m.Subject] = m.Seq
+		}
+	}
+
+	for _, m := range c.stream.Messages {
+		isValue := lastOf[m.Subject] == m.Seq && matchesAny(m.Subject, c.Config.Filters())
+		if known := c.cursor == end && m.Seq > c.Delivered.Stream; known {
+			isValue = slices.Contains(c.chosen, m.Seq)
+		}
+		if isValue && m.Seq > seq {
+			chosen = append(chosen, m.Seq)
+		}
+	}
+	return chosen
+}

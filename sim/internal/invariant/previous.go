@@ -81,6 +81,9 @@ func tooNewCommand(c *command.Command) string {
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
 		return fmt.Sprintf("the action %v for a consumer", args.Action)
 	}
+	if args, ok := c.Args.(command.SeekConsumerArgs); ok && args.KeepsSelection {
+		return "a position without its selected messages"
+	}
 	if listsKeptKeys(c) {
 		return "a list of kept keys"
 	}

@@ -78,6 +78,9 @@ func (s *Shadow) seekConsumer(c command.SeekConsumerArgs) (lost string) {
 		return err.Error()
 	}
 	if of := s.stream.Consumer(c.Name); of != nil {
+		if c.KeepsSelection {
+			to.Selected = of.InitialValues(to.Delivered.Stream, to.Next)
+		}
 		of.Seek(oracle.Position{Consumer: to.Delivered.Consumer, Stream: to.Delivered.Stream}, to.Selected, to.Next)
 	}
 	return ""

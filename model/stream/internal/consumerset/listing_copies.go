@@ -55,6 +55,9 @@ func (c *Copy) Revoke(cause Fallback) {
 	c.Filled = false
 }
 
+// OfExpiredKey reports whether the message has expired as the last value of its key. Such a copy only keeps its place in the listing.
+func (c *Copy) OfExpiredKey() bool { return c.revoked == FallbackExpiry }
+
 // Unusable returns why the copy must not be sent at a time in Unix nanoseconds, or "".
 func (c *Copy) Unusable(now int64) Fallback {
 	if c.expiresAt != 0 && c.expiresAt <= now {
@@ -160,7 +163,7 @@ func (l *Locals) HasNewCopies() bool { return len(l.copies.added) > 0 }
 func (l *Locals) TakeNewCopies() []*Copy {
 	added := l.copies.added
 	l.copies.added = nil
-	return slices.DeleteFunc(added, func(c *Copy) bool { return c.references == 0 })
+	return slices.DeleteFunc(added, func(c *Copy) bool { return c.references == 0 || c.OfExpiredKey() })
 }
 
 // CopyBytes returns the stream's part of CopyMemory.Used.

@@ -80,12 +80,19 @@ func (l *Locals) RemovingAll(gone *seqset.Set, how Departure) {
 func (g *Listing) losing(seq uint64, how Departure) {
 	s := g.member.set
 	expiresAt := s.expiresAt(seq)
+	expired := expiresAt != 0 && expiresAt <= s.entry.Time
 	replaced := how == Overwritten || how == SubjectPurged && g.download
 
 	switch {
 	case replaced && seq > g.end:
 		// The listing does not include it, and the reader will get its successor.
-	case expiresAt != 0 && expiresAt <= s.entry.Time:
+	case expired && g.latest && seq <= g.end && !s.replacedBefore(seq, expiresAt):
+		// The key has expired, so the list is right without it. The other keys still need their copies.
+		g.keep(seq)
+		if g.Active() {
+			g.Copy(seq).Revoke(FallbackExpiry)
+		}
+	case expired:
 		g.FallBack(FallbackExpiry) // even if it is replaced, as by the marker of its expiry
 	case replaced:
 		g.keep(seq)
@@ -94,6 +101,12 @@ func (g *Listing) losing(seq uint64, how Departure) {
 		// of the key's value would keep that value for ever.
 		g.FallBack(FallbackRemoval)
 	}
+}
+
+// replacedBefore reports whether the subject of a message of the index has got a newer message before a time in Unix nanoseconds.
+func (s *Set) replacedBefore(seq uint64, unixNanos int64) bool {
+	successor, found := s.index.Subjects.Seqs(s.index.SubjectID(seq)).Next(seq + 1)
+	return found && s.index.Time(successor) < unixNanos
 }
 
 // PurgingBelow must precede a purge of all messages below bound, even if the stream has none of them any more.

@@ -9,6 +9,7 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/assert"
 )
 
@@ -16,8 +17,8 @@ const (
 	// localBit is set in the IDs of local consumers, and in no others.
 	localBit = 1 << 62
 
-	// LocalSelectedMax bounds the messages that last_per_subject selects for a local consumer, which is done in one step. The log can
-	// hold its entries back while it selects more in slices.
+	// LocalSelectedMax bounds the messages that last_per_subject selects for a new local consumer, which is done in one step. The log
+	// can hold its entries back while it selects more in slices, and Adopt then takes the selection over.
 	LocalSelectedMax = 1 << 15
 
 	// FailoverGap is added to the consumer sequence if it is not known how far the previous leader has delivered. It is far more than
@@ -87,7 +88,7 @@ func (l *Locals) Adopt(name string) *consumer.State {
 	}
 
 	m := l.newMember(name, config)
-	m.state = record.state.Fork(m.id, m, gap)
+	m.state, m.forked = record.state.Fork(m.id, m, gap), true
 	l.insert(m)
 	return m.state
 }
@@ -151,14 +152,24 @@ func (l *Locals) Deliver(id uint64, req consumer.Request, now int64, out *effect
 
 // Position returns the command that records where a consumer is. Its client has seen skipped consumer sequences fewer. idle says that it
 // has nothing left to deliver or to send.
-func (l *Locals) Position(id, skipped uint64, idle bool) command.SeekConsumerArgs {
-	state := l.ByID(id)
-	at := state.Capture().Progress()
+func (l *Locals) Position(id, skipped uint64, idle bool, version rules.Version) command.SeekConsumerArgs {
+	m := findID(l.byID, id)
+	state := m.state
+
+	// The record has the initial values already, and there may be millions of them.
+	amidInitialValues := state.Config().DeliverPolicy == jsapi.DeliverLastPerSubject && state.NumSelected() > 0
+	keepsSelection := m.forked && amidInitialValues && version.Has(rules.SeekKeepsSelection)
+	at := consumer.Progress{Delivered: state.Delivered(), Next: state.Cursor()}
+	if !keepsSelection {
+		at = state.Capture().Progress()
+	}
 	at.Delivered.Consumer -= skipped
 	if idle {
 		at.Next = max(state.Cursor(), state.LastSeq()+1)
 	}
-	return command.SeekConsumerArgs{Name: state.Name(), Created: state.Created(), Idle: idle, Progress: at.AppendBinary(nil)}
+	return command.SeekConsumerArgs{
+		Name: state.Name(), Created: state.Created(), Idle: idle, KeepsSelection: keepsSelection, Progress: at.AppendBinary(nil),
+	}
 }
 
 // Record reports whether the replicated consumer of that name is the record of a local one, here or on an earlier leader, and whether

@@ -32,7 +32,11 @@ func (s *Set) seek(c command.SeekConsumerArgs) {
 		return
 	}
 
-	s.modify(m).Seek(s.entry, &to, c.Created)
+	if c.KeepsSelection {
+		s.modify(m).SeekInSelection(s.entry, &to, c.Created)
+	} else {
+		s.modify(m).Seek(s.entry, &to, c.Created)
+	}
 	switch {
 	case c.Final:
 		m.lag = lagNone
