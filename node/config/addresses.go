@@ -87,7 +87,9 @@ func (c *Config) SentinelLocalOnly(port Port) bool {
 // port is LocalOnly, other machines can still use it with those credentials.
 func (c *Config) OffersLogin(port Port) bool {
 	switch port {
-	case ClientPort, MQTTPort, LeafPort:
+	case ClientPort:
+		return c.HasUsers() || c.systemHasLogin()
+	case MQTTPort, LeafPort:
 		return c.HasUsers()
 	case WebSocketPort:
 		return c.HasUsers() || c.MQTT.Port != 0 && c.MQTT.Overrides() || c.LeafNodes.Port != 0 && c.LeafNodes.hasUsers()

@@ -185,6 +185,19 @@ func TestWhoGetsIn(t *testing.T) {
 	}
 }
 
+func TestTheSystemPasswordAdmitsOnlyItsUserFromAnotherMachine(t *testing.T) {
+	t.Setenv(systemPasswordVariable, "p")
+	file := filepath.Join(t.TempDir(), "conf")
+	writeFile(t, file, "listen: -1")
+	s := start(t, Options{ConfigFile: file})
+
+	for _, without := range []visitor{{}, {user: "admin", password: "wrong"}, {user: "sensor", password: "p"}} {
+		if got := whoGetsIn(t, s.process.Load(), config.ClientPort, without, visitor{user: "admin", password: "p"}); got != ownOrLogin {
+			t.Errorf("beside %+v, the port admits %c, want %c", without, got, ownOrLogin)
+		}
+	}
+}
+
 // TestEveryPortIsTested fails for a new port that is no config.Port. A new config.Port fails TestWhoGetsIn until each cell has a letter for it.
 func TestEveryPortIsTested(t *testing.T) {
 	var count func(reflect.Type) int
