@@ -44,7 +44,7 @@ var complaints = []complaint{
 	{[]string{
 		" - cid:", " reached for ", " reached (", "MQTT client ", "MQTT session ", "storage is used up", "Memory is running out",
 		"Restore of stream", "Backup of stream", "This server was removed", "Rescuing ", "Giving up the move", "has not recorded the choice",
-		"Ignored a purge of", "Postponed a purge of",
+		"Postponed a purge of",
 	}, func(*machine) bool { return true }},
 
 	{[]string{
