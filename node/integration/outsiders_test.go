@@ -230,9 +230,9 @@ func TestMemoryStreamsOutliveTheirCluster(t *testing.T) {
 	c := newClusterOf(t, 3, systemUsers(t))
 	app := c.asker("app", 0)
 	streams := []struct {
-		name           string
-		replicas, next int
-	}{{"HERE", 1, 1}, {"MOVED", 1, 2}, {"REPLICATED", 3, 2}}
+		name     string
+		replicas int
+	}{{"HERE", 1}, {"MOVED", 1}, {"REPLICATED", 3}}
 	for _, s := range streams {
 		app("$JS.API.STREAM.CREATE."+s.name, fmt.Sprintf(`{"name":%q,"storage":"memory","num_replicas":%d}`, s.name, s.replicas), `"created"`)
 		app(s.name, "x", `"seq":1}`)
@@ -249,13 +249,22 @@ func TestMemoryStreamsOutliveTheirCluster(t *testing.T) {
 	}
 	c.run(10)
 	for _, s := range streams {
-		app(s.name, "x", fmt.Sprintf(`"seq":%d}`, s.next))
+		app(s.name, "x", `"seq":2}`)
 	}
+
+	// A memory stream that has never been in a cluster still ends with the process.
+	app("$JS.API.STREAM.CREATE.NEW", `{"name":"NEW","storage":"memory"}`, `"created"`)
+	app("NEW", "x", `"seq":1}`)
+	clear(c.rigs[0].out)
+	c.restart(0)
+	c.run(10)
+	app("NEW", "x", `"seq":1}`)
+	app("HERE", "x", `"seq":3}`)
 
 	c.rigs[0].config.Cluster = engine.Cluster{Name: "C"}
 	clear(c.rigs[0].out)
 	c.restart(0)
 	c.run(40)
-	app("HERE", "x", `"seq":1}`)
+	app("HERE", "x", `"seq":4}`)
 	app("MOVED", "x", `"seq":3}`)
 }
