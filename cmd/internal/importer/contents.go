@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -89,14 +88,14 @@ func (a api) openByRequests(v view) *contents {
 
 // openFiles reads the snapshot of a server before 2.15. Only its end says which messages exist, so it goes to a temporary file first.
 func (a api) openFiles(ctx context.Context, v view) (*contents, error) {
-	spool, discard, err := temporaryFile()
+	file, err := newSpool()
 	if err != nil {
 		return nil, err
 	}
 
-	files, err := a.spool(ctx, v.info.Config.Name, spool)
+	files, err := a.snapshotTo(ctx, v.info.Config.Name, file)
 	if err != nil {
-		discard()
+		file.discard()
 		return nil, fmt.Errorf("backup: %w", err)
 	}
 
@@ -109,22 +108,10 @@ func (a api) openFiles(ctx context.Context, v view) (*contents, error) {
 		return m, err
 	}
 	files.State.Time = time.Now().UnixNano()
-	return &contents{state: &files.State, consumers: v.archivedConsumers(files.Consumers), next: next, close: discard}, nil
+	return &contents{state: &files.State, consumers: v.archivedConsumers(files.Consumers), next: next, close: file.discard}, nil
 }
 
-func temporaryFile() (file *os.File, discard func(), err error) {
-	if file, err = os.CreateTemp("", "weir-import-"); err != nil {
-		return nil, nil, fmt.Errorf("%w; TMPDIR must name a directory with room for the stream", err)
-	}
-
-	_ = os.Remove(file.Name()) // where an open file can lose its name, even a kill leaves nothing behind
-	return file, func() {
-		_ = file.Close()
-		_ = os.Remove(file.Name())
-	}, nil
-}
-
-func (a api) spool(ctx context.Context, stream string, to *os.File) (*natsstore.Stream, error) {
+func (a api) snapshotTo(ctx context.Context, stream string, to *spool) (*natsstore.Stream, error) {
 	sub, err := a.nc.SubscribeSync(a.nc.NewInbox())
 	if err != nil {
 		return nil, err
@@ -145,7 +132,7 @@ func (a api) spool(ctx context.Context, stream string, to *os.File) (*natsstore.
 			break
 		}
 		if _, err := to.Write(chunk); err != nil {
-			return nil, fmt.Errorf("%w; TMPDIR must name a directory with room for the stream", err)
+			return nil, err
 		}
 		size += int64(len(chunk))
 	}

@@ -128,12 +128,12 @@ func (m *migration) sendConversion(ctx context.Context, converted *natsmqtt.Conv
 	}
 
 	// Reading by requests can take longer than a restore waits for a chunk.
-	spool, discard, err := temporaryFile()
+	file, err := newSpool()
 	if err != nil {
 		return err
 	}
-	defer discard()
-	if err := converted.WriteArchive(spool); err != nil {
+	defer file.discard()
+	if err := converted.WriteArchive(file); err != nil {
 		return err
 	}
 
@@ -144,7 +144,7 @@ func (m *migration) sendConversion(ctx context.Context, converted *natsmqtt.Conv
 	defer to.abort()
 
 	return to.transfer.SendAll(m.target.requester(ctx), func(w io.Writer) error {
-		_, err := io.Copy(w, io.NewSectionReader(spool, 0, math.MaxInt64))
+		_, err := io.Copy(w, io.NewSectionReader(file, 0, math.MaxInt64))
 		return err
 	})
 }
