@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"weir/node/host/sysinfo"
 )
 
 // dataDirName is the server's own directory below the one that the operator names.
@@ -24,7 +26,7 @@ func dataDirIn(base string) string {
 // claimDataDir chooses the data directory of a server with JetStream and without a store_dir. The claim lasts until release is called.
 func (s *settings) claimDataDir(o *Options) (release func(), err error) {
 	if !s.JetStream.Enabled || s.JetStream.StoreDir != "" {
-		return func() {}, nil
+		return func() {}, s.checkStoreDirLasts()
 	}
 	if o.Temporary {
 		return s.makeTemporaryDataDir()
@@ -46,7 +48,7 @@ func (s *settings) claimDataDir(o *Options) (release func(), err error) {
 // and returns the error that would refuse the start. A temporary server is left without a directory.
 func (s *settings) previewDataDir(o *Options) error {
 	if !s.JetStream.Enabled || s.JetStream.StoreDir != "" || o.Temporary {
-		return nil
+		return s.checkStoreDirLasts()
 	}
 	store, err := findDefaultStore(o, &s.Config)
 	if err != nil {
@@ -55,6 +57,14 @@ func (s *settings) previewDataDir(o *Options) error {
 	base := store.first()
 	s.useStoreDir(base)
 	return store.checkNothingLeftBehind(base)
+}
+
+// checkStoreDirLasts refuses a store_dir that systemd deletes.
+func (s *settings) checkStoreDirLasts() error {
+	if dir := s.JetStream.StoreDir; s.JetStream.Enabled && dir != "" && sysinfo.DeletedAtStop(dataDirIn(dir)) {
+		return fmt.Errorf("systemd deletes the store directory %s whenever the service stops; set store_dir to /var/lib/weir", dir)
+	}
+	return nil
 }
 
 // checkTemporary refuses Options.Temporary beside a store directory, because only one of them can say whether the streams are wanted.
