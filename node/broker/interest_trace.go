@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
 	"weir/spec/ident"
@@ -39,4 +41,16 @@ func (a *meshAccount) continueTrace(from string, f *peerwire.Frame) *msgtrace.Tr
 		Conn: msgtrace.Conn{Kind: msgtrace.Route, Name: from}, Account: string(a.name), Subject: f.Subject, Header: f.Header,
 		PayloadBytes: len(f.Payload), Wall: a.exchange.step.Now().Wall,
 	})
+}
+
+// traceRelayed adds the stream to the trace of a message that a server without JetStream has relayed to the stream's leader.
+func (a *meshAccount) traceRelayed(f *peerwire.Frame, m *subs.Message) {
+	if !slices.ContainsFunc(f.Queues, func(queue []byte) bool { return string(queue) == subs.HomeTraceGroup }) {
+		return
+	}
+
+	only := m.Trace.Only
+	m.Trace.Only = true // the stream must not store the message a second time
+	a.routes.RouteHome(f.Subject, m)
+	m.Trace.Only = only
 }

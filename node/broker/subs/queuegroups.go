@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/node/broker/msgtrace"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -12,6 +13,10 @@ import (
 // HomeGroup is the queue group in which Home subscriptions are announced to servers without JetStream, so that exactly one server gets each
 // of their messages. Clients cannot use the name, because it contains a space.
 const HomeGroup = " home"
+
+// HomeTraceGroup takes the place of HomeGroup in a traced message that has been relayed to its stream. The receiver only adds the stream to
+// the trace. Nobody announces the group, so a server that does not know the name ignores it.
+const HomeTraceGroup = " home trace"
 
 // HubGroup is the queue group in which a spoke server announces the plain interest of its hubs to its cluster. A server uses it as a
 // detour for its own messages, such as JetStream responses, while its own link is down or has not brought that interest yet. No client
@@ -29,12 +34,7 @@ func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 			r.selected = append(r.selected, slices.MinFunc(g.Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer, b.remote.peer) }))
 		}
 	case g.Name == HomeGroup:
-		if !m.SkipHome {
-			if r.relayHome(g.Remotes, m) {
-				return true
-			}
-			r.selected = append(r.selected, r.choose(g.Remotes))
-		}
+		return !m.SkipHome && r.routeToHome(g.Remotes, m)
 	case m.Names(g.Name):
 		return r.routeToMember(g, m)
 	}
@@ -170,15 +170,40 @@ func (r *router) routeToGroup(members []*Sub, m *Message) bool {
 	return false
 }
 
+// routeToHome is routeToQueue for HomeGroup.
+func (r *router) routeToHome(remotes []*Sub, m *Message) (relayed bool) {
+	if !r.relayHome(remotes, m) {
+		r.selected = append(r.selected, r.choose(remotes))
+		return false
+	}
+
+	if m.Trace != nil {
+		// The trace reports on the stream's configuration, which only the servers with JetStream have.
+		reporter := &remote{peer: r.choose(remotes).remote.peer, queue: []byte(HomeTraceGroup)}
+		r.selected = append(r.selected, &Sub{remote: reporter})
+	}
+	return true
+}
+
 // relayHome passes m to Relay if all servers agree that one stream is its only Home receiver. Choosing a server for each message would let
-// messages overtake each other when the leader changes. The relay does not continue traces.
+// messages overtake each other when the leader changes.
 func (r *router) relayHome(remotes []*Sub, m *Message) bool {
 	if m.ShowsLogin() {
 		return false // the leader would store a relayed message without looking at it
 	}
 	stream := remotes[0].remote.stream
 	differs := func(s *Sub) bool { return s.remote.stream != stream }
-	return stream != 0 && r.Relay != nil && m.Trace == nil && !slices.ContainsFunc(remotes, differs) && r.Relay(stream, m)
+	if stream == 0 || r.Relay == nil || slices.ContainsFunc(remotes, differs) {
+		return false
+	}
+	if m.Trace == nil {
+		return r.Relay(stream, m)
+	}
+
+	// Deliveries of the stored message must not start the trace again.
+	stored := *m
+	stored.Trace, stored.Header = nil, msgtrace.Disable(m.Header)
+	return !m.Trace.Only && r.Relay(stream, &stored)
 }
 
 // routeToLinks is routeToQueue for the members behind links, each of which is equally likely. forwarded is set for a message from
