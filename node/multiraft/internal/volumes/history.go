@@ -19,6 +19,7 @@ const deferenceElections = 30
 type State struct {
 	advanced  bool // in Keeper.advanced
 	hadLeader bool // since the start of the process
+	followed  bool // one of those leaders was another replica
 	wentBack  bool // the only replica has lost entries, and has not been served since
 	shrinking bool // see ContinueAlone
 }
@@ -173,7 +174,8 @@ func (k *Keeper) PredatesPlacement(g Group) bool {
 		return false
 	}
 	r := g.Replica
-	return r != nil && r.Broken() == nil && r.Leader() == 0 && r.Lag() == 0 && !r.SoleVoter()
+	// Not Lag: a former holder may have led for a moment, and told of entries that it has then quarantined instead of sending them.
+	return r != nil && r.Broken() == nil && r.Leader() == 0 && r.Applied().Index >= r.Commit() && !r.SoleVoter()
 }
 
 // ContinueAlone lets a voter that predates its placement remove the other members, whose replicas have long been deleted. It is called for
