@@ -109,7 +109,7 @@ func (q *needSearch) routed(r reach, to []byte) *rights.Need {
 	s.needs = rights.AppendNeeds(s.needs[:0], to, q.Reply, q.Header, q.Payload)
 	for i := range s.needs {
 		n := &s.needs[i]
-		if n.Right == rights.Pull && !q.mayPull(&r, n) || n.Right != rights.Pull && !r.allows(n, to, q.Origin) {
+		if n.Right == rights.Pull && !q.mayPull(&r, n) || n.Right != rights.Pull && !r.allows(n, to, &q.Claim) {
 			return new(*n)
 		}
 	}
@@ -163,13 +163,13 @@ type target struct {
 }
 
 // allows reports whether the sender meets the need of a header field in each stream of the account that may capture the subject.
-func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
+func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
 	stream := r.account.Guard.Capturer(to)
 	if stream != nil && n.Concerns(stream) && !r.meets(n, &target{name: stream.Name, subjects: stream.Subjects}) {
 		return false
 	}
 
-	announced, leads := r.account.LeadsElsewhere(to, origin)
+	announced, leads := r.account.LeadsElsewhere(to, claim.Origin)
 	if !leads || announced == 0 && bytes.HasPrefix(to, []byte("_INBOX")) {
 		return true
 	}
@@ -180,7 +180,7 @@ func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
 		return r.meets(n, &far)
 	case far.subjects != nil && stream == nil:
 		return r.meets(n, &far)
-	case string(n.Subject) == rights.Everything && stream == nil && r.account.CrossesLink(to, origin):
+	case string(n.Subject) == rights.Everything && stream == nil && !mayBeStored(claim) && r.account.CrossesLink(to):
 		return r.mayEmptyAnyStream(n, &far)
 	}
 
@@ -194,6 +194,10 @@ func (r *reach) allows(n *rights.Need, to []byte, origin string) bool {
 	}
 	return r.permits(n.Subject) || r.meets(n, &far)
 }
+
+// mayBeStored reports whether a message may be one that a stream sends to its reader, with the header that it has stored. Refusing that
+// would lose the message, or stop a mirror for good. On a leaf connection, the response to a get looks like any other publish.
+func mayBeStored(claim *subs.Claim) bool { return claim.Origin != "" || jsapi.IsAck(claim.Reply) }
 
 // mayEmptyAnyStream is meets for a rollup of a whole stream beyond a leaf connection. The link shows neither the stream's name nor which
 // subjects belong to it, so the sender needs the right for all streams.

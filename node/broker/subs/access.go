@@ -85,14 +85,14 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 }
 
 // admitImportedReply is AdmitReply for a message of a stream import. Its publisher has no permissions in this account, so a response must
-// not be stored here, unless this account has set up a way back for that subject.
+// not be stored here, unless this account has set up a way back for that subject, or is the exporter itself.
 func (t *Table) admitImportedReply(exporter *Table, reply []byte) []byte {
 	reply = t.AdmitReply(reply)
 	if len(reply) == 0 || bytes.HasPrefix(reply, []byte("_INBOX")) || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
 		return reply
 	}
 	stored := InBucket(reply) || t.Guard.Capturer(reply) != nil
-	if !stored || exporter.Imports(t, reply) || t.ImportsService(reply) {
+	if !stored || exporter == t || exporter.Imports(t, reply) || t.ImportsService(reply) {
 		return reply
 	}
 	t.Guard.Withheld(violations.ReplyIsStored, reply)

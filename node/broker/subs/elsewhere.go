@@ -35,11 +35,11 @@ func (x *index) LeadsElsewhere(to []byte, origin string) (stream ident.Group, le
 	return 0, leads
 }
 
-// CrossesLink reports whether a message from an origin goes to a leaf connection of this account, on any server of the cluster.
-func (x *index) CrossesLink(to []byte, origin string) bool {
+// CrossesLink reports whether a message goes to a leaf connection of this account, on any server of the cluster.
+func (x *index) CrossesLink(to []byte) bool {
 	return slices.ContainsFunc(x.matchSome(to, math.MaxInt), func(s *Sub) bool {
 		_, imported := s.Receiver.(*shadow)
-		return !imported && !s.gone() && s.Origin != "" && s.Origin != origin
+		return !imported && !s.gone() && s.Origin != ""
 	})
 }
 
