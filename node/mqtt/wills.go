@@ -31,6 +31,8 @@ const (
 	willPatience = time.Minute
 	// willsPerControl bounds the wills that one control confirms.
 	willsPerControl = 1024
+	// willProbesMax bounds the wills that one tick offers again while streams store none. Each attempt is written to the log of its stream.
+	willProbesMax = 64
 	// willToken precedes the number in the reply subject of a will.
 	willToken = "will-"
 )
@@ -42,6 +44,10 @@ type willRouter struct {
 	// storing are the wills that wait for a stream, by the numbers in their reply subjects. The last such number was lastReply.
 	storing   map[uint64]*storingWill
 	lastReply uint64
+	// lastRepeated is the reply number of the last will that was offered again. anyStored is set if a stream has taken a will since the
+	// last tick.
+	lastRepeated uint64
+	anyStored    bool
 	// routed are the numbers that the table has yet to be told. confirming is set while a control with the first of them is proposed.
 	routed     []uint64
 	confirming bool
@@ -187,6 +193,7 @@ func (l *link) willAnswered(token []byte, m *subs.Message) {
 	case json.Unmarshal(m.Payload, &ack) != nil: // no responders
 		w.refused(noLeader)
 	case ack.Error == nil:
+		l.wills.anyStored = true
 		l.willStored(reply)
 	default:
 		w.refused(ack.Error.Description)
@@ -196,10 +203,19 @@ func (l *link) willAnswered(token []byte, m *subs.Message) {
 	}
 }
 
-// repeatStoringWills offers the wills again that their streams have refused or left unanswered, or gives them up.
+// repeatStoringWills offers the wills again that their streams have refused or left unanswered, or gives them up. While streams
+// store none, the wills take turns, so that those of a whole fleet do not flood a stream that is full.
 func (l *link) repeatStoringWills() {
 	r, now := &l.wills, l.service.Step.Mono
-	for _, reply := range slices.Sorted(maps.Keys(r.storing)) {
+	allowed := willProbesMax
+	if r.anyStored {
+		allowed = len(r.storing)
+	}
+	r.anyStored = false
+
+	replies := slices.Sorted(maps.Keys(r.storing))
+	next, _ := slices.BinarySearch(replies, r.lastRepeated+1)
+	for _, reply := range slices.Concat(replies[next:], replies[:next]) {
 		w := r.storing[reply]
 		if w == nil || w.repeatAt > now {
 			continue
@@ -211,7 +227,9 @@ func (l *link) repeatStoringWills() {
 		case will.Outdated || w.giveUpAt <= now:
 			delete(r.storing, reply)
 			l.abandonWill(&will, cmp.Or(w.refusal, "the stream has not answered"))
-		default:
+		case allowed > 0:
+			allowed--
+			r.lastRepeated = reply
 			l.storeWill(reply, &will)
 		}
 	}

@@ -1,0 +1,3 @@
+package mqtt
+
+const WillProbesMax = willProbesMax
