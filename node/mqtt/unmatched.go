@@ -6,90 +6,54 @@ import (
 	"weir/model/mqtt"
 )
 
-// A message that no stream captures is acknowledged without one. But this server's catalog can lag, or be cut off from the others, and so
-// lack a stream that was created before the message was published. So in a cluster such a message is acknowledged only after a read barrier
-// of the catalog that began after the message arrived. The barrier runs while the sessions sync the message, and usually ends first.
+// A message that no stream captures is acknowledged without one. But this server's catalog can lag, and so lack a stream that was created
+// before the message was published. The leader of the sessions sends the index of its own catalog with each confirmation, and such a
+// message is acknowledged only after this server has applied that index.
+//
+// A read barrier of the catalog would also cover a leader that lags. But every publisher would then wait for the leader of the catalog,
+// however far away that is, and would fail while the catalog has no majority.
 
-var errCatalogUnconfirmed = errors.New("this server cannot tell whether a stream captures a message of the client, because it has not " +
-	"reached the leader of the catalog in time; see /healthz")
+var errCatalogBehind = errors.New("this server cannot tell whether a stream captures a message of the client, because it has not " +
+	"caught up with the catalog in time; see /healthz")
 
-// unmatched holds a link's messages without a stream until the catalog is known to be recent enough for them.
+// unmatched holds a link's messages without a stream until the catalog is recent enough for them.
 type unmatched struct {
-	// covered is the number of the last operation that was submitted before a barrier that has succeeded.
-	covered uint64
-	// wanted is set if a message needs a barrier that has not begun, and running while one is under way. No barrier begins before the
-	// monotonic time retryAt.
-	wanted, running bool
-	retryAt         int64
-	// waiting are in the order of their operations. They were last looked at with the values of covered and of the catalog's index in seen.
+	// leaderIndex is the index of the catalog that came with the leader's last events. It is 0 if this server leads.
+	leaderIndex uint64
+	// waiting are in the order of their operations. They were last looked at when the catalog had the index seen.
 	waiting []unmatchedMessage
-	seen    [2]uint64
+	seen    uint64
 }
 
-// unmatchedMessage is a message that has been through the log as the operation op. token identifies it.
+// unmatchedMessage is a message that has been through the log, and waits for an index of the catalog. token identifies it.
 type unmatchedMessage struct {
-	answer    *answer
-	message   mqtt.Message
-	op, token uint64
+	answer       *answer
+	message      mqtt.Message
+	index, token uint64
 }
 
-// expectUnmatched follows the submission of a message that has to be acknowledged, and asks for a barrier if no stream captures it now.
-func (l *link) expectUnmatched(to []byte) {
-	if u := &l.unmatched; l.service.config.Clustered && !u.wanted {
-		u.wanted = l.capturer(to) == nil
-	}
+// catalogLags reports whether the leader of the sessions may know a stream that this server does not.
+func (l *link) catalogLags() bool {
+	return l.service.Groups.Catalog().Applied() < l.unmatched.leaderIndex
 }
 
-// catalogCovers reports whether the catalog has every stream that was created before an operation was submitted.
-func (l *link) catalogCovers(op uint64) bool {
-	return !l.service.config.Clustered || op <= l.unmatched.covered
-}
-
-// holdUnmatched makes the message of the operation that is being confirmed wait for a barrier.
+// holdUnmatched makes a message wait until the catalog has caught up with that of the leader.
 func (l *link) holdUnmatched(a *answer, m mqtt.Message, token uint64) {
 	own(&m.Subject, &m.Header, &m.Payload)
 	a.client.pendingBytes += len(m.Header) + len(m.Payload)
 
 	u := &l.unmatched
-	u.waiting = append(u.waiting, unmatchedMessage{answer: a, message: m, op: l.confirmed, token: token})
+	u.waiting = append(u.waiting, unmatchedMessage{answer: a, message: m, index: u.leaderIndex, token: token})
 	l.markDirty()
 }
 
-// barrierDue reports whether a barrier has to begin now.
-func (l *link) barrierDue() bool {
-	u := &l.unmatched
-	overdue := len(u.waiting) > 0 && u.waiting[len(u.waiting)-1].op > u.covered
-	return !u.running && u.retryAt <= l.service.Step.Mono && (u.wanted || overdue)
-}
-
-// beginBarrier begins a barrier if one is due.
-func (l *link) beginBarrier() {
-	if !l.barrierDue() {
-		return
-	}
-
-	s, u := l.service, &l.unmatched
-	epoch, last := l.epoch, l.last()
-	u.wanted, u.running = false, true
-	s.Groups.CatalogReadBarrier(func(ok bool) {
-		u.running = false
-		if !ok {
-			u.retryAt = s.Step.Mono + int64(retryInterval)
-			s.tickAfter(retryInterval)
-		} else if epoch == l.epoch {
-			u.covered = last
-		}
-		l.markDirty()
-	})
-}
-
-// matchDue reports whether a barrier has ended, or the catalog has changed, since the waiting messages were last looked at.
+// matchDue reports whether the catalog has changed since the waiting messages were last looked at.
 func (l *link) matchDue() bool {
 	u := &l.unmatched
-	return len(u.waiting) > 0 && u.seen != [2]uint64{u.covered, l.service.Groups.Catalog().Applied()}
+	return len(u.waiting) > 0 && u.seen != l.service.Groups.Catalog().Applied()
 }
 
-// matchAgain hands the waiting messages to the streams that have become known, and acknowledges those that certainly have none. It must
+// matchAgain hands the waiting messages to the streams that have become known, and acknowledges those whose index has brought none. It must
 // precede any later message on its way to a stream.
 func (l *link) matchAgain() {
 	if !l.matchDue() {
@@ -97,13 +61,13 @@ func (l *link) matchAgain() {
 	}
 
 	u := &l.unmatched
-	u.seen = [2]uint64{u.covered, l.service.Groups.Catalog().Applied()}
+	u.seen = l.service.Groups.Catalog().Applied()
 	l.releaseUnmatched(func(w *unmatchedMessage) bool {
 		if g := l.capturer(w.message.Subject); g != nil {
 			w.answer.store(g, &w.message, w.token)
 			return true
 		}
-		if !l.catalogCovers(w.op) {
+		if u.seen < w.index {
 			return false
 		}
 		l.captures.end(w.answer)
