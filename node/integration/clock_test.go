@@ -114,3 +114,16 @@ func TestRescueEndsTheWaitForAnotherClock(t *testing.T) {
 		t.Errorf("the newest entry is %v old", time.Duration(now-stamp))
 	}
 }
+
+func TestSmallCorrectionOfALoneClockDelaysWritesOnlyBriefly(t *testing.T) {
+	c := newClusterOf(t, 3, systemUsers(t))
+	c.asker("app", 0)("$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"did_create":true`)
+	c.run(20)
+	holder := c.holders(meta.FirstGroup)[0]
+	c.kill((holder + 1) % 3)
+	c.kill((holder + 2) % 3)
+	c.stepClocks(3*time.Second, holder)
+
+	c.run(100)
+	c.asker("app", holder)("S", "x", `"seq":1`)
+}

@@ -46,6 +46,8 @@ type Clock struct {
 	// doubtEnd is doubtNanos after the monotonic time at which the local clock has leapt ahead of the cluster time. It is 0 unless that
 	// leap is in doubt.
 	doubtEnd int64
+	// giveUpAt is the monotonic time at which that doubt ends without samples.
+	giveUpAt int64
 	// beforeLeap is what trusted was before that leap.
 	beforeLeap int64
 }
@@ -88,8 +90,9 @@ func (c *Clock) Read(mono, wall int64) int64 {
 	}
 	if jumped > Tolerance && c.Ahead() > 0 {
 		c.doubtEnd, c.beforeLeap = mono+doubtNanos, before
-	} else if !c.wrong {
-		c.doubtEnd = 0 // the local clock has gone back
+		c.giveUpAt = mono + max(doubtNanos, c.Ahead())
+	} else if wentBack := !c.wrong; wentBack || mono >= c.giveUpAt {
+		c.doubtEnd = 0
 	}
 	c.last = max(mono+c.trusted, c.last+max(mono-c.lastMono, 0))
 	if c.last-(mono+c.trusted) > Tolerance {
@@ -101,8 +104,14 @@ func (c *Clock) Read(mono, wall int64) int64 {
 
 // InDoubt reports whether the cluster time may be behind, so that a message with such a timestamp would expire too early. The doubt begins
 // when the local clock leaps ahead. It ends when the leap is confirmed, when at least half of the other clocks have been sampled since and
-// have not leapt, or when all of them have been sampled since. It has no timeout, because waiting does not show which time is right.
+// have not leapt, or when all of them have been sampled since.
+//
+// Without samples, the doubt lasts as long as the leap, which is the most by which a message could expire early. A correction of a few
+// seconds thus does not stop a server for as long as the others are down.
 func (c *Clock) InDoubt() bool { return c.doubtEnd != 0 }
+
+// GiveUpAt returns the monotonic time at which the doubt ends without samples. The time must be InDoubt.
+func (c *Clock) GiveUpAt() int64 { return c.giveUpAt }
 
 // DoubtUntil returns the monotonic time by which samples should end the doubt. It is 0 if there is no doubt, or if they are Overdue.
 func (c *Clock) DoubtUntil() int64 {

@@ -184,7 +184,9 @@ func TestALeapIsInDoubtUntilOtherClocksAreSampled(t *testing.T) {
 		ahead   int64
 	}{
 		{name: "no sample yet", servers: 3, leap: hour, doubted: true, ahead: hour},
-		{name: "nobody answers", servers: 3, leap: hour, waits: hour, doubted: true, ahead: hour},
+		{name: "nobody answers", servers: 3, leap: hour, waits: hour - second, doubted: true, ahead: hour},
+		{name: "nobody answers for as long as the leap", servers: 3, leap: hour, waits: hour, ahead: hour},
+		{name: "nobody answers after a small correction", servers: 2, leap: 3 * second, waits: 3 * second, ahead: 3 * second},
 		{name: "a step back shortens no life", servers: 3, leap: -hour, ahead: -hour},
 
 		{name: "the local clock is wrong", servers: 2, leap: hour, answers: []int64{0}, ahead: hour},
