@@ -69,10 +69,7 @@ func (s *State) AppendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(s.skip.live))
 	before := uint64(0)
 	dst = slices.Grow(dst, s.skip.live)
-	for _, seq := range s.skip.seqs[s.skip.head:] {
-		if seq&removedBit != 0 {
-			continue
-		}
+	for seq := range s.skip.ascending {
 		dst = binary.AppendUvarint(dst, seq-before)
 		before = seq
 	}
@@ -162,7 +159,7 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	s.id, s.created, s.name = r.Uvarint(), r.Varint(), string(r.Bytes())
 	config := r.Bytes()
 	s.cursor, s.delivered, s.floor, s.numPending = r.Uvarint(), readPosition(&r), readPosition(&r), r.Uvarint()
-	s.skip = readSkipList(&r)
+	s.skip = newSkipList(readAscending(&r))
 	s.pending.read(&r)
 	if version > codecVersionRetained {
 		s.paused = r.Bool()
@@ -217,23 +214,25 @@ func (x *exhaustedSet) read(r *fields.Reader, last uint64) {
 	x.hash = hashAll(&x.seqs)
 }
 
-func readSkipList(r *fields.Reader) skipList {
+// readAscending decodes a count and the distances between strictly ascending sequences.
+func readAscending(r *fields.Reader) []uint64 {
+	const end = 1 << 63 // sequences stay far below it
 	n := r.Count()
 	if n == 0 {
-		return skipList{}
+		return nil
 	}
 	seqs := make([]uint64, 0, n)
 	at := uint64(0)
 	for range n {
 		step := r.Uvarint()
-		if step == 0 || step >= removedBit-at {
+		if step == 0 || step >= end-at {
 			r.Fail()
-			return skipList{}
+			return nil
 		}
 		at += step
 		seqs = append(seqs, at)
 	}
-	return newSkipList(seqs)
+	return seqs
 }
 
 func (p *pendingSet) read(r *fields.Reader) {

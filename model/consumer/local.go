@@ -14,7 +14,7 @@ func (s *State) Fork(id uint64, log Log, gap uint64) *State {
 	assert.True(s.policy.ack == jsapi.AckNone, "a forked consumer has no pending messages", s.id)
 	fork := &State{
 		id: id, name: s.name, created: s.created, config: s.config, options: s.options, log: log, policy: s.policy,
-		cursor: s.cursor, skip: s.skip.share(), delivered: s.delivered, floor: s.floor, numPending: s.numPending,
+		cursor: s.cursor, skip: s.skip.clone(), delivered: s.delivered, floor: s.floor, numPending: s.numPending,
 	}
 
 	fork.delivered.Consumer += gap
@@ -50,10 +50,11 @@ func (s *State) selectedAfter(seq, end uint64) skipList {
 	if s.cursor != end {
 		return newSkipList(s.log.LastSeqsBetween(s.policy.filters, seq+1, end-1, end))
 	}
-	if seq >= s.delivered.Stream {
-		return s.skip.share()
+	selected := s.skip.clone()
+	if seq < s.delivered.Stream {
+		selected.add(s.log.LastSeqsBetween(s.policy.filters, seq+1, s.delivered.Stream, end))
 	}
-	return newSkipList(s.skip.all(s.log.LastSeqsBetween(s.policy.filters, seq+1, s.delivered.Stream, end)))
+	return selected
 }
 
 // moveTo puts a consumer without acks behind a delivery. It goes on with the later messages of selected, and then with all from next on.

@@ -54,9 +54,8 @@ const previewSpan = 16 * ScanMax
 
 // newMessages yields the first messages that were never delivered.
 func (s *State) newMessages(yield func(seq uint64) bool) {
-	s.skip.first() // moves the head past removed messages
-	for _, seq := range s.skip.seqs[s.skip.head:] {
-		if seq&removedBit == 0 && !yield(seq) {
+	for seq, more := s.skip.first(); more; seq, more = s.skip.seqs.Next(seq + 1) {
+		if !yield(seq) {
 			return
 		}
 	}

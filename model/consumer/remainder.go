@@ -179,26 +179,33 @@ func (p *pendingSet) dropBelow(b *Batch, first uint64, r *remainder) (cseq uint6
 	return cseq
 }
 
-// skipRemainder is what a removal leaves of a skip list. The fields correspond to those of remainder.
+// skipRemainder is what a removal leaves of a skip list. source, basis and kept correspond to the fields of remainder.
 type skipRemainder struct {
 	source *skipList
 	basis  uint64
-	next   int
 	kept   skipList
+	// gone is the part of source that is removed. It is nil until the work begins, and empty once it has been subtracted from kept.
+	gone *hashedSet
 }
 
+// seqsPerVisit is how many sequences of a set can be copied or subtracted in the time of one visit, even if they are scattered.
+const seqsPerVisit = 64
+
 func (r *skipRemainder) step(removed *seqset.Set, budget *int) (done bool) {
-	from := r.source
-	if r.next == 0 {
-		r.next, r.basis, r.kept.seqs = from.head, from.hash, slices.Grow(r.kept.seqs, from.live)
-	}
-	for ; r.next < len(from.seqs) && *budget > 0; r.next++ {
-		*budget--
-		if seq := from.seqs[r.next]; seq&removedBit == 0 && !removed.Contains(seq) {
-			r.kept.seqs, r.kept.live, r.kept.hash = append(r.kept.seqs, seq), r.kept.live+1, r.kept.hash^mix(seq)
+	if r.gone == nil {
+		if r.source.live == 0 || *budget <= 0 {
+			return r.source.live == 0
 		}
+		*budget -= r.source.live / seqsPerVisit
+		r.basis, r.kept, r.gone = r.source.hash, r.source.clone(), &hashedSet{}
+		r.gone.expect(r.source.among(removed))
 	}
-	return r.next >= len(from.seqs)
+	if !r.gone.step(budget) {
+		return false
+	}
+	r.kept.subtract(&r.gone.seqs, r.gone.hash)
+	*r.gone = hashedSet{}
+	return true
 }
 
 // replaceSkipList makes l what remains of it, and reports whether that is known. r may be nil.

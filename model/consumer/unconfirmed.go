@@ -96,8 +96,8 @@ func (u *unconfirmed) append(dst []byte) []byte {
 
 func (u *unconfirmed) read(r *fields.Reader, delivered Position) {
 	u.doubtedThrough, u.doubts = r.Uvarint(), r.Uvarint()
-	list := readSkipList(r)
-	u.seqs, u.hash = list.seqs, list.hash
+	u.seqs = readAscending(r)
+	u.hash = newSkipList(u.seqs).hash
 	if n := len(u.seqs); u.isZero() || n > 0 && (uint64(n) > delivered.Consumer || u.seqs[n-1] > delivered.Stream) {
 		r.Fail()
 	}
@@ -135,14 +135,14 @@ func (s *State) undoFrom(b *Batch, from uint64) {
 
 	before := s.urgency()
 	undone := s.unconfirmed.dropLast(int(s.delivered.Consumer - from + 1))
-	b.Visits += uint64(len(undone) + s.skip.live)
+	b.Visits += uint64(len(undone))
 	again := slices.DeleteFunc(slices.Clone(undone), func(seq uint64) bool { return !s.log.Matches(s.policy.filters, seq) })
 	s.delivered.Consumer, s.creditLimit = from-1, 0 // a restored state has its limit at the last delivery, which would become credit
 	if len(again) > 0 {
 		s.forgetUnsentFrom(b, again[0])
 		s.delivered.Stream = again[0] - 1
 		s.numPending += uint64(len(again))
-		s.skip = newSkipList(s.skip.all(again))
+		s.skip.add(again)
 	}
 	s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, s.delivered.Stream
 	s.wake(b, before)
