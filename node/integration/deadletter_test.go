@@ -211,3 +211,20 @@ func TestDeadLettersStayAProblemWithoutTheirConsumer(t *testing.T) {
 		})
 	}
 }
+
+func TestDeadLettersThatCannotBeRemovedHaveARemedy(t *testing.T) {
+	for options, want := range map[string]string{
+		`"deny_delete":true,`:                   "purge the subject",
+		`"deny_delete":true,"deny_purge":true,`: "create a consumer",
+	} {
+		c := newCluster(t, 1)
+		failJobs(c, options, false)
+		c.expect(0, "$JS.API.CONSUMER.DELETE.S.C", "", `"success":true`)
+		if remedy := c.expectProblems("dead_letters $G > S")[0].Remedy; !strings.Contains(remedy, want) {
+			t.Errorf("with %s the remedy is %q, want %q", options, remedy, want)
+		}
+
+		c.expect(0, "$JS.API.CONSUMER.CREATE.S.R", `{"stream_name":"S","config":{"durable_name":"R","filter_subject":"dead"}}`, `"created"`)
+		c.expectProblems()
+	}
+}

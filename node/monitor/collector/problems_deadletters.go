@@ -32,12 +32,18 @@ func (d *diagnosis) checkDeadLetters(g *Group) {
 			list += " --dead-letter-subject " + monitor.ShellWord(letters.Subject)
 		}
 
+		remedy := monitor.ProblemDeadLetters.Remedy()
+		if config := g.Stream.Config(); config.Sealed || config.DenyDelete && config.DenyPurge {
+			remedy = "Find out why these messages have failed. The stream allows neither a retry nor a purge, so create a consumer for the " +
+				"subject, and have it handle the dead letters. See weir help consumers."
+		}
+
 		oldest, _ := g.Stream.NextBySubject(letters.Subject, 1)
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemDeadLetters, Account: g.Entry.Account, Stream: g.Entry.Name, Item: letters.Subject, Since: d.ago(d.age(oldest.Time)),
 			What: fmt.Sprintf("the stream has %s on %s, which no consumer or source selects",
 				english.Plural(int(letters.Msgs), "dead letter", ""), letters.Subject),
-			Remedy:  monitor.ProblemDeadLetters.Remedy(),
+			Remedy:  remedy,
 			Command: monitor.ShellCommand(list, g.Entry.Name),
 		})
 	}
