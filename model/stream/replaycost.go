@@ -12,7 +12,7 @@ import (
 type ReplayCost struct {
 	// Requests is the work for purges, and for changes of the stream's configuration and of its consumers.
 	Requests cost.Work
-	// Traffic is the work for all other commands, such as publishes, acks and expiry.
+	// Traffic is the work for all other commands, such as publishes, acks, expiry and the positions of watchers.
 	Traffic cost.Work
 }
 
@@ -57,5 +57,5 @@ func (r *replayMeter) applied(kind command.Kind) {
 
 func isRequest(kind command.Kind) bool {
 	return kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.DeleteConsumer ||
-		kind == command.Reset || kind == command.SeekConsumer
+		kind == command.Reset
 }

@@ -8,7 +8,9 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/node/replica"
 	"weir/spec/gate"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -84,6 +86,59 @@ func TestLongListShowsTheBucketAtItsStart(t *testing.T) {
 
 		readers[2].ask(b.consumerAPI("DELETE", readers[2]), "", `"success":true`)
 		readers[2].ask(b.consumerAPI("INFO", readers[2]), "", "consumer not found")
+	}
+}
+
+// recordedKeys counts the initial values that the replicated consumers of all servers have yet to deliver.
+func (b *listedBucket) recordedKeys(reader *caller) (n int) {
+	name := b.consumerAPI("INFO", reader)
+	name = name[strings.LastIndexByte(name, '.')+1:]
+	for _, r := range b.rigs {
+		r.node.Engine().EachReplica(func(_ ident.Group, member *replica.Replica) {
+			if machine, ok := member.Machine().(*stream.Machine); ok && machine.ReplicatedConsumer(name) != nil {
+				n += machine.ReplicatedConsumer(name).NumSelected()
+			}
+		})
+	}
+	return n
+}
+
+func TestWatcherKeepsNoKeysAfterItsLongList(t *testing.T) {
+	gate.Only(t, "stores many messages")
+
+	for _, servers := range []int{1, 3} {
+		b := newListedBucket(newLockstep(t, servers, ""), "KV_B", `,"max_msgs_per_subject":2`)
+		b.fill(longListKeys)
+		reader := b.openStored("last_per_subject", natsGoOptions)
+		b.run(10)
+		if n := b.recordedKeys(reader); n != servers*longListKeys {
+			t.Fatalf("%d servers hold %d keys before the list", servers, n)
+		}
+
+		b.expectEachKeyOnce(reader, "", longListKeys)
+		b.run(20)
+		if n := b.recordedKeys(reader); n != 0 {
+			t.Errorf("%d servers hold %d keys after the list", servers, n)
+		}
+		b.put("late")
+		if got := b.readFor(reader, 10); !strings.Contains(got, "$KV.B.late") {
+			t.Errorf("after its list, the watcher has got %q", got)
+		}
+	}
+}
+
+func TestPositionsOfWatchersCauseNoCheckpoint(t *testing.T) {
+	b := threeKeys(t, 3, 1)
+	for range 90 {
+		b.readFor(b.openStored("last_per_subject", natsGoOptions), 0)
+	}
+	before := b.rigs[b.leader].checkpointBytes()
+	for range 16 {
+		b.put("a")
+		b.run(6)
+	}
+	if after := b.rigs[b.leader].checkpointBytes(); after != before {
+		t.Errorf("the checkpoint has gone from %d to %d bytes", before, after)
 	}
 }
 
