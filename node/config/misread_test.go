@@ -42,6 +42,7 @@ func TestMisreadFilesAreRefused(t *testing.T) {
 		"include b.conf\njetstream { max_file: 1GB }":                    `already set at b.conf:2, and setting it again would drop "key"`,
 		"jetstream { max_file: 1GB }\ninclude b.conf":                    `b.conf:2:1: "jetstream" is already set at a.conf:1`,
 		"include b.conf\njetstream: enabled":                             `drop "key"`,
+		"mqtt { listen: '127.0.0.1:1' }\nmqtt { port: 2 }":               `drop "listen"`,
 		"accounts { A { users: [{user: a}] }, A {} }":                    `drop "users"`,
 		"authorization { users: [{user: a}], users: [{user: b}] }":       "drop an item",
 		rights("publish: a, pub: '>'"):                                   "restriction",
@@ -104,6 +105,7 @@ func TestDirectoryOfAFlagIsChecked(t *testing.T) {
 
 func TestHarmlessRepeatsAndDollarsAreAccepted(t *testing.T) {
 	for _, text := range []string{
+		"leafnodes { listen: '127.0.0.1:1' }\nleafnodes { host: localhost, port: 2 }",
 		"include b.conf\nport: 2",
 		"include b.conf\ninclude b.conf",
 		"include b.conf\njetstream: disabled",

@@ -121,7 +121,8 @@ func blockLoss(was, now map[string]any, merge bool) string {
 	for _, key := range slices.Sorted(maps.Keys(was)) {
 		earlier := was[key].(*syntax.Value)
 		later, kept := now[key].(*syntax.Value)
-		if !kept && !merge && !earlier.Variable {
+		overridden := key == "listen" && now["host"] != nil && now["port"] != nil // the same address option, in two parts
+		if !kept && !merge && !earlier.Variable && !overridden {
 			dropped = append(dropped, strconv.Quote(key))
 		}
 		option := strings.ToLower(key)
