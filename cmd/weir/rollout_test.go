@@ -268,6 +268,12 @@ func TestWipedServerIsHealthyWithoutItsUnreplicatedStream(t *testing.T) {
 	if refused == nil || !strings.Contains(refused.Description, holder.Name) {
 		t.Fatalf("a publish to the lost stream gets %v", refused)
 	}
+
+	const streamLost = 10194
+	if _, err = js.CreateStream(ctx, config); !errors.As(err, &refused) || refused.ErrorCode != streamLost {
+		t.Fatalf("a declaration of the lost stream gets %v, want error %d", err, streamLost)
+	}
+	noError(t, js.DeleteStream(ctx, "ONE"))
 	stream, err = js.CreateStream(ctx, config)
 	if err != nil || stream.CachedInfo().State.Msgs != 0 {
 		t.Fatalf("its owner creates it anew: %v", err)
