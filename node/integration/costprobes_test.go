@@ -144,8 +144,9 @@ func consumerProbes() []probe {
 
 	remove := callAPI("CONSUMER.DELETE.S.new", "")
 	pinned := createConsumer("S", "new", `"filter_subject":"s.new","priority_policy":"pinned_client","priority_groups":["g"]`)
-	impatient := callAPI("CONSUMER.CREATE.S.new",
-		`{"stream_name":"S","config":{"durable_name":"new","ack_policy":"explicit","ack_wait":5000000,"filter_subject":"s.first"}}`)
+	// The message is new, because an older one may be in memory beside one crowd, and only on the disk beside another.
+	impatient := all(storeMessage("s.late"), callAPI("CONSUMER.CREATE.S.new", `{"stream_name":"S","config":{"durable_name":"new",`+
+		`"ack_policy":"explicit","ack_wait":5000000,"filter_subject":"s.late","deliver_policy":"last"}}`))
 	pullNew := callAPI("CONSUMER.MSG.NEXT.S.new", "")
 	pullAndPublish := func(consumer, body string) action {
 		pull := pubLine(appConn, "$JS.API.CONSUMER.MSG.NEXT.S."+consumer, body)
