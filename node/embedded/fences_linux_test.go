@@ -334,8 +334,16 @@ func TestASeedWhoseDataNamesOtherServersIsNotCutOff(t *testing.T) {
 	nc := must(nats.Connect(seed.ClientURL()))
 	defer nc.Close()
 	must(must(nc.JetStream(nats.MaxWait(patience))).AddStream(&nats.StreamConfig{Name: "S", Replicas: 2}))
-	crashed := t.TempDir()
-	must(0, os.CopyFS(crashed, os.DirFS(o.StoreDir)))
+	var crashed string
+	converges(t, func() string {
+		crashed = t.TempDir()
+		err := os.CopyFS(crashed, os.DirFS(o.StoreDir))
+		if errors.Is(err, os.ErrNotExist) { // the seed has renamed a file during the copy
+			return err.Error()
+		}
+		must(0, err)
+		return ""
+	})
 
 	const want = "the data of this server names other servers"
 	writeFile(t, o.ConfigFile, closed)
