@@ -89,6 +89,12 @@ type Importer struct {
 	exporter *Account
 }
 
+// Admit returns the reply subject and the header with which a message of the exporter reaches the MQTT clients of the importer.
+func (i *Importer) Admit(reply, hdr []byte) (admittedReply, admittedHeader []byte) {
+	here, there := i.Account.routes, i.exporter.routes
+	return here.AdmitImportedReply(there, reply), here.AdmitResponseTopic(there, hdr)
+}
+
 func (a *Account) addImporter(i *Importer) {
 	if a.importers == nil {
 		a.importers = subject.NewSublist[*Importer]()

@@ -117,6 +117,12 @@ func configure(t *testing.T, c *engine.Config, o options) {
 			{Kind: exports.Service, Account: "A", Subject: "exported"}, {Kind: exports.Stream, Account: "A", Subject: "feed.>", To: "a.feed.>"},
 		}},
 	}
+	if o.has("back") {
+		a, b := &c.Shared[0], &c.Shared[1]
+		b.Exports = []exports.Export{{Kind: exports.Stream, Subject: "s.back"}}
+		a.Imports = []exports.Import{{Kind: exports.Stream, Account: "B", Subject: "s.back"}}
+		a.Mappings = []exports.Mapping{{Subject: "alias.k", Destinations: []exports.Destination{{Subject: "s.k", Weight: 100}}}}
+	}
 	c.Auth = storyUsers(t, false)
 }
 
@@ -165,7 +171,7 @@ type options struct {
 	pairs [][2]string
 }
 
-var flags = []string{"v5", "v31", "bridge", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users"}
+var flags = []string{"v5", "v31", "bridge", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users", "back"}
 
 func parseOptions(words []string) (o options) {
 	for _, word := range words {
@@ -213,6 +219,7 @@ var (
 	}
 	textProperties = map[string]mqttwire.PropertyID{
 		"response": mqttwire.ResponseTopic, "correlation": mqttwire.CorrelationData, "type": mqttwire.ContentType, "method": mqttwire.AuthenticationMethod,
+		"willresponse": mqttwire.ResponseTopic,
 	}
 )
 
@@ -220,7 +227,7 @@ var (
 func (o options) properties(ofWill bool) (ps mqttwire.Properties) {
 	for _, p := range o.pairs {
 		switch key, value := p[0], p[1]; {
-		case ofWill != (key == "delay" || key == "willprop"):
+		case ofWill != (key == "delay" || strings.HasPrefix(key, "will")):
 		case numberProperties[key] != 0:
 			ps = ps.AppendInt(numberProperties[key], uint32(number(value)))
 		case textProperties[key] != 0:

@@ -84,9 +84,9 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	return nil
 }
 
-// admitImportedReply is AdmitReply for a message of a stream import. Its publisher has no permissions in this account, so a response must
+// AdmitImportedReply is AdmitReply for a message of a stream import. Its publisher has no permissions in this account, so a response must
 // not be stored here, unless this account has set up a way back for that subject, or is the exporter itself.
-func (t *Table) admitImportedReply(exporter *Table, reply []byte) []byte {
+func (t *Table) AdmitImportedReply(exporter *Table, reply []byte) []byte {
 	reply = t.AdmitReply(reply)
 	if len(reply) == 0 || bytes.HasPrefix(reply, []byte("_INBOX")) || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
 		return reply
@@ -97,6 +97,14 @@ func (t *Table) admitImportedReply(exporter *Table, reply []byte) []byte {
 	}
 	t.Guard.Withheld(violations.ReplyIsStored, reply)
 	return nil
+}
+
+// AdmitResponseTopic returns the header of a message from another account, without a response topic that AdmitImportedReply would remove.
+func (t *Table) AdmitResponseTopic(from *Table, hdr []byte) []byte {
+	if response := header.Get(hdr, header.MQTTResponse); len(response) == 0 || t.AdmitImportedReply(from, response) != nil {
+		return hdr
+	}
+	return header.Delete(hdr, header.MQTTResponse)
 }
 
 // InBucket reports whether a subject is that of a key or an object, with or without a domain. No client receives responses there.
