@@ -166,5 +166,13 @@ func (l *Locals) TakeNewCopies() []*Copy {
 	return slices.DeleteFunc(added, func(c *Copy) bool { return c.references == 0 || c.OfExpiredKey() })
 }
 
+// PendingCopies returns how many pending messages of a consumer have left the stream, and exist only as copies for its listing.
+func (l *Locals) PendingCopies(name string) uint64 {
+	if at, found := searchName(l.byName, name); found && l.byName[at].listing != nil {
+		return l.byName[at].listing.displaced.Len()
+	}
+	return 0
+}
+
 // CopyBytes returns the stream's part of CopyMemory.Used.
 func (l *Locals) CopyBytes() int { return l.copies.bytes }

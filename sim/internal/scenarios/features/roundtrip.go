@@ -263,11 +263,33 @@ func (t *trip) look() *view {
 		}
 
 		info := scenario.Query[streamInfo](t.client, apiRequest("STREAM.INFO."+t.name, nil))
+		copies := t.pendingCopies()
 		list := scenario.Query[struct{ Consumers []consumerInfo }](t.client, apiRequest("CONSUMER.LIST."+t.name, nil))
-		if remaining, _ := t.interest(); remaining >= consumers {
+		if remaining, _ := t.interest(); remaining >= consumers && maps.Equal(copies, t.pendingCopies()) {
+			for i := range list.Consumers {
+				list.Consumers[i].Pending -= copies[list.Consumers[i].Name]
+			}
 			return &view{*info, list.Consumers, TakeBackup(t.client, t.name, t.withConsumers)}
 		}
 	}
+}
+
+// pendingCopies returns how many overwritten values each reader of a bucket has yet to get. They count as pending, but they have left the
+// stream, so no backup has them.
+func (t *trip) pendingCopies() map[string]uint64 {
+	leader, term := t.world.Invariants.StreamLeader(t.name)
+	if term == 0 {
+		return nil
+	}
+
+	locals := t.world.Invariants.Replica(leader, t.name).Machine().(*stream.Machine).Locals()
+	copies := map[string]uint64{}
+	for _, c := range locals.Merge(nil) {
+		if count := locals.PendingCopies(c.Name()); count > 0 {
+			copies[c.Name()] = count
+		}
+	}
+	return copies
 }
 
 // interest returns how many consumers the leader of an interest stream has, and whether it is still removing what none of them wants.
