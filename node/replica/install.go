@@ -83,6 +83,13 @@ func (r *Replica) Swap(s *Installation) {
 	r.Checkpoints.clearUnsaved()
 }
 
+// SwapStored is Swap for a snapshot that has also replaced the stored checkpoint, and can therefore be offered to followers.
+func (r *Replica) SwapStored(s *Installation) {
+	r.Swap(s)
+	// Nothing is unsaved now, so no further checkpoint is taken until an entry is applied. That may need the very follower that waits.
+	r.Checkpoints.setSaved(snapshot{mark: s.Mark, members: s.Members})
+}
+
 // restartLog adopts the snapshot of a MsgStorageAppend, and returns the write that restarts the log after it.
 func (r *Replica) restartLog(m *pb.Message, sink Sink) wal.Write {
 	mark, members, err := snapshotOf(m)
