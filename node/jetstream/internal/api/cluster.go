@@ -46,6 +46,9 @@ type Cluster interface {
 	// CheckLost returns an error if the stream's only replica seems to be gone for good. ConfirmLost makes sure of that.
 	CheckLost(group ident.Group) *jsapi.Error
 	ConfirmLost(entry *meta.Stream, done func(lost bool))
+	// Version returns the cluster version, whose commands every group that is led here takes. The catalog's version rises earlier, before
+	// the streams have been raised, so it decides only about commands for the catalog.
+	Version() rules.Version
 	// Require returns an error for the client, which names what, unless the cluster version has the change.
 	Require(change rules.Change, what string) *jsapi.Error
 	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.

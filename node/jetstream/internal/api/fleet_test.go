@@ -67,6 +67,8 @@ func (f *fleet) leads(group ident.Group) uint64 {
 	return uint64(f.leaders[group])
 }
 
+func (n *node) Version() rules.Version { return n.catalog.Version() }
+
 func (n *node) Require(change rules.Change, what string) *jsapi.Error {
 	if !n.catalog.Version().Has(change) {
 		return jsapi.CodeStreamGeneralError.With(what + " needs a later version")
