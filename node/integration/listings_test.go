@@ -333,6 +333,47 @@ func TestListFallsBackWhenItsLeaderChanges(t *testing.T) {
 	}
 }
 
+// After the restart, no message from before the creation of the consumer is left to show that it had a listing.
+func TestRestartCountsAFallbackForAListThatHadOnlyCopies(t *testing.T) {
+	b := threeKeys(t, 1, 1)
+	before := b.openStored("last_per_subject", natsJSOptions)
+	b.put("a", "b", "c")
+	b.expectFallbacks("", true)
+	b.rigs[0].restart()
+
+	after := b.caller(0)
+	after.rig.send(after.id, fmt.Sprintf("SUB list.%d 2\r\n", before.id))
+	b.run(10)
+	after.expectDeliveries("4/1 5/2 6/3")
+	b.expectFallbacks("failover", false)
+}
+
+// The server of the client restarts too, so the next leader has nothing but the record.
+func TestNewLeaderCountsAFallbackForAListThatHadOnlyCopies(t *testing.T) {
+	b := threeKeys(t, 3, 1)
+	b.list()
+	b.run(20)
+	b.put("a", "b", "c")
+	b.restartAll()
+	b.run(60)
+	b.expectFallbacks("failover", false)
+}
+
+// The values have later timestamps than the consumer, although they were stored before its creation.
+func TestHandoverCountsItsFallbackAfterAClockWasSetBack(t *testing.T) {
+	b := threeKeys(t, 3, 1)
+	b.stepClocks(2*time.Hour, 0, 1, 2)
+	b.put("a", "b", "c")
+	b.stepClocks(-2*time.Hour, 0, 1, 2)
+	b.put("d")
+	b.list()
+	b.run(20)
+
+	b.caller(b.leader).publish("$JS.API.STREAM.LEADER.STEPDOWN."+b.name, "in", "")
+	b.await(b.rigs[b.leader].replica(meta.FirstGroup + 1).Transferring)
+	b.expectFallbacks("replicated", false)
+}
+
 // TestHandoverCountsItsFallbackBeforeItCanBeCommitted checks the moment after which a crash would leave the next leader an ordinary consumer.
 func TestHandoverCountsItsFallbackBeforeItCanBeCommitted(t *testing.T) {
 	b := threeKeys(t, 3, 1)
