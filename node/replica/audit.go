@@ -81,6 +81,11 @@ func (c *Checkpoints) audit() {
 	assert.True(c.unanswered == 0 || c.unanswered == 1, "Take alternates with Saved or Failed", uint64(c.unanswered))
 	assert.True(!c.whole || c.unsavedBytes > 0, "a full checkpoint stays due until it is taken")
 
+	// The owner skips a checkpoint if nothing is unsaved. A leader could then never offer a snapshot from which its log continues.
+	if noneToCome := c.unsavedBytes == 0 && c.unanswered == 0; noneToCome && !c.config.Volatile {
+		assert.True(c.saved.mark.Index == c.applier.index(), "a state with nothing unsaved can be offered", c.saved.mark.Index, c.applier.index())
+	}
+
 	if omitsMembers := c.taken.mark.Index > 0 && !c.takenMembers && !c.takenWhole; omitsMembers && c.saved.mark.Index > 0 {
 		assert.True(slices.Equal(c.taken.members, c.saved.members), "a checkpoint omits only members that are saved", c.taken.mark.Index)
 	}

@@ -39,6 +39,7 @@ func TestAuditFindsEachBrokenInvariant(t *testing.T) {
 			r.Checkpoints.saved = snapshot{mark: checkpoint.Mark{Index: 1}} // an earlier checkpoint, with other members
 			r.Checkpoints.Take()
 		}},
+		{want: "can be offered", fault: func(r *Replica) { r.Swap(&Installation{Machine: r.Machine(), Mark: r.Applied()}) }},
 		{want: "stays due", fault: func(r *Replica) {
 			r.Checkpoints.ForceFull(nil)
 			r.Checkpoints.unsavedBytes = 0
