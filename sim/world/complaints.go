@@ -29,6 +29,11 @@ const accessViolation = "Access Violation"
 // ExpectViolations declares that clients break the rules of access with subjects that contain one of these texts.
 func (w *World) ExpectViolations(subjects ...string) { w.misused = append(w.misused, subjects...) }
 
+// ExplainViolations adds a function that is asked, once for each unexpected line about a rule of access, whether it knows the cause.
+func (w *World) ExplainViolations(explains func(server int, line string) bool) {
+	w.explainers = append(w.explainers, explains)
+}
+
 // sessionsFull is in the line about an MQTT client that is closed because the sessions of its account have no room.
 const sessionsFull = "has reached a limit on its MQTT state"
 
@@ -96,6 +101,10 @@ func (m *machine) checkLogLine(line event.LogLine) {
 	caused := (*machine).anyFaultIsRecent
 	has := func(phrase string) bool { return strings.Contains(line.Text, phrase) }
 	if has(accessViolation) && slices.ContainsFunc(m.w.misused, has) || m.w.fillsSessions && has(sessionsFull) {
+		return
+	}
+	explains := func(explainer func(int, string) bool) bool { return explainer(m.Index, line.Text) }
+	if has(accessViolation) && slices.ContainsFunc(m.w.explainers, explains) {
 		return
 	}
 	if has("Log write failed") && has(vfs.ErrExhausted.Error()) {

@@ -130,6 +130,8 @@ type World struct {
 	configure []func(server int, c *node.Config) // see Configure
 	// misused holds the arguments of ExpectViolations.
 	misused []string
+	// explainers holds the arguments of ExplainViolations.
+	explainers []func(server int, line string) bool
 	// fillsSessions is set by ExpectFullSessions.
 	fillsSessions bool
 	// listFallbacks has the results of ListFallback.

@@ -20,6 +20,8 @@ type record struct {
 	refusals      []refusal
 	outcomes      []outcome
 	reads         []read
+	// openPulls are the teller's pull requests that have got no result, and have not explained a withheld delivery yet.
+	openPulls []*act
 	// mixedVersions is set if servers of the previous release take part, which let every user read whole streams.
 	mixedVersions bool
 	// stored are the messages that the owner of each account has found in its stream.

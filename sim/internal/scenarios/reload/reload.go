@@ -152,10 +152,6 @@ func (s *run) configure(server int, c *node.Config) {
 		isOwn := func(a exports.Account) bool { return a.Name == shop.String() || a.Name == partner.String() }
 		c.Engine.Shared = append(slices.DeleteFunc(c.Engine.Shared, isOwn), s.powers.sharing()...)
 	}
-	if earlier := s.loads[server]; len(earlier) > 0 && earlier[len(earlier)-1].powers.pull && !s.powers.pull {
-		// A delivery may be on its way to the teller, and the server has to withhold it.
-		s.World.ExpectViolations(fmt.Sprintf("%q - a running consumer delivers", foreignKey))
-	}
 	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file, powers: s.powers})
 }
 
