@@ -21,27 +21,28 @@ type Direction struct {
 
 // Directions are indexed by the name of the plant.
 var Directions = map[string]Direction{
-	"balance-to-slow-disk":       {3, "disks", disks.OnlySlow},
-	"catch-up-keeps-removed":     {3, "disks", disks.AwayFromBucket},
-	"catch-up-matches-files":     {3, "disks", disks.AwayFromBucket},
-	"catch-up-mixes-histories":   {3, "disks", disks.AwayFromMirror},
-	"counts-forgotten-entries":   {3, "blackout", returnWithLongerLog},
-	"draft-error-stops-log":      {1, "", failDrafts},
-	"drafts-after-failed-sync":   {1, "", failDrafts},
-	"healthy-right-after-stall":  {3, "disks", disks.OnlyLogHangs},
-	"lineage-ignores-end":        {1, "graph", onlyRestore},
-	"mirror-keeps-expiry-cursor": {1, "bursts", features.OnlyMirror},
-	"move-acks-early":            {3, "moves", loseMovedMessages},
-	"mqtt-will-twice":            {3, "mqtt", restartTogether},
-	"read-before-term":           {1, "", readAtRestarts},
-	"readers-start-stale":        {3, "readers", strandLeaderOfReaders},
-	"restored-origin-doubles":    {1, "graph", onlyRestore},
-	"skips-fsync":                {1, "", cutPowerAfterPublishes},
-	"snapshot-keeps-feed":        {3, "graph", missDeletionOfCopy},
-	"sourcing-skips-gap":         {3, "sourcing", loseExternalDeliveries},
-	"start-trusts-cache":         {1, "", cutPowerAfterFailedSync},
-	"stopz-counts-on-hung-disk":  {3, "disks", disks.OnlyStoreHangs},
-	"sweep-by-cached-views":      {1, "random-config", sweepInSteps},
+	"balance-to-slow-disk":        {3, "disks", disks.OnlySlow},
+	"catch-up-keeps-removed":      {3, "disks", disks.AwayFromBucket},
+	"catch-up-matches-files":      {3, "disks", disks.AwayFromBucket},
+	"catch-up-mixes-histories":    {3, "disks", disks.AwayFromMirror},
+	"counts-forgotten-entries":    {3, "blackout", returnWithLongerLog},
+	"draft-error-stops-log":       {1, "", failDrafts},
+	"drafts-after-failed-sync":    {1, "", failDrafts},
+	"healthy-right-after-stall":   {3, "disks", disks.OnlyLogHangs},
+	"lineage-ignores-end":         {1, "graph", onlyRestore},
+	"mirror-keeps-expiry-cursor":  {1, "bursts", features.OnlyMirror},
+	"move-acks-early":             {3, "moves", loseMovedMessages},
+	"mqtt-will-twice":             {3, "mqtt", restartTogether},
+	"read-before-term":            {1, "", readAtRestarts},
+	"readers-start-stale":         {3, "readers", strandLeaderOfReaders},
+	"restored-origin-doubles":     {1, "graph", onlyRestore},
+	"schedule-fires-missed-times": {1, "schedules", missFirings},
+	"skips-fsync":                 {1, "", cutPowerAfterPublishes},
+	"snapshot-keeps-feed":         {3, "graph", missDeletionOfCopy},
+	"sourcing-skips-gap":          {3, "sourcing", loseExternalDeliveries},
+	"start-trusts-cache":          {1, "", cutPowerAfterFailedSync},
+	"stopz-counts-on-hung-disk":   {3, "disks", disks.OnlyStoreHangs},
+	"sweep-by-cached-views":       {1, "random-config", sweepInSteps},
 }
 
 // settledMillis is when a healthy cluster has formed, and its first streams have leaders.
@@ -155,6 +156,16 @@ func cutPowerAfterPublishes(p *plan.Plan, r *keyed.Rand) {
 	at := int64(r.Between(1_000, 2_000))
 	repeat(p, r, plan.OpPub, at-500, at, 50)
 	add(p, plan.Fault{AtMillis: at, DurMillis: 100, Kind: plan.FaultCrash, Disk: memfs.LoseAll.String()}, 100)
+}
+
+// missFirings keeps the only server down while a repeating schedule is due several times.
+func missFirings(p *plan.Plan, r *keyed.Rand) {
+	first := &p.Schedules.Each[0]
+	first.AtMillis, first.Seconds, first.Repeats = int64(r.Between(500, 2_000)), 1, true
+
+	at, down := int64(r.Between(3_000, 5_000)), int64(r.Between(5_000, 10_000))
+	// The run goes on after the restart, so that the schedule can fire again before it is purged.
+	add(p, plan.Fault{AtMillis: at, DurMillis: down, Kind: plan.FaultCrash, Disk: memfs.KeepAll.String()}, down+2_000)
 }
 
 // strandLeaderOfReaders pauses and cuts off the leader of the scenario's stream until another one has acknowledged messages.
