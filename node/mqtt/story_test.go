@@ -566,7 +566,7 @@ func (n *native) take(out event.ConnOut) bool {
 		rest = rest[size+2:]
 		if len(words) == len(words[0])+2 { // HMSG has one more letter and one more length than MSG
 			n.reply = words[3]
-			if strings.HasPrefix(n.reply, "_INBOX.") || strings.HasPrefix(n.reply, "$JS.") {
+			if strings.HasPrefix(n.reply, "_INBOX.") || strings.HasPrefix(n.reply, "$JS.") || strings.HasPrefix(n.reply, exports.ReplyPrefix) {
 				words[3] = "REPLY"
 			}
 			shown += " reply=" + words[3]

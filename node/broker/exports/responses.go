@@ -9,6 +9,7 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
@@ -49,6 +50,8 @@ type response struct {
 	mutedSub *subs.Sub
 	// pullsByAck says that the request is +NXT, if it leads to an ack subject.
 	pullsByAck bool
+	// ofMQTT says that the requester is an MQTT client.
+	ofMQTT bool
 	// measured is the latency measurement until the first response; nil if the request is not sampled.
 	measured *measurement
 	element  *list.Element // of service.open
@@ -209,6 +212,19 @@ func (in *inbox) Reaches(to []byte) bool {
 	return r != nil && !r.muted() && r.to.HasInterest(r.reply)
 }
 
+// admitResponseTopic returns the header of a response without a response topic that the responder's account may not name. Nothing is logged,
+// because services copy the header of a request into their response.
+func (r *response) admitResponseTopic(hdr []byte, ofConsumer bool) []byte {
+	if len(hdr) == 0 || r.to.MayBeNamedBy(r.from, header.Get(hdr, header.MQTTResponse)) {
+		return hdr
+	}
+	// A reader gets what the stream has stored. An MQTT client would respond to it, and any responder can write the field of a direct get.
+	if isStored := ofConsumer || header.Has(hdr, header.Stream); isStored && !r.ofMQTT {
+		return hdr
+	}
+	return header.Delete(hdr, header.MQTTResponse)
+}
+
 // Deliver implements subs.Receiver. It forwards a response to the requester.
 func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	r, now := in.lookup(m.To), in.owner.step.Mono
@@ -235,6 +251,7 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	if bytes.Equal(m.Subject, m.To) {
 		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
 	}
+	back.Header = r.admitResponseTopic(back.Header, ofConsumer)
 	var next *response
 	switch {
 	case len(m.Reply) == 0 || ofConsumer:
@@ -243,6 +260,7 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	default:
 		// The response is itself a request, and needs a return path in the other direction.
 		next = v.expect(r.to, r.from, m.Reply, r.asked)
+		next.ofMQTT = bytes.HasPrefix(m.Header, []byte(header.MQTTStart))
 		back.Reply = []byte(next.subject)
 	}
 	measured := r.measured

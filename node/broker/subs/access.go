@@ -20,6 +20,8 @@ import (
 type Guard interface {
 	// AliasesRequest reports whether a mapping or a service import of the account can turn a subject into a request.
 	AliasesRequest(to []byte) bool
+	// Destinations returns the subjects into which the mappings of the account can turn a subject.
+	Destinations(to []byte) [][]byte
 	// Withheld tells the operator that a rule has removed a message on the subject, or a part of that message.
 	Withheld(rule violations.Rule, subject []byte)
 
@@ -58,6 +60,7 @@ type Claim struct {
 type ownerless struct{}
 
 func (ownerless) AliasesRequest([]byte) bool                             { return false }
+func (ownerless) Destinations([]byte) [][]byte                           { return nil }
 func (ownerless) Withheld(violations.Rule, []byte)                       {}
 func (ownerless) Unmet(Claim) *rights.Need                               { return nil }
 func (ownerless) UnmetByExporter(*Table, ident.Conn, Claim) *rights.Need { return nil }
@@ -82,41 +85,6 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	}
 	t.Guard.Withheld(violations.ReplyIsRequest, reply)
 	return nil
-}
-
-// AdmitImportedReply is AdmitReply for a message of a stream import. Its publisher has no permissions in this account, so a response must
-// not be stored here, unless this account has set up a way back for that subject, or is the exporter itself.
-func (t *Table) AdmitImportedReply(exporter *Table, reply []byte) []byte {
-	reply = t.AdmitReply(reply)
-	if len(reply) == 0 || bytes.HasPrefix(reply, []byte("_INBOX")) || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
-		return reply
-	}
-	stored := InBucket(reply) || t.Guard.Capturer(reply) != nil
-	if !stored || exporter == t || exporter.Imports(t, reply) || t.ImportsService(reply) {
-		return reply
-	}
-	t.Guard.Withheld(violations.ReplyIsStored, reply)
-	return nil
-}
-
-// AdmitResponseTopic returns the header of a message from another account, without a response topic that AdmitImportedReply would remove.
-func (t *Table) AdmitResponseTopic(from *Table, hdr []byte) []byte {
-	if response := header.Get(hdr, header.MQTTResponse); len(response) == 0 || t.AdmitImportedReply(from, response) != nil {
-		return hdr
-	}
-	return header.Delete(hdr, header.MQTTResponse)
-}
-
-// InBucket reports whether a subject is that of a key or an object, with or without a domain. No client receives responses there.
-func InBucket(to []byte) bool {
-	if len(to) == 0 || to[0] != '$' {
-		return false
-	}
-	if rest, ofJetStream := bytes.CutPrefix(to, []byte("$JS.")); ofJetStream {
-		_, rest, _ = bytes.Cut(rest, []byte("."))
-		return bytes.HasPrefix(rest, []byte("API.$KV.")) || bytes.HasPrefix(rest, []byte("API.$OBJ."))
-	}
-	return bytes.HasPrefix(to, []byte("$KV.")) || bytes.HasPrefix(to, []byte("$O."))
 }
 
 // admitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
@@ -153,15 +121,16 @@ func (t *Table) ShownHeader(m *Message) []byte {
 	if len(m.Header) == 0 {
 		return m.Header // inlined, for the many messages without a header
 	}
-	return t.shownHeader(m)
+	return t.ShownHeaderOf(m, m.Header)
 }
 
-func (t *Table) shownHeader(m *Message) []byte {
-	if !ForgesHeartbeat(m.Header, m.Payload) {
-		return m.Header
+// ShownHeaderOf is ShownHeader for a header that the message had while a stream import delivered it.
+func (t *Table) ShownHeaderOf(m *Message, hdr []byte) []byte {
+	if len(hdr) == 0 || !ForgesHeartbeat(hdr, m.Payload) {
+		return hdr
 	}
 	t.Guard.Withheld(violations.ForgedHeartbeat, m.Subject)
-	return header.Without(m.Header, header.ConsumerStalled)
+	return header.Without(hdr, header.ConsumerStalled)
 }
 
 // WithoutSessionFields returns a header of the message without the fields in which a session tells a stream's leader about its user. A

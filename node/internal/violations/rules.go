@@ -24,8 +24,8 @@ const (
 		"and so publish to the reply subject; use an inbox that begins with _INBOX, or let the user publish to the reply subject"
 	DeliveryNotAllowed Rule = "a running consumer delivers a subject that its user may not subscribe to, so the user does not get the message; " +
 		"allow the subject, give the consumer a filter, or name the consumer in a publish rule"
-	ReplyIsStored Rule = "the reply subject or response topic of an imported message must not lead into a stream, because its publisher " +
-		"may not publish there; let the publisher use an inbox, or export that subject back to it"
+	ReplyIsStored Rule = "the reply subject or response topic of an imported message must not lead into a stream or an imported service, " +
+		"because its publisher may not publish there; let the publisher use an inbox, or export that subject back to it, as it is after any mapping"
 	ReplyIsRespelled Rule = "a reply subject must not lead into a stream only after its translation into an MQTT topic, because no " +
 		"permission has been checked for the result; let the publisher use an inbox, or write the subject with dots in place of slashes"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"
