@@ -26,13 +26,6 @@ import (
 	"weir/transport/tcp"
 )
 
-// inFile returns options with a configuration file, which gives the defaults of `weir serve`.
-func inFile(t *testing.T, text string) Options {
-	file := filepath.Join(t.TempDir(), "conf")
-	writeFile(t, file, text)
-	return Options{ConfigFile: file}
-}
-
 func TestCheckNamesThePortsThatWouldRefuseOtherMachines(t *testing.T) {
 	const login = "authorization { user: a, password: a }\n"
 	for text, want := range map[string]string{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -28,6 +29,13 @@ func writeFile(t *testing.T, name, text string) {
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// inFile returns options with a configuration file, which gives the defaults of `weir serve`.
+func inFile(t *testing.T, text string) Options {
+	file := filepath.Join(t.TempDir(), "conf")
+	writeFile(t, file, text)
+	return Options{ConfigFile: file}
 }
 
 // startServer starts a server on the file server.conf, which it writes into the current directory.
