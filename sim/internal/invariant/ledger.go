@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"weir/disk/memfs"
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
@@ -220,6 +221,10 @@ func (m *Monitor) Submitted(op *event.Op) {
 // flight.
 func (m *Monitor) recovered() {
 	found, err := m.ScanLog(m.Disk)
+	if err != nil {
+		// An injected failure can strike this scan although the server has read its log. An image of the disk has no such faults.
+		found, err = m.ScanLog(m.Disk.CrashUnder([]string{Dir + "/wal", Dir + "/keys"}, memfs.KeepAll, 0))
+	}
 	if err != nil {
 		return // The disk is failing; keep the ledgers unchanged.
 	}
