@@ -17,8 +17,8 @@ import (
 // censusInterval is the least time between two counts.
 const censusInterval = 20 * time.Millisecond
 
-// census is what the queues of all replicas on this server took when they were last counted.
-type census struct {
+// memoryCensus is what the queues of all replicas on this server took when they were last counted.
+type memoryCensus struct {
 	// memory has the QueueMemory of each table, and total their sum.
 	memory   map[*mqtt.Table]int64
 	total    int64
@@ -28,14 +28,14 @@ type census struct {
 }
 
 // count brings the census up to date, if that is due.
-func (l *Leader) count() *census {
+func (l *Leader) count() *memoryCensus {
 	c := &l.census
 	if l.Step.Mono < c.nextAt {
 		return c
 	}
 
 	groups := l.Groups.All()
-	*c = census{memory: map[*mqtt.Table]int64{}, nextAt: l.Step.Mono + int64(censusInterval) + int64(len(groups))*int64(pausePerStep)}
+	*c = memoryCensus{memory: map[*mqtt.Table]int64{}, nextAt: l.Step.Mono + int64(censusInterval) + int64(len(groups))*int64(pausePerStep)}
 	for _, g := range groups {
 		if g.Stream == nil || g.Stream.MQTT() == nil {
 			continue
