@@ -33,3 +33,44 @@ func TestOnlyAServerWithJetStreamAsksForClocksAfterALeap(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAServerThatIsAloneTrustsALeapThatNobodyConfirms(t *testing.T) {
+	joining := func(t *testing.T) *server {
+		s, err := start(t, 0, Config{Cluster: "C", Expected: 3}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	for name, c := range map[string]struct {
+		start     func(*testing.T) *server
+		connected bool
+		trusts    bool
+	}{
+		"the only member":                       {withStream, false, true},
+		"the only member, with a silent peer":   {withStream, true, false},
+		"a server that has not got the catalog": {joining, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := c.start(t)
+			now := s.step.Now()
+			s.ClusterTime(now)
+			s.hear(peerwire.Hello{ID: serverID(1), Name: "n1"})
+			s.clock.Heard(serverID(1), now.Mono, now.Mono, now.Wall)
+			if !c.connected {
+				s.peers.End(s.peers.Get(serverID(1)))
+				s.ServerDown(serverID(1))
+			}
+
+			now.Wall += int64(time.Hour)
+			for range 2 { // the leap is noticed, and then the other clocks are overdue
+				now = event.Time{Mono: now.Mono + int64(time.Minute), Wall: now.Wall + int64(time.Minute)}
+				s.step.Begin(now, s.ClusterTime(now))
+				s.FollowClock()
+			}
+			if trusts := s.ClusterTime(now) == now.Wall; trusts != c.trusts || s.AwaitsClocks() == c.trusts {
+				t.Errorf("the server trusts its clock: %t; it holds writes back: %t", trusts, s.AwaitsClocks())
+			}
+		})
+	}
+}

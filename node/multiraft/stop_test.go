@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/disk/vfs"
+	"weir/disk/wal"
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/internal/step"
@@ -101,5 +102,42 @@ func TestDropIsNotRepeatedForAReplicaThatIsBack(t *testing.T) {
 	}
 	if len(s.dropsAfter(time.Minute)) > 0 {
 		t.Error("the files of the new replica are dropped")
+	}
+}
+
+// A replay that misses the digest of the last stop does not prove that the log is wrong. The release that replays it may be.
+func TestReplacedReplicaIsSetAsideIfItsReplayWasRefused(t *testing.T) {
+	initial, err := initialStateOf(withStream(t).byID[meta.FirstGroup].Entry, serverID(0), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, refused := range []bool{true, false} {
+		found := event.Group{ID: meta.FirstGroup, NextBlock: 1, Log: wal.Group{
+			ID: meta.FirstGroup, Meta: initial.metadata, HardState: wal.HardState{Term: 1, Commit: 1}, HasHardState: true,
+			Entries: []wal.Entry{{Term: 1, Index: 1}},
+		}}
+		if refused {
+			found.AtStop = event.StateDigest{Replica: initial.replica, Index: 1, Term: 1, Digest: 12345}
+		}
+		s, g := catchingUp(t, found)
+		if !refused {
+			s.repairs.Fence(g.ID, wal.ErrCorrupt)
+		}
+		if g.life.state != groupFenced {
+			t.Fatalf("refused %t: the group is in state %v, want fenced", refused, g.life.state)
+		}
+
+		g.Entry.Replicas = []meta.Replica{{ID: 98, Server: serverID(0)}, {ID: 99, Server: serverID(1)}}
+		s.applyPlacement(g, g.Entry)
+		drops := s.takeDrops()
+		if len(drops) != 1 {
+			t.Fatalf("refused %t: the drops are %+v, want one", refused, drops)
+		}
+		if kept := len(drops[0].Asides) > 0; kept != refused || drops[0].Reap == refused {
+			t.Errorf("refused %t: the files are set aside: %t; they are deleted: %t", refused, kept, drops[0].Reap)
+		}
+		if g.life.state != groupRunning || g.replayErr != nil {
+			t.Errorf("refused %t: the new replica is %v, with the error %v", refused, g.life.state, g.replayErr)
+		}
 	}
 }
