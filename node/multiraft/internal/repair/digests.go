@@ -56,7 +56,10 @@ func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, di
 		return
 	}
 	before, known := h.digests.Of(index, from)
-	h.digests.Note(index, from, digest)
+	if !h.digests.Note(index, from, digest) {
+		// The entry is too old for the tally, so a repetition would look new, and two replicas that lag there would reply to each other forever.
+		return
+	}
 	if index == own.Machine().Applied() && !h.Stopped() {
 		// The sender may be verifying its own state, and may have missed ours. What it repeats gets no reply, which ends the exchange.
 		mine, told := h.digests.Of(index, r.config.Server)
