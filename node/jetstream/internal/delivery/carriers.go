@@ -176,8 +176,8 @@ func (c *activeConsumer) noteCarriers(servers []Session) {
 
 // repeatAfterLossOf takes the unsent deliveries back, and begins at the ack floor.
 func (c *activeConsumer) repeatAfterLossOf(lost Session) {
-	if k := &c.carriers; c.env.Peer(lost.Server).Session == lost && !slices.Contains(k.dismissed, lost) {
-		k.dismissed = append(k.dismissed, lost)
+	if c.env.Peer(lost.Server).Session == lost {
+		c.carriers.dismissed = append(c.carriers.dismissed, lost) // noteCarriers keeps dismissed servers out of latest, so it is new here
 	}
 	c.beginRepetition(c.state())
 	c.out.recallAll()

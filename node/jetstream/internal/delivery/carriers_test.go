@@ -149,6 +149,7 @@ func TestFormerCarrierAnswersBeforeADeliveryTakesAnotherWay(t *testing.T) {
 	}{
 		{name: "it answers", event: func(w *routedWorld) { w.endTrips(true) }, want: "3/1"},
 		{name: "it is leaving", event: func(w *routedWorld) { w.change(serverA, leave); w.endTrips(true) }, want: repeated},
+		{name: "it answers and falls silent", event: func(w *routedWorld) { w.endTrips(true); w.change(serverA, fallSilent) }, want: repeated},
 		{name: "it cannot be asked", event: func(w *routedWorld) { w.endTrips(false) }, want: repeated},
 		{name: "its session ends", event: func(w *routedWorld) { w.endSession(serverA) }, want: repeated},
 		{name: "it falls silent", want: repeated, event: func(w *routedWorld) {
@@ -439,5 +440,49 @@ func TestLeavingCarrierThatCannotBeNamedCountsAsAFailure(t *testing.T) {
 	w.endTrips(true)
 	if w.dispatcher.Resign(w.now, testGroup, nil) {
 		t.Error("the leader resigns in full")
+	}
+}
+
+func TestConsumerThatBecomesAQueueGroupForgetsItsCarriers(t *testing.T) {
+	w := newRoutedWorld(t, pushAll())
+	config := *w.states[0].Config()
+	config.DeliverGroup = "q"
+	w.updateConsumer(1, &config)
+	w.listen("in", 2)
+	w.endSession(serverA)
+	w.expect("")
+}
+
+// A request that no known subscription leads to, such as one from a queue subscriber, has nothing to do with the lost server.
+func TestRequestWithoutAKnownWayOutlastsTheLossOfACarrier(t *testing.T) {
+	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
+	w.listeners["in"] = 2
+	w.pullNow("10")
+	w.endSession(serverA)
+	w.expect("1/2 2/2")
+}
+
+// The leader is the outlet of every request that comes as a plain routed message, so that does not show where the reader is.
+func TestLeavingLeaderKeepsTheRequestsOfReadersElsewhere(t *testing.T) {
+	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
+	w.fetchAs(1, firstLeader)
+	w.endTrips(true)
+	w.expect("3/1")
+
+	w.change(firstLeader, leave)
+	w.read(serverB, 10)
+	w.store()
+	w.expect("1/2 2/2 3/2 4/1")
+}
+
+func TestHandoverWaitsForEachCarrier(t *testing.T) {
+	w := newRoutedWorld(t, pushAll())
+	w.subscribed["in"] = []ident.Server{serverA.Server, firstLeader.Server}
+	w.store()
+	w.decideAll()
+	w.endTrips(true)
+	w.expect("3/1")
+	if !w.dispatcher.AwaitsDeliveries(w.now, testGroup) {
+		t.Error("the handover does not wait for the other server")
 	}
 }

@@ -20,8 +20,9 @@ func (w *fakeWorld) SendAndTrace(group ident.Group, to []byte, m *bridge.Message
 	return w.Send(group, to, m), routes
 }
 
-// Denies denies nothing. The tests in node/integration have permissions.
-func (w *fakeWorld) Denies(ident.Group, uint64, []byte, []byte) bool { return false }
+func (w *fakeWorld) Denies(_ ident.Group, client uint64, _, _ []byte) bool {
+	return client != 0 && client == w.deniedClient
+}
 
 // unackedWorld has a consumer without acks, whose reader is on server A. The stream is empty.
 func unackedWorld(config jsapi.ConsumerConfig) *fakeWorld {
@@ -202,5 +203,119 @@ func TestConsumerWaitsAtUnconfirmedMax(t *testing.T) {
 	}
 	if len(w.sent) != stored || slices.ContainsFunc(w.states, func(s *consumer.State) bool { return s.NumPending() > 0 }) {
 		t.Errorf("%d of %d messages were sent after the round trips", len(w.sent), stored)
+	}
+}
+
+func TestUndoOutlastsTheRefusalOfEachOfItsCommands(t *testing.T) {
+	for _, kind := range []command.Kind{command.Ack, command.Release, command.Expedite} {
+		t.Run(kind.String(), func(t *testing.T) {
+			w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+			w.publishMany(1)
+			w.expectSent(t, "1/1")
+			w.publishMany(1)
+			w.expectSent(t, "2/1")
+			w.endTrips(true) // only the first message has arrived
+			w.decideAll()
+
+			w.refusedKinds = []command.Kind{kind}
+			w.change(serverA, func(p *Peer) { p.Began++ })
+			w.endTrips(false)
+			w.expectSent(t, "")
+
+			w.refusedKinds = nil
+			w.pass(RetryNanos)
+			w.expectSent(t, "2/2")
+		})
+	}
+}
+
+func TestDeliverThatWasGivenUpDoesNotOvertakeAnUndo(t *testing.T) {
+	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.cold = true
+	w.publishMany(1)
+	w.decideAll()
+	w.publishMany(1)
+	w.dispatcher.Flush(w.now)
+	w.dispatcher.Dropped(w.now, testGroup, 1, w.entry[0].Token) // its outcome is unknown, and it is applied after all
+
+	w.dispatcher.AwaitsDeliveries(w.now, testGroup)
+	w.cold = false
+	w.decideEntry()
+	w.finishReads(func(int) int { return 0 })
+	w.pass(RetryNanos)
+	w.expectSent(t, "1/1 2/1")
+}
+
+// The upgrade is finalized just ahead of a Deliver that is in flight at the stop, so the stop has found nothing to wind up.
+func TestStoppingServerConfirmsAtOnceAfterAnUpgrade(t *testing.T) {
+	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.rules = rules.Version(rules.UnconfirmedComeAgain) - 1
+	w.publishMany(1)
+	w.dispatcher.Flush(w.now)
+	w.shutdown()
+	w.rules = rules.Latest
+	w.expectSent(t, "1/1")
+
+	w.endTrips(true)
+	w.decideAll()
+	if n := w.states[0].NumUnconfirmed(); n != 0 {
+		t.Errorf("the next leader would repeat %d deliveries", n)
+	}
+}
+
+func TestStopWaitsOnlyForUnconfirmedDeliveriesOfServedConsumers(t *testing.T) {
+	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.publishMany(1)
+	w.expectSent(t, "1/1")
+	if !w.dispatcher.Confirming() {
+		t.Error("it does not wait for a delivery on a route")
+	}
+	w.dispatcher.StreamLost(w.now, testGroup)
+	if w.dispatcher.Confirming() {
+		t.Error("it waits for a stream that is led elsewhere")
+	}
+
+	acked := newRoutedWorld(t, pushAll())
+	if !acked.dispatcher.AwaitsDeliveries(acked.now, testGroup) || acked.dispatcher.Confirming() {
+		t.Error("a consumer with acks must hold up the handover, and not the stop")
+	}
+}
+
+func TestHandoverWaitsForEachConsumerWithoutAcks(t *testing.T) {
+	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.createConsumer(2, &jsapi.ConsumerConfig{Name: "idle"})
+	w.publishMany(1)
+	w.expectSent(t, "1/1")
+	if !w.dispatcher.AwaitsDeliveries(w.now, testGroup) {
+		t.Error("the handover does not wait for the first consumer")
+	}
+}
+
+// A delivery can be a request that advances the handover. The message is still in the outbox then, and must not be taken for unsent.
+func TestHandoverWaitsForTheEndOfASend(t *testing.T) {
+	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+	w.onSend = func() {
+		w.onSend = nil
+		if !w.dispatcher.AwaitsDeliveries(w.now, testGroup) {
+			t.Error("the handover goes on within a send")
+		}
+	}
+	w.publishMany(1)
+	w.expectSent(t, "1/1")
+}
+
+func TestDeniedMessageIsPassedOverUnlessAnotherClientWaits(t *testing.T) {
+	const denied, unknown, other = 7, 0, 8
+	for second, want := range map[uint64]string{denied: "", unknown: "1/1", other: "1/1"} {
+		w := unackedWorld(jsapi.ConsumerConfig{})
+		w.deniedClient, w.listeners["denied"] = denied, 1
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "denied", Body: []byte("2"), Client: denied})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("1"), Client: second})
+		w.publishMany(1)
+		w.dispatcher.Flush(w.now)
+		w.listeners["denied"] = 0 // the broker filters the message, so no subscription takes it
+		w.decideEntry()
+		w.listeners["denied"] = 1
+		w.expectSent(t, want)
 	}
 }

@@ -162,3 +162,17 @@ func TestStoppingServerTakesNoCredit(t *testing.T) {
 		t.Errorf("the credit is %d after %d deliveries", credit, len(w.sent))
 	}
 }
+
+func TestUnconfirmedLeaderSendsNothingOnCredit(t *testing.T) {
+	w := sendOnCredit(t)
+	w.commit()
+	w.replicated, w.sent = true, nil
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("1")})
+	w.dispatcher.Flush(w.now)
+	w.dispatcher.LeaderConfirmed(w.now, testGroup, 1, w.confirmations[0].token, false)
+	w.confirmations = nil
+	w.expectSent(t, "")
+
+	w.tick(RetryNanos)
+	w.expectSent(t, "211/1")
+}

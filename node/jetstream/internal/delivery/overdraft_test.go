@@ -120,3 +120,30 @@ func TestReaderThatDropsItsOverdraftLosesNothing(t *testing.T) {
 		t.Errorf("the reader has missed %d messages", messages-len(r.handled))
 	}
 }
+
+func TestUnusedOverdraftCausesNoRepetition(t *testing.T) {
+	r := newSlowReader(40, 12)
+	r.pace = time.Microsecond
+	r.receive()
+	r.failOver()
+	r.failOver()
+	r.work()
+	r.store(1) // the leader looks at the answer when it has a message to deliver
+	r.emptyBuffer()
+	if n := r.handled[2]; n != 3 {
+		t.Errorf("the second message has come %d times after two failures, want 3", n)
+	}
+}
+
+// Time frees the places of a reader that hangs, but does not bring back what its client has dropped.
+func TestOverdraftOfAHungReaderOutlastsAHandover(t *testing.T) {
+	r := newSlowReader(40, 15)
+	r.receive()
+	r.failOver()
+	r.failOver()
+	r.store(100)
+	r.w.tick(int64(paceAckWait - time.Second))
+	if r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+		t.Error("the next leader would not repeat the deliveries beyond the window")
+	}
+}

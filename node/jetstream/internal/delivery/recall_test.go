@@ -158,3 +158,26 @@ func TestSlowCommitCostsNoAckWait(t *testing.T) {
 	w.cold = false
 	w.wantFirstDeliveries(t)
 }
+
+func TestInheritedMessageAnnouncesNoMoreThanThereIsBeforeAReset(t *testing.T) {
+	w := releasedByEarlierLeader()
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("1")})
+	w.dispatcher.Flush(w.now)
+	w.proposeReset(2)
+	w.decideEntry()
+	if got, _ := jsapi.ParseAckReply(w.sent[0].reply); got.StreamSeq != 1 || got.Pending != 0 {
+		t.Errorf("sent %s, want the only message with nothing behind it", w.sent[0].text())
+	}
+}
+
+// releasedByEarlierLeader returns a new leader whose predecessor has recorded and released the only message.
+func releasedByEarlierLeader() *fakeWorld {
+	w := oneAttempt(1, nil)
+	w.cold = true
+	w.pullNow("1")
+	w.tick(int64(recallDelay))
+	w.dispatcher.StreamLost(w.now, testGroup)
+	w.dispatcher.StreamLed(w.now, testGroup)
+	w.cold, w.sent = false, nil
+	return w
+}
