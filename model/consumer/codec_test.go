@@ -2,11 +2,14 @@ package consumer
 
 import (
 	"bytes"
+	"errors"
+	"reflect"
 	"testing"
 	"time"
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // sampleState is a consumer with pending messages in every phase.
@@ -59,6 +62,55 @@ func TestRestoreRefusesEveryTruncation(t *testing.T) {
 	}
 	if _, err := RestoreState(append(data, 0), log, Options{}); err == nil {
 		t.Fatal("a byte too many is accepted")
+	}
+}
+
+func TestRestoreRefusesImpossibleStates(t *testing.T) {
+	log := denseLog{n: 5}
+	// changed encodes a consumer without acks that has three unconfirmed deliveries.
+	changed := func(change func(*State)) []byte {
+		s := New(Params{ID: 1, Name: "C", Config: &jsapi.ConsumerConfig{}}, log, 1)
+		s.Deliver(&Batch{Time: 1, Out: &effect.List{}, Rules: rules.Latest}, Request{Count: 3})
+		change(s)
+		return s.AppendState(nil)
+	}
+	if _, err := RestoreState(changed(func(*State) {}), log, Options{}); err != nil {
+		t.Fatal(err)
+	}
+
+	// Once all is confirmed, the state ends in zeros. So each further zero adds an empty field of a later version.
+	relabelled := func(version byte, fields int) []byte {
+		data := changed(func(s *State) { s.unconfirmed = unconfirmed{} })
+		data[0] = version
+		return append(data, make([]byte, fields)...)
+	}
+	for _, c := range []struct {
+		name string
+		data []byte
+	}{
+		{"an unknown version", relabelled(codecVersionUnconfirmed+1, 1)},
+		{"an empty list of unconfirmed deliveries", relabelled(codecVersionUnconfirmed, 4)},
+		{"more unconfirmed deliveries than deliveries", changed(func(s *State) { s.delivered.Consumer, s.floor.Consumer = 2, 2 })},
+		{"an unconfirmed message beyond the last delivery", changed(func(s *State) { s.unconfirmed.seqs[2]++ })},
+		{"a selected message beyond all sequences", changed(func(s *State) { s.skip = newSkipList([]uint64{4, 1 << 63}) })},
+	} {
+		if _, err := RestoreState(c.data, log, Options{}); !errors.Is(err, ErrMalformed) {
+			t.Errorf("%s: got %v", c.name, err)
+		}
+	}
+}
+
+// The reasons follow two parts that are otherwise left out when they are empty.
+func TestProgressEncodesReasonsWithoutDelays(t *testing.T) {
+	pending := []Outstanding{{Seq: 1, ConsumerSeq: 1, Deliveries: 1}, {Seq: 2, ConsumerSeq: 2, Deliveries: 1}}
+	terminated := Progress{Pending: pending, Terminated: []uint64{2}, Reasons: map[uint64]string{2: "declined"}}
+	for _, c := range []struct{ written, want Progress }{
+		{written: terminated, want: terminated},
+		{written: Progress{Pending: pending, Reasons: terminated.Reasons}, want: Progress{Pending: pending}},
+	} {
+		if got, err := ParseProgress(c.written.AppendBinary(nil)); err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%+v is read as %+v: %v", c.written, got, err)
+		}
 	}
 }
 

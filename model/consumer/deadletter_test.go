@@ -93,6 +93,7 @@ func TestEachRoundFindsAsManyFinalTimeoutsAsItMay(t *testing.T) {
 // TestTermReasonWaitsForItsDeadLetter saves and loads the consumer between a Term and its dead letter.
 func TestTermReasonWaitsForItsDeadLetter(t *testing.T) {
 	long := strings.Repeat("€", TermReasonMax)
+	notUTF8 := strings.Repeat("\x80", 2*TermReasonMax)
 	for _, test := range []struct {
 		version            rules.Version
 		reason, id, wanted string
@@ -100,6 +101,7 @@ func TestTermReasonWaitsForItsDeadLetter(t *testing.T) {
 		{version: rules.Latest, reason: "declined", id: "order-1", wanted: "declined"},
 		{version: rules.Latest, reason: "a\r\nNats-Rollup: all", id: "order-1", wanted: "a  Nats-Rollup: all"},
 		{version: rules.Latest, reason: long, id: "order-1", wanted: long[:TermReasonMax-1]},
+		{version: rules.Latest, reason: notUTF8, id: "order-1", wanted: notUTF8[:TermReasonMax-3]},
 		{version: rules.Version(rules.DeadLettersExplain) - 1, reason: "declined"},
 	} {
 		var log fakeLog

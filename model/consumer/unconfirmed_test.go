@@ -27,6 +27,7 @@ func TestUnconfirmedDeliveriesComeAgain(t *testing.T) {
 		log.remove(2)
 		s.Removed(b, 2, true, Deleted)
 	}
+	makeOrdered := func(s *State, b *Batch, _ *fakeLog) { s.Update(b, &jsapi.ConsumerConfig{MemoryStorage: true}) }
 
 	// The stream has the subjects a, b, b and c. A delivery is written as stream sequence/consumer sequence/delivery count.
 	for _, c := range []struct {
@@ -44,6 +45,10 @@ func TestUnconfirmedDeliveriesComeAgain(t *testing.T) {
 		{
 			name: "ordered", config: jsapi.ConsumerConfig{MemoryStorage: true},
 			commands: []command{deliver(1), release(1), doubt, deliver(1)}, want: "1/1/1 2/2/1",
+		},
+		{
+			name: "ordered after an update", config: jsapi.ConsumerConfig{MemoryStorage: true, Replicas: 3},
+			commands: []command{deliver(2), release(2), makeOrdered, deliver(1), doubt, deliver(1)}, want: "1/1/1 2/2/1 2/2/1 3/3/1",
 		},
 		{
 			name: "superseded values stay out", config: jsapi.ConsumerConfig{DeliverPolicy: jsapi.DeliverLastPerSubject},
