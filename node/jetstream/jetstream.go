@@ -130,7 +130,9 @@ func New(config Config, deps Deps) *Service {
 	s.copies = newCopies(s.shared)
 	s.deliveries = newDeliveries(s.shared, s.copies.mirrors)
 	s.backups = newBackups(s.shared)
-	forwarding := forward.Config{Server: config.Server, Clustered: s.clustered(), JetStream: config.Enabled, Boot: config.Boot}
+	forwarding := forward.Config{
+		Server: config.Server, Clustered: s.clustered(), JetStream: config.Enabled, Boot: config.Boot, Domain: config.Domain,
+	}
 	s.forwarder = forward.New(forwarding, forward.Deps{
 		Step: s.step, Accounts: s.accounts, Groups: s.groups, Peers: s.peers, Awaits: &s.awaits, Broker: s.broker, Handler: forwarded{s},
 	})

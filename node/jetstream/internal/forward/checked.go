@@ -57,14 +57,10 @@ func permitOf(m *bridge.Message, scopeOf func(*readrules.Subscriber) *readrules.
 	return p
 }
 
-// scopeOf returns the argument of permitOf for a stream.
+// scopeOf returns the argument of permitOf for a stream that is in the catalog.
 func (rs *Readers) scopeOf(g *multiraft.Group, a *multiraft.Account) func(*readrules.Subscriber) *readrules.Scope {
 	return func(subscriber *readrules.Subscriber) *readrules.Scope {
-		config := &jsapi.StreamConfig{Subjects: []string{">"}} // for a stream that this server's catalog does not have yet
-		if g.Entry != nil {
-			config = g.Entry.Config
-		}
-		return subscriber.Scope(config, api.Origins(rs.Groups.Catalog(), a.Name(), ""))
+		return subscriber.Scope(g.Entry.Config, api.Origins(rs.Groups.Catalog(), a.Name(), rs.Domain))
 	}
 }
 

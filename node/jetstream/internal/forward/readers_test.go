@@ -7,9 +7,12 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/model/readrules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
+	"weir/node/multiraft"
+	"weir/node/multiraft/multirafttest"
 	"weir/spec/ident"
 )
 
@@ -83,6 +86,94 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) 
 		x.fw.Readers.noteResponse(to, nil, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered))
 		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("%s: the consumer is followed: %t", name, followed)
+		}
+	}
+}
+
+func TestStoredMessageDoesNotPassForAConsumerBeyondTheSubscribeRules(t *testing.T) {
+	const config = `"config":{"ack_policy":"none","num_replicas":1,"mem_storage":true,"filter_subject":%q}`
+	throughDomain := &jsapi.StreamSource{Name: "S", External: &jsapi.ExternalStream{APIPrefix: "$JS.hub.API"}}
+
+	// The stream captures "a.>", and may copy the subject "s". The request asks for "a.own", and the response has the filter answered.
+	for _, c := range []struct {
+		name, rules, answered string
+		sources               []*jsapi.StreamSource
+		followed              bool
+	}{
+		{name: "allowed", rules: "+a.own", answered: "a.own", followed: true},
+		{name: "not allowed", rules: "+a.own", answered: "a.other"},
+		{name: "rules that do not mention the stream", rules: "+inbox", answered: "a.other", followed: true},
+		{name: "invalid rules", rules: "a.own", answered: "a.own"},
+		{name: "denied in a source", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{{Name: "S"}}},
+		{name: "denied in a source that names this domain", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{throughDomain}},
+	} {
+		x := start()
+		x.fw.Readers.Domain = "hub"
+		stream := &jsapi.StreamConfig{Name: "T", Subjects: []string{"a.>"}, Sources: c.sources}
+		g := &multiraft.Group{ID: x.Stream.ID + 1, Entry: &meta.Stream{Config: stream}}
+		request := multirafttest.Message("$JS.API.CONSUMER.CREATE.T.C", "reply", fmt.Sprintf("{"+config+"}", "a.own"))
+		request.Header = header.Append(nil, readrules.SubscriberField, c.rules)
+
+		x.fw.Readers.noteRequest(g, x.Stream.Account, request, Path{}, false)
+		response := fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered)
+		x.fw.Readers.noteResponse(origin{"A", "reply"}, nil, response)
+		if followed := x.fw.Readers.byName[g.ID]["C"] != nil; followed != c.followed {
+			t.Errorf("%s: the consumer is followed: %t", c.name, followed)
+		}
+	}
+}
+
+// orderedKeeper is a keeper whose pull requests are for one ordered consumer. Its barriers get no answer.
+type orderedKeeper struct {
+	keeper
+	reader reader
+}
+
+func (*orderedKeeper) SendBarrier(ident.Server, ident.Group) {}
+
+func (k *orderedKeeper) ResumePuller(ident.Server, ident.Group, []byte, ident.Conn) *reader {
+	return &k.reader
+}
+
+// The client has got two messages when the route to the leader breaks. The leader goes on answering over the next route.
+func TestBrokenRouteHidesOnlyTheResponsesThatShowAGap(t *testing.T) {
+	delivery := func(consumer string, seq int) *bridge.Message {
+		return &bridge.Message{Reply: fmt.Appendf(nil, "$JS.ACK.S.%s.1.%d.%[2]d.1700000000000000000.0", consumer, seq)}
+	}
+	heartbeat := func(sent uint64) *bridge.Message {
+		return &bridge.Message{Header: header.AppendEnd(header.AppendUintField(statusLine(jsapi.StatusIdleHeartbeat), header.LastConsumer, sent))}
+	}
+	timeout := &bridge.Message{Header: header.AppendEnd(statusLine(jsapi.StatusRequestTimeout))}
+
+	for _, c := range []struct {
+		name               string
+		response           *bridge.Message
+		ignored, unlocated bool
+		hidden             bool
+		// lost is the number of deliveries by which the next pull request may have the consumer moved back.
+		lost uint64
+	}{
+		{name: "the next delivery", response: delivery("C", 3)},
+		{name: "a later delivery", response: delivery("C", 4), hidden: true},
+		{name: "a later delivery of a consumer that is no longer followed", response: delivery("C", 4), ignored: true},
+		{name: "a later delivery while the position is unknown", response: delivery("C", 4), unlocated: true},
+		{name: "a delivery of another consumer", response: delivery("D", 4)},
+		{name: "a heartbeat at the position", response: heartbeat(2)},
+		{name: "a heartbeat beyond the position", response: heartbeat(3), hidden: true},
+		{name: "the end of the request", response: timeout, lost: 8},
+	} {
+		k := &orderedKeeper{reader: reader{name: "C", located: true}}
+		k.relay = newRelay(k)
+		pull := Message{Request: true, From: 5, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), Reply: []byte("r"), Payload: []byte("10")}
+		k.relay.Send(1, group, &pull)
+		k.relay.Responded(&k.last, 0, delivery("C", 1), false)
+		k.relay.Responded(&k.last, 0, delivery("C", 2), false)
+		k.relay.ServerDown(k.Leader(group))
+		k.reader.ignored, k.reader.located = c.ignored, !c.unlocated
+
+		hidden := !k.relay.Responded(&k.last, 0, c.response, false)
+		if r := &k.reader; hidden != c.hidden || r.lost != c.lost || r.interrupted != (c.lost > 0) {
+			t.Errorf("%s: hidden %t, interrupted %t, %d deliveries count as lost", c.name, hidden, r.interrupted, r.lost)
 		}
 	}
 }
