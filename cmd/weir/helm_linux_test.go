@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"weir/cmd/internal/servertest/testbed"
 )

@@ -1,5 +1,3 @@
-//go:build go1.27 && goexperiment.jsonv2
-
 package jsapi
 
 import (
