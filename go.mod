@@ -16,10 +16,10 @@ require (
 	github.com/klauspost/compress v1.21.1
 	github.com/minio/highwayhash v1.0.4
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/nats-io/jwt/v2 v2.10.0
+	github.com/nats-io/jwt/v2 v2.9.1 // later releases need nkeys 1.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/nats-io/nkeys v1.0.0
+	github.com/nats-io/nkeys v0.5.1 // nats-server 2.15.4, which the tests link, does not compile with 1.0
 	github.com/pkg/profile v1.7.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3

@@ -48,12 +48,11 @@
 #   platforms    go vet for other systems, and the build for browsers
 #   windows      under wine 10: the tests of disk/osfs, node/embedded and weirtest, and the hashes of seeds; it fails if there is no wine
 #   portable     the tests of the packages that use the operating system, with the files that macOS compiles
-#   toolchain    `make test` with Go 1.27, or with the version that NEWEST_GO names, such as go1.27.3
 #   manual       the manual's commands, with the nats tool
 #   race         the concurrent packages, node/embedded and cmd under the race detector
 #   plants       every planted bug from a new seed, the tests that use planted bugs, and the lessons
 #   exhaust      the exhaustive searches of replication
-#   fuzz         every fuzz target for FUZZTIME, by default ten seconds, with the same Go as the part toolchain
+#   fuzz         every fuzz target for FUZZTIME, by default ten seconds
 #   properties   the random tests with a new seed, except in the packages that the part "tests" runs with that seed
 #   simulation   new seeds for DURATION; it lists the functions that no seed entered, which suggest the next scenario
 
@@ -97,7 +96,7 @@ isolation: CASES ?= 1000000
 isolation:
 	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -run . -count=1 -timeout 2h -v
 
-NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.10 2.15.3
+NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.11 2.15.4
 
 natsdata: $(NATS_RELEASES:%=bin/tools/nats-server-%)
 	$(GO) test ./cmd/internal/natsdata -count=1 -timeout 2h -run RandomHistories -servers '$(CURDIR)/bin/tools/nats-server-2.*' $(ARGS)
@@ -188,16 +187,16 @@ mqtt: bin/tools/node_modules/mqtt
 # The other programs that targets need.
 
 bin/tools/node_modules/mqtt:
-	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.17.0
+	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.18.1
 
 bin/tools/node_modules/@nats-io/kv:
-	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0 @nats-io/kv@3.4.0
+	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.5.0 @nats-io/jetstream@3.5.0 @nats-io/kv@3.4.0
 
 bin/tools/nfpm:
-	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 
 bin/tools/nats:
-	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.0
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.1
 
 bin/tools/nats-server: go.mod
 	$(GO) build -o $@ github.com/nats-io/nats-server/v2

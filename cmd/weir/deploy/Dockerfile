@@ -7,7 +7,7 @@
 # The server is also there as nats-server and /nats-server, so that charts, operators and compose files for that start it.
 # To a container, every client is another machine. So WEIR_DEFAULT_HOST opens the ports that have no login, and the container's network
 # and its published ports decide who reaches them.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -15,7 +15,7 @@ import (
 
 const (
 	peerModule  = "github.com/nats-io/nats-server/v2"
-	peerVersion = "v2.15.3" // where the build information of this binary names none
+	peerVersion = "v2.15.4" // where the build information of this binary names none
 
 	startMax = 60 * time.Second // how long a server may take until it answers
 	pollEach = time.Millisecond

@@ -1,6 +1,6 @@
 module breaches
 
-go 1.26
+go 1.27
 
 require example.com/foreign v0.0.0
 
