@@ -27,8 +27,8 @@ func monitoringURL(args []string, endpoint string) (*url.URL, error) {
 
 	// The parser's own error could quote a password.
 	shown := address
-	if at := strings.LastIndexByte(address, '@'); at >= 0 {
-		shown = "..." + address[at:]
+	if _, host, found := strings.CutLast(address, "@"); found {
+		shown = "...@" + host
 	}
 	invalid := fmt.Errorf("give the URL of the server's monitoring port, such as http://127.0.0.1:8222, or its HOST:PORT, instead of %q", shown)
 

@@ -38,8 +38,7 @@ func decode(body []byte, v any, strict bool) *Error {
 			}
 			return CodeInvalidJSON.With(err.Error())
 		}
-		var syntax *json.SyntaxError
-		if errors.As(err, &syntax) {
+		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 			err = fmt.Errorf("%w at offset %d", err, syntax.Offset)
 		}
 		return CodeInvalidJSON.With(err.Error())

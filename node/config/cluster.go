@@ -168,8 +168,8 @@ func (c *Cluster) Listen(text string) error {
 	if _, rest, ok := strings.Cut(address, "://"); ok {
 		address = rest
 	}
-	if at := strings.LastIndexByte(address, '@'); at >= 0 {
-		user, address = address[:at], address[at+1:]
+	if login, host, found := strings.CutLast(address, "@"); found {
+		user, address = login, host
 	}
 	colon := strings.LastIndexByte(address, ':')
 	port, err := strconv.Atoi(strings.TrimSuffix(address[colon+1:], "/"))

@@ -125,8 +125,7 @@ func rejected(err error) bool {
 
 // logHandshakeError logs a failed handshake. Failures typical of port probes are logged at debug level.
 func (h *Host) logHandshakeError(id ident.Conn, err error) {
-	var header *tcp.ProxyError
-	if errors.As(err, &header) {
+	if _, ok := errors.AsType[*tcp.ProxyError](err); ok {
 		h.options.Log.Warn(fmt.Sprintf("%s - %v", h.clientName(id), err))
 		return
 	}
@@ -134,8 +133,7 @@ func (h *Host) logHandshakeError(id ident.Conn, err error) {
 		h.options.Log.Debug(fmt.Sprintf("%s - %v", h.clientName(id), err))
 		return
 	}
-	var early *tcp.UpgradeError
-	if errors.As(err, &early) {
+	if early, ok := errors.AsType[*tcp.UpgradeError](err); ok {
 		h.options.Log.Error(fmt.Sprintf("%s - websocket handshake error: %v", h.clientName(id), early.Reason))
 		return
 	}

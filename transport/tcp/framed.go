@@ -99,8 +99,7 @@ func (f *framed) Read(p []byte) (int, error) {
 
 // failed sends a close frame if err is a protocol error, and returns err.
 func (f *framed) failed(err error) error {
-	var wrong *frameError
-	if errors.As(err, &wrong) {
+	if wrong, ok := errors.AsType[*frameError](err); ok {
 		f.sendClose(wrong.status, wrong.err.Error())
 	}
 	return err

@@ -95,8 +95,7 @@ func TestHostileBytesNeitherPanicNorGrowMemory(t *testing.T) {
 			if bound := 2*(limits.PayloadBytes+limits.ControlLineBytes) + 2*carryKeptBytes; p.HeldBytes() > bound {
 				t.Fatalf("holds %d bytes", p.HeldBytes())
 			}
-			var failure Failure
-			if errors.As(err, &failure) {
+			if _, ok := errors.AsType[Failure](err); ok {
 				failures++
 				fed++
 				p = NewParser(limits)

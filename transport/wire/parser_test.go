@@ -63,8 +63,7 @@ func transcript(p *Parser, stream []byte, next func() int) string {
 			chunk[i] = 0xFF
 		}
 		stream = stream[n:]
-		var failure Failure
-		if errors.As(err, &failure) {
+		if failure, ok := errors.AsType[Failure](err); ok {
 			if failure.Text() == "" {
 				fmt.Fprintf(&out, "failure: silent reason %q\n", failure.Reason())
 			} else {

@@ -137,8 +137,8 @@ func connectError(urls string, err error) error {
 	if _, malformed := errors.AsType[*url.Error](err); malformed {
 		err = errors.New("not a URL such as nats://127.0.0.1:4222; special characters in a password must be percent-encoded")
 	}
-	if at := strings.LastIndex(urls, "@"); at >= 0 {
-		urls = "..." + urls[at:]
+	if _, host, found := strings.CutLast(urls, "@"); found {
+		urls = "...@" + host
 	}
 	return fmt.Errorf("connect to %s: %w", urls, err)
 }

@@ -219,9 +219,7 @@ func spread(o *Options, each func(outcome) bool) {
 	)
 	results := make(chan outcome)
 	for range max(o.Procs, 1) {
-		done.Add(1)
-		go func() {
-			defer done.Done()
+		done.Go(func() {
 			for {
 				mu.Lock()
 				i := next
@@ -233,7 +231,7 @@ func spread(o *Options, each func(outcome) bool) {
 				}
 				results <- runSeed(o, o.From+i)
 			}
-		}()
+		})
 	}
 	go func() {
 		done.Wait()

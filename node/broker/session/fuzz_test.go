@@ -53,8 +53,7 @@ func understands(t *testing.T, received []byte) {
 	p := wire.NewClientParser(wire.Limits{ControlLineBytes: 1 << 16, PayloadBytes: -1})
 	for len(received) > 0 {
 		_, n, err := p.Feed(received, nil)
-		var failure wire.Failure
-		if errors.As(err, &failure) {
+		if failure, ok := errors.AsType[wire.Failure](err); ok {
 			t.Fatalf("cannot parse %q: %v", received, failure)
 		}
 		received = received[n:]

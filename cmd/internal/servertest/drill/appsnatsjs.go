@@ -86,7 +86,7 @@ func (in *instance) startNatsJSOnBucket(ctx context.Context, modules, role, argu
 // checkNatsJS returns the reason why nats.js cannot run, or nil.
 func checkNatsJS(ctx context.Context, modules string) error {
 	if _, err := exec.LookPath("node"); err != nil {
-		return errors.New("there is no node on the PATH; install Node.js")
+		return errors.New("there is no node on the PATH; install Node.js 26")
 	}
 	if err := nodeCommand(ctx, modules, `require("@nats-io/transport-node"); require("@nats-io/jetstream")`).Run(); err != nil {
 		return fmt.Errorf("node cannot load it (%w); run `npm install @nats-io/transport-node @nats-io/jetstream`, and pass --node-modules", err)

@@ -41,8 +41,7 @@ func NewServer(base string, protection *tls.Config) *Server {
 func (s *Server) Fetch(account string) (text string, err error) {
 	answer, err := s.client.Get(s.base + account)
 	if err != nil {
-		var failed *url.Error // its own text has the whole address
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*url.Error](err); ok { // its own text has the whole address
 			err = failed.Err
 		}
 		return "", fmt.Errorf("account server %s: %w", s.shown(), err)
