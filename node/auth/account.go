@@ -3,9 +3,10 @@ package auth
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 )
 
 // Account is an account as its operator signed it.
@@ -14,7 +15,6 @@ type Account struct {
 	Claims *jwt.AccountClaims
 
 	text        string
-	ownKey      ownKeyRules
 	permissions *Permissions // of users without their own
 	// permissionsErr says why reads cannot be checked under those permissions. It refuses these users, and not the whole account.
 	permissionsErr error
@@ -28,28 +28,67 @@ func DecodeAccount(text string) (*Account, error) {
 	if err != nil {
 		return nil, errors.New("invalid account JWT") // the input is untrusted; do not quote it
 	}
-	if !nkeys.IsValidPublicAccountKey(claims.Subject) {
-		return nil, errors.New("invalid account JWT: its subject is not the public key of an account")
-	}
-	results := jwt.CreateValidationResults()
-	claims.Account.Validate(claims, results)
-	if results.IsBlocking(false) {
-		return nil, fmt.Errorf("account %s: %w", claims.Subject, errors.Join(results.Errors()...))
+	// The library lets only a post-quantum key sign an account with post-quantum keys, whether in public_key or as signing keys.
+	if !isClassical(claims.Issuer) {
+		return nil, errors.New("invalid account JWT: post-quantum keys are not supported")
 	}
 	a := &Account{Claims: claims, text: text, activations: &map[string]*jwt.ActivationClaims{}}
-	if a.ownKey, err = readOwnKeyRules(text, claims.Subject); err != nil {
+	if err := a.validate(); err != nil {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
-	}
-	for _, i := range claims.Imports {
-		if token, err := jwt.DecodeActivationClaims(i.Token); err == nil {
-			(*a.activations)[i.Token] = token
-		}
 	}
 	a.permissions, a.permissionsErr = permissionsOf(&claims.DefaultPermissions)
 	if err := a.permissionsErr; err != nil && !errors.Is(err, ErrCheckReads) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil
+}
+
+// validate checks the claims, and decodes the activation tokens. The JWT library checks a copy of the claims, without the mistakes that
+// affect only one key or import: refusing a stored JWT for them would take the whole account offline after an upgrade.
+func (a *Account) validate() error {
+	checked := *a.Claims
+	checked.StrictSigningKeyUsage = false // without signing keys, CheckSigner refuses every key
+
+	checked.SigningKeys = maps.Clone(checked.SigningKeys)
+	maps.DeleteFunc(checked.SigningKeys, func(key string, _ jwt.Scope) bool {
+		return key != withoutLineBreaks(key) && IsAccountKey(withoutLineBreaks(key)) // it matches no issuer
+	})
+
+	service := &checked.Authorization
+	service.XKey = withoutLineBreaks(service.XKey)
+	for _, keys := range []*jwt.StringList{&service.AuthUsers, &service.AllowedAccounts} {
+		*keys = slices.Clone(*keys)
+		for at, key := range *keys {
+			(*keys)[at] = withoutLineBreaks(key)
+			if key != jwt.AnyAccount && !isClassical((*keys)[at]) {
+				return fmt.Errorf("%.100q in its authorization is not an Ed25519 public key", key)
+			}
+		}
+	}
+
+	results := jwt.CreateValidationResults()
+	checked.Imports = slices.Clone(checked.Imports)
+	for at, i := range checked.Imports {
+		if i == nil || i.Token == "" {
+			continue
+		}
+		// Validate would accept a post-quantum token without verifying its signature.
+		token, err := jwt.DecodeActivationClaims(i.Token)
+		if err != nil || token.IssuerAccount != "" && !IsAccountKey(token.IssuerAccount) {
+			return fmt.Errorf("import %q contains an invalid activation token; Weir supports only Ed25519 keys", i.Subject)
+		}
+		(*a.activations)[i.Token] = token
+		// A token that the exporter has signed in the name of another account activates nothing. All else about it must be valid.
+		if token.Issuer == i.Account && token.IssuerAccount != "" && token.IssuerAccount != i.Account {
+			asNamed, withoutToken := *i, *i
+			asNamed.Account, withoutToken.Token = token.IssuerAccount, ""
+			asNamed.Validate(checked.Subject, results)
+			checked.Imports[at] = &withoutToken
+		}
+	}
+
+	checked.Account.Validate(&checked, results)
+	return errors.Join(results.Errors()...)
 }
 
 // Text returns the JWT that was decoded.

@@ -6,7 +6,6 @@ import (
 	"errors"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
 	"weir/transport/wire"
 )
@@ -90,7 +89,7 @@ func (r *AuthResult) Account() string {
 		return ""
 	}
 	// Anybody can sign such a JWT, and the name becomes part of a subject in the system account, or of a URL.
-	if account := accountKey(user); nkeys.IsValidPublicAccountKey(account) && r.by.trust.pins(account) {
+	if account := accountKey(user); IsAccountKey(account) && r.by.trust.pins(account) {
 		return account
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +13,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// accountWith signs the account of the realm with further fields, which the JWT library cannot write.
+// accountWith signs the account of the realm with further fields, which the JWT library may refuse to write. They override its own.
 func (r *realm) accountWith(fields map[string]any) (*Account, error) {
 	text, err := r.accountClaims.Encode(r.operator)
 	if err != nil {
@@ -20,10 +21,12 @@ func (r *realm) accountWith(fields map[string]any) (*Account, error) {
 	}
 	parts := strings.Split(text, ".")
 	payload, _ := base64.RawURLEncoding.DecodeString(parts[1])
-	more, _ := json.Marshal(fields)
-	if len(fields) > 0 {
-		payload = []byte(strings.Replace(string(payload), `"nats":{`, `"nats":`+strings.TrimSuffix(string(more), "}")+",", 1))
+	var claims map[string]any
+	if err := json.Unmarshal(payload, &claims); err != nil {
+		return nil, err
 	}
+	maps.Copy(claims["nats"].(map[string]any), fields)
+	payload, _ = json.Marshal(claims)
 	text = parts[0] + "." + base64.RawURLEncoding.EncodeToString(payload)
 	signature, err := r.operator.Sign([]byte(text))
 	if err != nil {
@@ -33,7 +36,7 @@ func (r *realm) accountWith(fields map[string]any) (*Account, error) {
 }
 
 func TestOneRuleDecidesWhoSigns(t *testing.T) {
-	strict, replaced := map[string]any{"strict_signing_key_usage": true}, map[string]any{"public_key": "another"}
+	strict := map[string]any{"strict_signing_key_usage": true}
 	for name, c := range map[string]struct {
 		fields                      map[string]any
 		strictOperator, listsOwnKey bool
@@ -44,19 +47,22 @@ func TestOneRuleDecidesWhoSigns(t *testing.T) {
 		"strict operator":         {strictOperator: true, own: errStrict},
 		"strict account, listed":  {fields: strict, listsOwnKey: true, own: errStrict},
 		"strict operator, listed": {strictOperator: true, listsOwnKey: true, own: errStrict},
-		"replaced":                {fields: replaced, own: errReplaced},
-		"replaced, listed":        {fields: replaced, listsOwnKey: true},
+		"listed":                  {listsOwnKey: true},
 	} {
 		r := newRealm(t)
 		r.scoped(func(*jwt.UserScope) {})
+		fields := map[string]any{}
+		maps.Copy(fields, c.fields)
 		if c.listsOwnKey {
-			r.accountClaims.SigningKeys.Add(r.account.public)
+			keys := maps.Clone(r.accountClaims.SigningKeys)
+			keys.Add(r.account.public)
+			fields["signing_keys"] = &keys
 		}
 		var strictKeys []string
 		if c.strictOperator {
 			strictKeys = r.config.Keys
 		}
-		a, err := r.accountWith(c.fields)
+		a, err := r.accountWith(fields)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/node/auth"
 	"weir/node/broker/exports"
 )
@@ -27,14 +25,14 @@ func takeCallout(v value) *Callout {
 	before := len(v.d.problems)
 	v.block([]field{
 		{"issuer", func(v value) {
-			if v.text(&c.Issuer); !nkeys.IsValidPublicAccountKey(c.Issuer) {
+			if v.text(&c.Issuer); !auth.IsAccountKey(c.Issuer) {
 				v.problem("Expected callout user to be a valid public account nkey, got %q", c.Issuer)
 			}
 		}},
 		{"account acc", func(v value) { v.text(&c.Account) }},
 		{"auth_users users", func(v value) { c.Users = v.texts() }},
 		{"xkey key", func(v value) {
-			if v.text(&c.Key); !nkeys.IsValidPublicCurveKey(c.Key) {
+			if v.text(&c.Key); !auth.IsCurveKey(c.Key) {
 				v.problem("Expected callout xkey to be a valid public xkey, got %q", c.Key)
 			}
 		}},

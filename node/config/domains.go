@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nkeys"
-
+	"weir/node/auth"
 	"weir/node/broker/exports"
 )
 
@@ -36,7 +35,7 @@ func (c *Config) checkDefaultDomains(r *refusals) {
 		switch {
 		case name == c.SystemAccount:
 			r.add("default_js_domain."+name, "default_js_domain: %q is the system account, which has no JetStream", name)
-		case c.Trust.Enabled() && !nkeys.IsValidPublicAccountKey(name):
+		case c.Trust.Enabled() && !auth.IsAccountKey(name):
 			r.add("default_js_domain."+name, "default_js_domain: %q is not the public key of an account", name)
 		case !c.Trust.Enabled() && at < 0 && name != GlobalAccount:
 			r.add("default_js_domain."+name, "default_js_domain: account %q is not defined", name)

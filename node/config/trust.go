@@ -5,8 +5,6 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/node/auth"
 )
 
@@ -49,7 +47,7 @@ func (t *Trust) Enabled() bool { return len(t.Operators) > 0 || len(t.Keys) > 0 
 func (t *Trust) takeKeys(v value) {
 	t.Keys = v.texts()
 	for _, key := range t.Keys {
-		if !nkeys.IsValidPublicOperatorKey(key) {
+		if !auth.IsOperatorKey(key) {
 			v.problem("trusted Keys %q are required to be a valid public operator nkey", key)
 		}
 	}
@@ -136,7 +134,7 @@ func (t *Trust) takePreload(v value) {
 func (c *Config) checkTrust(r *refusals) {
 	t := &c.Trust
 	for _, key := range t.Pinned {
-		if !nkeys.IsValidPublicAccountKey(key) {
+		if !auth.IsAccountKey(key) {
 			r.add("resolver_pinned_accounts", "pinned account key %q is not a valid public account nkey", key)
 		}
 	}

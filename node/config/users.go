@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/model/subject"
 	"weir/node/auth"
 )
@@ -264,7 +262,7 @@ func (c *Config) takeAccounts(v value) {
 			{"mappings maps", func(v value) { a.Mappings = takeMappings(v, a.Name) }},
 			{"msg_trace trace_dest", func(v value) { a.Trace = takeTrace(v) }},
 			ignored("nkey", "only the accounts of an operator are known by their keys", func(v value) {
-				if key, _ := v.raw.(string); !nkeys.IsValidPublicAccountKey(key) {
+				if key, _ := v.raw.(string); !auth.IsAccountKey(key) {
 					v.problem("Not a valid public nkey for an account")
 				}
 			}),

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
@@ -98,7 +96,7 @@ func (s *settings) loadLeafNodes() (err error) {
 		}
 		h.Remotes = append(h.Remotes, r)
 		switch {
-		case s.trust != nil && !nkeys.IsValidPublicAccountKey(entry.Account):
+		case s.trust != nil && !auth.IsAccountKey(entry.Account):
 			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, config.WithoutSecrets(entry.Account))
 		case entry.Disabled:
 			continue

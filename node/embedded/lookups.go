@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/node/auth"
 	"weir/node/embedded/internal/resolver"
 	"weir/node/event"
@@ -109,7 +107,7 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 				return "", err
 			}
 			for _, imported := range a.Claims.Imports {
-				if nkeys.IsValidPublicAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
+				if auth.IsAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
 					queue = append(queue, imported.Account)
 				}
 			}

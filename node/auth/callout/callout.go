@@ -122,6 +122,8 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	switch {
 	case len(results.Issues) > 0:
 		return nil, fmt.Errorf("the answer is not valid: %w", results.Issues[0])
+	case response.IssuerAccount != "" && !auth.IsAccountKey(response.IssuerAccount):
+		return nil, errors.New("the answer is not valid: issuer_account is not an Ed25519 public key")
 	case response.Subject != r.user:
 		return nil, errors.New("the answer is about another client")
 	case response.Audience != r.server.ID.ID:

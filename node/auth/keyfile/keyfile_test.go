@@ -80,3 +80,14 @@ func TestNothingElsePassesAsAJWT(t *testing.T) {
 		}
 	}
 }
+
+func TestPostQuantumSeedIsRefused(t *testing.T) {
+	pair, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seed, _ := pair.Seed()
+	if _, err := Key(seed); err == nil || !strings.Contains(err.Error(), "post-quantum") {
+		t.Errorf("got %v, want a refusal of the algorithm", err)
+	}
+}

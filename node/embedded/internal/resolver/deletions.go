@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
 )
@@ -55,7 +54,7 @@ func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
 	d := &Deletion{Request: text, Through: request.IssuedAt, Reversals: map[string]uint32{}, Issuer: request.Issuer}
 	for _, entry := range list {
 		key, ok := entry.(string)
-		if !ok || !nkeys.IsValidPublicAccountKey(key) {
+		if !ok || !auth.IsAccountKey(key) {
 			return nil, malformed
 		}
 		d.Accounts = append(d.Accounts, key)

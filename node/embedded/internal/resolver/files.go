@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nkeys"
-
 	"weir/disk/osfs"
 	"weir/node/auth"
 	"weir/node/auth/keyfile"
@@ -46,7 +44,7 @@ func Read(dir string, operators []string, known Accounts) (stored Accounts, unus
 	}
 	for _, e := range entries {
 		key, ends := strings.CutSuffix(e.Name(), jwtSuffix)
-		if !ends || !nkeys.IsValidPublicAccountKey(key) {
+		if !ends || !auth.IsAccountKey(key) {
 			continue
 		}
 		name := filepath.Join(dir, e.Name())
