@@ -220,7 +220,7 @@ func TestExitCodesAndTexts(t *testing.T) {
 		want string
 	}{
 		{"-v", 0, "weir 0."},
-		{"version", 0, "nats-server: v2.15.3\n"},
+		{"version", 0, "nats-server: v2.15.4\n"},
 		{"-h", 0, "Usage: weir [serve] [options]"},
 		{"serve --help", 0, "Usage: weir [serve] [options]"},
 		{"help bench", 0, "fresh\ndirectories"},

@@ -1,13 +1,13 @@
 // Package jsapi defines the JetStream API and its JSON encoding: configurations, infos, limits, errors, requests and responses, pull
 // requests with their status lines, and acknowledgements. Advisories are in the subpackage advisory.
 //
-// Field names and order, defaults, error codes and error texts are those of nats-server 2.15.3 (API level 5). Equal values encode to equal
+// Field names and order, defaults, error codes and error texts are those of nats-server 2.15.4 (API level 5). Equal values encode to equal
 // bytes. The package is stateless; checks that involve other streams or consumers are made by the state machines.
 package jsapi
 
 const (
 	// Version is the server version reported to clients. It is that of the nats-server release whose protocol is implemented.
-	Version = "2.15.3"
+	Version = "2.15.4"
 	// APILevel is the level of the JetStream API that is served (ADR-44).
 	APILevel = 5
 )

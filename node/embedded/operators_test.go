@@ -92,7 +92,11 @@ func TestNewerOfPreloadedAndPushedAccountCounts(t *testing.T) {
 		restart   bool
 	}{{"newer, restart", time.Minute, true}, {"newer, reload", time.Minute, false}, {"same second", 0, true}, {"older", -time.Minute, true}} {
 		t.Run(c.name, func(t *testing.T) {
-			besideReference(t, func(t *testing.T, s *testServer) {
+			run := besideReference
+			if c.preloaded == 0 { // between JWTs of the same second, nats-server chooses by their content
+				run = func(t *testing.T, test func(*testing.T, *testServer)) { test(t, newTestServer(t, true)) }
+			}
+			run(t, func(t *testing.T, s *testServer) {
 				r, a, at := newRealm(), newAccount(), time.Now().Add(-time.Hour)
 				fired := a.user(a.key, nil)
 				s.start(r.config(fullResolver))

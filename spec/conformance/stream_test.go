@@ -287,9 +287,6 @@ func (r *streamRun) check() {
 	request := map[string]any{"deleted_details": true, "subjects_filter": ">"}
 	mustCall(r.t, "STREAM.INFO."+r.name, request, &info)
 	s := info.State
-	if s.LastSeq == 0 && differs("a file stream that never held a message has no deleted sequence 0") {
-		s.Deleted = nil
-	}
 	beforeFirst := func(seq uint64) bool { return seq < s.FirstSeq }
 	if slices.ContainsFunc(s.Deleted, beforeFirst) && differs("a purged stream lists no deleted sequence before its first") {
 		s.Deleted = slices.DeleteFunc(s.Deleted, beforeFirst)

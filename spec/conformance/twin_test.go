@@ -88,12 +88,6 @@ func normalize(value any) {
 				delete(v, key)
 			case "metadata":
 				normalizeMetadata(v, inner)
-			case "deleted":
-				// A file stream of the reference server that never held a message has a deleted sequence 0.
-				if list, ok := inner.([]any); ok && len(list) == 1 && list[0] == 0.0 {
-					delete(v, key)
-					delete(v, "num_deleted")
-				}
 			case "description":
 				// The decoder's own words name types of the program.
 				if text, ok := inner.(string); ok && strings.HasPrefix(text, "invalid JSON: ") {

@@ -186,9 +186,6 @@ func (s *sequence) soften(said object) {
 	if s.pinsExpire && said["pinned_ts"] != nil {
 		said["pinned_ts"] = "TIME" // it follows from redeliveries, each of which is a millisecond late in the reference server
 	}
-	if pending, _ := said["num_ack_pending"].(float64); pending > 0 && slices.ContainsFunc(s.steps, step.purges) {
-		delete(said, "ack_floor") // see the table of differences
-	}
 	if nanos, ok := said["ack_time"].(float64); ok {
 		said["ack_time"] = int64(nanos) / 1000      // as in rounded
 		if s.delayed || said["deliveries"] != 1.0 { // several that are due again at once have one time in the reference server

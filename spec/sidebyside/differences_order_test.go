@@ -51,21 +51,6 @@ var orderDifferences = []difference{
 		},
 	},
 	{
-		what: "a purge does not move the ack floor over an unacknowledged message",
-		why:  "The reference server sets the floor to the delivery of a purged message, whatever is pending before it.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
-			pub s.a x
-			pub s.b x
-			next S.c {"no_wait":true,"batch":2}
-			api STREAM.PURGE.S {"filter":"s.b"}
-			api CONSUMER.INFO.S.c`,
-		reference: `"ack_floor":{"consumer_seq":2`, weir: `"ack_floor":{"consumer_seq":0`, // see soften
-		explains: func(s *sequence, want, got []delivery) bool { // it ignores a NAK below its floor
-			return slices.ContainsFunc(s.steps, step.purges) && len(want) == 0 && len(got) == 1 && shows(got, "MSG_NAKED")
-		},
-	},
-	{
 		what: "the id of a message that nobody wants stays in the duplicate window",
 		why:  "With interest retention the reference server forgets it early, so that a repeated publish takes a second sequence.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"retention":"interest"}
@@ -121,22 +106,6 @@ var orderDifferences = []difference{
 			next S.c {"no_wait":true}
 			ack +ACK`,
 		reference: `METRIC.CONSUMER.ACK`, // random updates keep it
-	},
-	{
-		what: "a purged message is not pending",
-		why:  "The reference server goes on waiting for its acknowledgement if the purge ends among messages that interest retention dropped.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"retention":"interest"}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"s.a"}}
-			pub s.b x
-			pub s.a x
-			pub s.b x
-			pub s.b x
-			next S.c {"expires":1000000000}
-			pub s.b x
-			pub s.b x
-			api STREAM.PURGE.S {"seq":6}
-			api CONSUMER.INFO.S.c`,
-		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random purges of such streams name no sequence
 	},
 	{
 		what: "a consumer with several filters stops counting purged messages",

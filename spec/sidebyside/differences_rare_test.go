@@ -10,23 +10,6 @@ import (
 // rareDifferences are the rows of the table of differences that only thousands of random sequences show.
 var rareDifferences = []difference{
 	{
-		what: "a purge does not postpone redeliveries",
-		why:  "Any purge, also one that removes nothing, empties the reference server's queue of messages that are due again.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
-			pub s.a x
-			next S.c {"no_wait":true}
-			wait 40s
-			pub s.a x
-			api STREAM.PURGE.S {"filter":"s.b"}
-			next S.c {"no_wait":true}`,
-		reference: `$JS.ACK.S.c.1.2.2`, weir: `$JS.ACK.S.c.2.1.2`,
-		explains: func(s *sequence, want, got []delivery) bool {
-			again := func(r jsapi.AckReply) bool { return r.Delivered > 1 }
-			return s.purgedSinceWait() && slices.ContainsFunc(ackReplies(got), again) && !slices.ContainsFunc(ackReplies(want), again)
-		},
-	},
-	{
 		what: "a message that reached max_deliver and survives a purge still counts as redelivered",
 		why:  "Any purge clears the reference server's counts of deliveries if nothing is pending.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
@@ -93,16 +76,6 @@ func (s *sequence) someStepHas(text string) bool {
 
 // capturedAll reports whether a stream was given all subjects.
 func (s *sequence) capturedAll() bool { return s.someStepHas(`"subjects":["\u003e"]`) }
-
-// purgedSinceWait reports whether a purge has followed the last wait.
-func (s *sequence) purgedSinceWait() bool {
-	for _, p := range slices.Backward(s.steps) {
-		if p.wait > 0 || p.purges() {
-			return p.purges()
-		}
-	}
-	return false
-}
 
 // redelivered adds up num_redelivered of those consumers in the replies that have max_deliver.
 func redelivered(replies []delivery) (sum float64) {

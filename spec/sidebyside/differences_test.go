@@ -48,18 +48,6 @@ var stateDifferences = []difference{
 		ignore: []string{"last_active"},
 	},
 	{
-		what:      "a stream that never held a message has no deleted sequences",
-		why:       "The reference server lists the sequence 0, which does not exist, as deleted in an empty file stream.",
-		script:    "api STREAM.CREATE.S {\"name\":\"S\"}\napi STREAM.INFO.S {\"deleted_details\":true}",
-		reference: `"deleted":[0]`, weir: `"first_seq":0`,
-		forgive: func(said object) {
-			if deleted, ok := said["deleted"].([]any); ok && len(deleted) == 1 && deleted[0] == 0.0 {
-				delete(said, "deleted")
-				delete(said, "num_deleted")
-			}
-		},
-	},
-	{
 		what: "a life time that is none is refused even if nobody wants the message",
 		why: "The reference server looks at Nats-TTL when it stores a message. In a stream with interest retention whether a publisher " +
 			"hears of its mistake would depend on who listens.",
@@ -202,37 +190,6 @@ var stateDifferences = []difference{
 		reference: `"num_ack_pending":1`, weir: `"num_ack_pending":0`, // random sequences acknowledge the last delivery instead
 		explains: func(s *sequence, want, got []delivery) bool { // an update can make a past delivery the last one
 			return s.lastStepHas(`"max_deliver":1`) && backlog(want, "max_deliver") > backlog(got, "max_deliver")
-		},
-	},
-	{
-		what: "last_per_subject goes on behind messages that were removed",
-		why: "When messages that are to be delivered are removed, the reference server stops at each until somebody asks again, and counts " +
-			"those that are removed without being the last of their subject.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			pub s.a x
-			pub s.b x
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","deliver_policy":"last_per_subject","filter_subject":"s.>"}}
-			pub s.c x
-			api STREAM.MSG.DELETE.S {"seq":1}
-			next S.c {"expires":1000000000}`,
-		reference: "", weir: `$JS.ACK.S.c.1.2.1`, // random sequences have no such consumers
-	},
-	{
-		what: "the removal of a message acknowledges none before it",
-		why: "With ack policy all the reference server treats a message that is removed as acknowledged, and with it all that were " +
-			"delivered before it: these are never delivered again.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"all"}}
-			pub s.a x
-			pub s.b x
-			next S.c {"no_wait":true,"batch":2}
-			api STREAM.MSG.DELETE.S {"seq":2}
-			api CONSUMER.INFO.S.c`,
-		reference: `"num_ack_pending":0`, weir: `"num_ack_pending":1`, // random sequences remove from the front only where such consumers are
-		forgive: func(said object) {
-			if config, ok := said["config"].(object); ok && config["ack_policy"] == "all" {
-				delete(said, "ack_floor")
-			}
 		},
 	},
 	{
