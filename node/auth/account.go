@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/nats-io/jwt/v2"
 )
@@ -26,7 +27,7 @@ type Account struct {
 func DecodeAccount(text string) (*Account, error) {
 	claims, err := jwt.DecodeAccountClaims(text)
 	if err != nil {
-		return nil, errors.New("invalid account JWT") // the input is untrusted; do not quote it
+		return nil, undecodable(err)
 	}
 	// The library lets only a post-quantum key sign an account with post-quantum keys, whether in public_key or as signing keys.
 	if !isClassical(claims.Issuer) {
@@ -41,6 +42,17 @@ func DecodeAccount(text string) (*Account, error) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil
+}
+
+// undecodable explains an error of the JWT library without quoting it, because it can contain untrusted input.
+func undecodable(err error) error {
+	switch cause := err.Error(); {
+	case strings.HasPrefix(cause, "public_key "):
+		return errors.New("invalid account JWT: it names another key in public_key; issue it again without that field")
+	case strings.Contains(cause, "duplicate signing key"):
+		return errors.New("invalid account JWT: it lists a signing key twice; issue it again with each key once")
+	}
+	return errors.New("invalid account JWT")
 }
 
 // validate checks the claims, and decodes the activation tokens. The JWT library checks a copy of the claims, without the mistakes that

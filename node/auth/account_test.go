@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/jwt/v2"
@@ -85,6 +86,18 @@ func TestAccountsAreValidAsInEarlierReleases(t *testing.T) {
 	} {
 		if _, err := DecodeAccount(text); err == nil {
 			t.Errorf("%s: accepted", name)
+		}
+	}
+}
+
+func TestRefusalOfAnAccountNamesTheCause(t *testing.T) {
+	r, other := newRealm(t), newSigner(t, nkeys.CreateAccount).public
+	for cause, given := range map[string]map[string]any{
+		"another key in public_key": {"public_key": other},
+		"a signing key twice":       {"signing_keys": []any{other, map[string]any{"kind": "user_scope", "key": other}}},
+	} {
+		if _, err := r.accountWith(given); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("got %v, want an error about %s", err, cause)
 		}
 	}
 }

@@ -98,6 +98,8 @@ func (p *process) merge(packed []string, fetched bool) error {
 		key, text, _ := strings.Cut(entry, "|")
 		a, err := resolver.Accounts{key: now.accounts.Get(key)}.Decode(key, text)
 		switch {
+		case err != nil && auth.IsAccountKey(key):
+			problems = append(problems, fmt.Errorf("%s: %w", key, err))
 		case err != nil:
 			problems = append(problems, err)
 		case a.Claims.Subject != key || !slices.Contains(now.trust.Keys, a.Claims.Issuer):
