@@ -137,6 +137,9 @@ func (c *StreamConfig) checkSources(*Limits, bool) *Error {
 		if source.FilterSubject != "" && len(source.SubjectTransforms) != 0 {
 			return CodeSourceMultipleFiltersNotAllowed.Err()
 		}
+		if source.FilterSubject != "" && !subject.Valid(source.FilterSubject) {
+			return CodeSourceInvalidSubjectFilter.With("invalid subject " + source.FilterSubject)
+		}
 		codes := transformCodes{CodeSourceInvalidSubjectFilter, CodeSourceInvalidTransformDestination, CodeSourceOverlappingSubjectFilters}
 		if err := source.checkTransforms(codes, coversAny); err != nil {
 			return err

@@ -39,7 +39,8 @@ func TestStreamsBeingRestoredCountAgainstMaxStreams(t *testing.T) {
 // TestInvalidSourceFilterIsRejected matters because the filter is copied into the header of every sourced message.
 func TestInvalidSourceFilterIsRejected(t *testing.T) {
 	m, limits := New(), limitsOf(jsapi.Unlimited())
-	bad := normalised(t, jsapi.StreamConfig{Name: "S", Sources: []*jsapi.StreamSource{{Name: "O", FilterSubject: "a\r\nNats-Rollup: all"}}})
+	bad := normalised(t, jsapi.StreamConfig{Name: "S", Sources: []*jsapi.StreamSource{{Name: "O"}}})
+	bad.Sources[0].FilterSubject = "a\r\nNats-Rollup: all" // a server of an earlier release proposes this unchecked
 	if r := result(t, apply(m, 1, Create("A", bad, limits))); !jsapi.CodeStreamCreate.Is(r.Err) {
 		t.Errorf("create: %v", r.Err)
 	}

@@ -10,6 +10,38 @@ import (
 // rareDifferences are the rows of the table of differences that only thousands of random sequences show.
 var rareDifferences = []difference{
 	{
+		what: "a consumer with the ack policy flow_control always has a heartbeat of one second",
+		why:  "The reference server keeps a heartbeat of up to a minute, and refuses any other. Weir replaces the heartbeat, as 2.15.3 did.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"name":"c","ack_policy":"flow_control","deliver_subject":"to","idle_heartbeat":5}}`,
+		reference: "heartbeat needs to be between", weir: `"idle_heartbeat":1000000000`,
+		explains: func(s *sequence, want, _ []delivery) bool {
+			return s.lastStepHas(`"ack_policy":"flow_control"`) && shows(want, "heartbeat needs to be between")
+		},
+	},
+	{
+		what: "a changed source does not copy a message again",
+		why:  "The reference server takes a source with another filter for a new source, and stores the messages of both filters twice.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api STREAM.CREATE.T {"name":"T","sources":[{"name":"S","filter_subject":"s.*"}]}
+			pub s.a x
+			wait 20s
+			api STREAM.UPDATE.T {"name":"T","sources":[{"name":"S","filter_subject":"s.a"}]}
+			wait 20s
+			api STREAM.INFO.T`,
+		reference: `"messages":2`, weir: `"messages":1`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			// The answer must be the first about the copy since its update, and Weir must have read the origin to its end.
+			for _, earlier := range slices.Backward(s.steps[:len(s.steps)-1]) {
+				if strings.Contains(earlier.text, "."+s.name+"T ") {
+					updated := strings.Contains(earlier.text, "STREAM.UPDATE.") && s.lastStepHas("STREAM.INFO."+s.name+"T ")
+					return updated && shows(got, `"lag":0`) && messagesIn(got) > 0 && messagesIn(got) < messagesIn(want)
+				}
+			}
+			return false
+		},
+	},
+	{
 		what: "a message that reached max_deliver and survives a purge still counts as redelivered",
 		why:  "Any purge clears the reference server's counts of deliveries if nothing is pending.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
@@ -76,6 +108,17 @@ func (s *sequence) someStepHas(text string) bool {
 
 // capturedAll reports whether a stream was given all subjects.
 func (s *sequence) capturedAll() bool { return s.someStepHas(`"subjects":["\u003e"]`) }
+
+// messagesIn adds up the messages of the streams in the replies.
+func messagesIn(replies []delivery) (sum float64) {
+	for _, d := range replies {
+		forgive(decoded(d.body), func(said object) {
+			count, _ := said["messages"].(float64)
+			sum += count
+		})
+	}
+	return sum
+}
 
 // redelivered adds up num_redelivered of those consumers in the replies that have max_deliver.
 func redelivered(replies []delivery) (sum float64) {
