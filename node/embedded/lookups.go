@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +37,9 @@ type lookups struct {
 	asked map[string]time.Time
 	// running are closed when the search for an account ends.
 	running map[string]chan struct{}
+	// loading has the accounts that were unknown when a search began. Each channel is closed when that search has ended, so that the
+	// first clients of an account do not miss its imports.
+	loading map[string]chan struct{}
 	// found holds fetched accounts that are not active yet, as "key|JWT".
 	found []string
 	// failing says for copies of accounts since when their lookups have failed.
@@ -47,8 +51,8 @@ type lookups struct {
 
 func newLookups() *lookups {
 	return &lookups{
-		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, failing: map[string]time.Time{},
-		refreshes: map[string]chan struct{}{}, refreshSlots: make(chan struct{}, refreshesMax),
+		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, loading: map[string]chan struct{}{},
+		failing: map[string]time.Time{}, refreshes: map[string]chan struct{}{}, refreshSlots: make(chan struct{}, refreshesMax),
 	}
 }
 
@@ -79,6 +83,31 @@ func (l *lookups) end(account string) {
 	delete(l.running, account)
 }
 
+// searchFor returns the search that is loading an account, or nil.
+func (l *lookups) searchFor(account string) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.loading[account]
+}
+
+// noteLoading assigns an account to a search, if it was unknown before that search. It reports whether the account is new, and so may have
+// been fetched by another search that has not reached the exporters yet.
+func (l *lookups) noteLoading(before *settings, account string, search chan struct{}) (isNew bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.loading[account] == nil && before.accounts.Get(account) == nil {
+		l.loading[account] = search
+	}
+	return l.loading[account] != nil
+}
+
+func (l *lookups) endSearch(search chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.loading, func(_ string, owner chan struct{}) bool { return owner == search })
+	close(search)
+}
+
 // accountFinder returns the account lookup function, or nil if all accounts are known at startup.
 func (p *process) accountFinder() func(account string) {
 	switch t := &p.Trust; {
@@ -93,10 +122,26 @@ func (p *process) accountFinder() func(account string) {
 // exportersMax bounds the accounts that are looked up for one connection.
 const exportersMax = 64
 
-// findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn.
+// findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn. If another search
+// is loading the account, it waits for that search instead.
 func (p *process) findWithExporters(account string, look func(*settings, string) (string, error)) {
-	queue := []string{account}
+	if search := p.lookups.searchFor(account); search != nil {
+		<-search
+		return
+	}
+	search := make(chan struct{})
+	defer p.lookups.endSearch(search)
+
+	before, queue := p.current.Load(), []string{account}
+	follow := func(a *auth.Account) {
+		for _, imported := range a.Claims.Imports {
+			if auth.IsAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
+				queue = append(queue, imported.Account)
+			}
+		}
+	}
 	for i := 0; i < min(len(queue), exportersMax); i++ {
+		isNew := p.lookups.noteLoading(before, queue[i], search)
 		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
 			text, err := look(s, key)
 			if err != nil {
@@ -106,16 +151,16 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 			if err != nil {
 				return "", err
 			}
-			for _, imported := range a.Claims.Imports {
-				if auth.IsAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
-					queue = append(queue, imported.Account)
-				}
-			}
+			follow(a)
 			if a.Claims.Limits.IsJSEnabled() {
 				p.spread(key, text)
 			}
 			return text, nil
 		})
+		// Another search may have fetched the account. Waiting for its end could deadlock, because accounts may import from each other.
+		if a := p.current.Load().accounts.Get(queue[i]); isNew && a != nil {
+			follow(a)
+		}
 	}
 	if len(queue) > exportersMax {
 		p.log.Warn(fmt.Sprintf("Resolver: account %s imports from more than %d accounts; the others are not fetched for it", account, exportersMax-1))
