@@ -193,7 +193,7 @@ bin/tools/node_modules/@nats-io/kv:
 	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.5.0 @nats-io/jetstream@3.5.0 @nats-io/kv@3.4.0
 
 bin/tools/nfpm:
-	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 
 bin/tools/nats:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.1
