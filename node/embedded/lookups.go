@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -37,9 +36,9 @@ type lookups struct {
 	asked map[string]time.Time
 	// running are closed when the search for an account ends.
 	running map[string]chan struct{}
-	// loading has the accounts that were unknown when a search began. Each channel is closed when that search has ended, so that the
-	// first clients of an account do not miss its imports.
-	loading map[string]chan struct{}
+	// loading counts for each account the unfinished searches that found it unknown. Meanwhile, its logins look up its exporters too, so
+	// that they do not miss an import.
+	loading map[string]int
 	// found holds fetched accounts that are not active yet, as "key|JWT".
 	found []string
 	// failing says for copies of accounts since when their lookups have failed.
@@ -51,7 +50,7 @@ type lookups struct {
 
 func newLookups() *lookups {
 	return &lookups{
-		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, loading: map[string]chan struct{}{},
+		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, loading: map[string]int{},
 		failing: map[string]time.Time{}, refreshes: map[string]chan struct{}{}, refreshSlots: make(chan struct{}, refreshesMax),
 	}
 }
@@ -83,29 +82,20 @@ func (l *lookups) end(account string) {
 	delete(l.running, account)
 }
 
-// searchFor returns the search that is loading an account, or nil.
-func (l *lookups) searchFor(account string) <-chan struct{} {
+// isLoading reports whether an account is new, and a search may not have reached all of its exporters yet.
+func (l *lookups) isLoading(account string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.loading[account]
+	return l.loading[account] > 0
 }
 
-// noteLoading assigns an account to a search, if it was unknown before that search. It reports whether the account is new, and so may have
-// been fetched by another search that has not reached the exporters yet.
-func (l *lookups) noteLoading(before *settings, account string, search chan struct{}) (isNew bool) {
+// addLoading changes the number of searches that are loading an account.
+func (l *lookups) addLoading(account string, searches int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.loading[account] == nil && before.accounts.Get(account) == nil {
-		l.loading[account] = search
+	if l.loading[account] += searches; l.loading[account] == 0 {
+		delete(l.loading, account)
 	}
-	return l.loading[account] != nil
-}
-
-func (l *lookups) endSearch(search chan struct{}) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	maps.DeleteFunc(l.loading, func(_ string, owner chan struct{}) bool { return owner == search })
-	close(search)
 }
 
 // accountFinder returns the account lookup function, or nil if all accounts are known at startup.
@@ -122,17 +112,9 @@ func (p *process) accountFinder() func(account string) {
 // exportersMax bounds the accounts that are looked up for one connection.
 const exportersMax = 64
 
-// findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn. If another search
-// is loading the account, it waits for that search instead.
+// findWithExporters looks up an account and, if it was fetched or is still loading, the accounts from which it imports, directly or in turn.
 func (p *process) findWithExporters(account string, look func(*settings, string) (string, error)) {
-	if search := p.lookups.searchFor(account); search != nil {
-		<-search
-		return
-	}
-	search := make(chan struct{})
-	defer p.lookups.endSearch(search)
-
-	before, queue := p.current.Load(), []string{account}
+	queue := []string{account}
 	follow := func(a *auth.Account) {
 		for _, imported := range a.Claims.Imports {
 			if auth.IsAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
@@ -141,7 +123,10 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 		}
 	}
 	for i := 0; i < min(len(queue), exportersMax); i++ {
-		isNew := p.lookups.noteLoading(before, queue[i], search)
+		if p.current.Load().accounts.Get(queue[i]) == nil {
+			p.lookups.addLoading(queue[i], 1)
+			defer p.lookups.addLoading(queue[i], -1)
+		}
 		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
 			text, err := look(s, key)
 			if err != nil {
@@ -157,8 +142,8 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 			}
 			return text, nil
 		})
-		// Another search may have fetched the account. Waiting for its end could deadlock, because accounts may import from each other.
-		if a := p.current.Load().accounts.Get(queue[i]); isNew && a != nil {
+		// Another search may have fetched the account. Waiting for the end of that search would include exporters of other accounts.
+		if a := p.current.Load().accounts.Get(queue[i]); a != nil && p.lookups.isLoading(queue[i]) {
 			follow(a)
 		}
 	}

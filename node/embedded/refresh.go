@@ -22,7 +22,7 @@ const (
 
 // knowsAccount implements host.Options.KnowsAccount.
 func (p *process) knowsAccount(account string) bool {
-	if a := p.current.Load().accounts.Get(account); a == nil || expiresWithin(a, 0) || p.lookups.searchFor(account) != nil {
+	if a := p.current.Load().accounts.Get(account); a == nil || expiresWithin(a, 0) || p.lookups.isLoading(account) {
 		return false
 	}
 	return !findsOnly(&p.Config) || !p.lookups.holdsLogins(p.current.Load(), account)
