@@ -434,7 +434,8 @@ func (g *generator) consumerCommand() command.Command {
 		to.Next, to.Selected = to.Delivered.Stream+1, nil
 		return command.SeekConsumerArgs{Name: s.Name(), Created: s.Created(), Idle: g.oneIn(2), Final: g.oneIn(4), Progress: to.AppendBinary(nil)}.Command()
 	}
-	if g.version.Has(rules.ConsumerOutlets) && g.oneIn(12) {
+	// No leader names outlets for a consumer without acks, whose checkpoint has its unconfirmed deliveries in their place.
+	if g.version.Has(rules.ConsumerOutlets) && s.Config().AckPolicy != jsapi.AckNone && g.oneIn(12) {
 		return command.Command{Kind: command.SetOutlets, Consumer: s.ID(), Payload: consumer.AppendOutlet(nil, consumer.Outlet{Boot: g.Uint64N(2)})}
 	}
 	if g.version.Has(rules.ReservedMessages) && g.oneIn(8) {
