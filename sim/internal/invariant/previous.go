@@ -1,7 +1,6 @@
 package invariant
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the simulator's previous release can read. That is b4506e75, the last release whose newest version is
+// This file describes what the simulator's previous release can read. That is ec7f9bf8, the last release whose newest version is
 // rules.Previous. The file uses that release's numbers and none of today's constants, so that a new kind or layout counts as too new without
 // anybody saying so. Only a new field in an old kind needs a case here.
 //
@@ -30,18 +29,18 @@ var (
 )
 
 const (
-	previousVersion         = 15
+	previousVersion         = 16
 	previousBatchLayout     = 1
-	previousStreamLayout    = 8
+	previousStreamLayout    = 9
 	previousCatalogLayout   = 8
-	previousLastAction      = 3
+	previousLastAction      = 4
 	previousLastFrame       = 28
 	previousLastMQTTOp      = 15
 	previousLastMQTTLink    = 11
-	previousLastMQTTControl = 5
+	previousLastMQTTControl = 9
 
 	// The section of a consumer continues with a byte of flags. Its highest bit is independent of the others.
-	consumerSection, previousConsumerFlags = 6, 5
+	consumerSection, previousConsumerFlags = 6, 6
 	consumerBeginFlag                      = 1 << 7
 
 	// A stream has at most two sections of this kind, with the numbers 0 and 1.
@@ -61,6 +60,7 @@ func previousOpens(format string) bool {
 		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
 		"weir data 12\n", "weir data 12, encrypted\n", "weir data 13\n", "weir data 13, encrypted\n",
 		"weir data 14\n", "weir data 14, encrypted\n", "weir data 15\n", "weir data 15, encrypted\n",
+		"weir data 16\n", "weir data 16, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -73,35 +73,15 @@ func tooNewCommand(c *command.Command) string {
 		return fmt.Sprintf("the MQTT control %d", args.Control[0])
 	}
 	if c.Kind == command.MQTT {
-		if batch, _ := mqtt.ReadBatch(c.Header); batch.Memory != (mqtt.MemoryBound{}) {
-			return "MQTT operations with a bound on memory"
-		}
 		return tooNewOperation(c.Payload)
 	}
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
 		return fmt.Sprintf("the action %v for a consumer", args.Action)
 	}
-	if args, ok := c.Args.(command.SeekConsumerArgs); ok && args.KeepsSelection {
-		return "a position without its selected messages"
-	}
-	if listsKeptKeys(c) {
-		return "a list of kept keys"
-	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}
 	return ""
-}
-
-func listsKeptKeys(c *command.Command) bool {
-	switch args := c.Args.(type) {
-	case command.PutConsumerArgs:
-		return args.Keeps
-	case command.UpdateStreamArgs:
-		var proposal struct{ Keeps bool }
-		return json.Unmarshal(args.Proposal, &proposal) == nil && proposal.Keeps
-	}
-	return false
 }
 
 func tooNewOperation(ops []byte) string {
@@ -110,9 +90,6 @@ func tooNewOperation(ops []byte) string {
 		op.Read(&r)
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
-		}
-		if l := op.Login; l != nil && (l.Claim != nil || l.WillAuthor != "") {
-			return "an MQTT login that describes its user"
 		}
 	}
 	return ""
