@@ -70,24 +70,5 @@ func (s *State) moveTo(delivered Position, selected skipList, next uint64) {
 	s.check()
 }
 
-// ProgressBefore returns the position to which Seek has to move a consumer without acks, so that it delivers some of its messages again.
-// These are given in ascending order, and give their consumer sequences back.
-func (s *State) ProgressBefore(unsent []uint64) Progress {
-	to := Progress{Delivered: s.delivered, Next: s.cursor}
-	if len(unsent) > 0 {
-		to.Delivered.Consumer -= uint64(len(unsent))
-		to.Delivered.Stream = unsent[0] - 1
-	}
-
-	// The messages are listed, because last_per_subject or an earlier filter may have passed over those between them.
-	for _, seq := range unsent {
-		if s.log.Matches(s.policy.filters, seq) {
-			to.Selected = append(to.Selected, seq)
-		}
-	}
-	to.Selected = s.skip.all(to.Selected)
-	return to
-}
-
 // NumSelected returns the number of messages that last_per_subject has selected and that are not delivered yet.
 func (s *State) NumSelected() int { return s.skip.live }

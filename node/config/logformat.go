@@ -22,9 +22,6 @@ func (l *Log) format() string {
 }
 
 func (l *Log) takeFormat(v value) {
-	if v.variable {
-		return // nats-server and earlier releases do not know the option, so a file may have a variable of this name
-	}
 	name := l.format()
 	v.text(&name)
 	if err := l.SetFormat(name); err != nil {

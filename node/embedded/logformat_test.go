@@ -16,7 +16,6 @@ func TestTheLogFormatComesFromTheFlagOrTheFile(t *testing.T) {
 		{flag: "--log_format json", json: true},
 		{file: "log_format: json", flag: "--log_format text"},
 		{file: "format: json, log_format: $format", json: true},
-		{file: "log_format: plain, server_tags: [$log_format]"},
 		{file: "log_format: xml", refused: true},
 		{flag: "--log_format xml", refused: true},
 	} {

@@ -18,7 +18,7 @@ type observer struct {
 func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
 	switch f.Kind {
 	case effect.MQTTProgress, effect.MQTTWake, effect.MQTTDropped, effect.MQTTWill:
-		o.mqtt.Effect(g, batch, f)
+		o.mqtt.Effect(g, f)
 	default:
 		o.Observer.Effect(g, batch, f)
 	}

@@ -3,7 +3,6 @@ package jetstream
 import (
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
 	"weir/node/multiraft"
@@ -39,16 +38,13 @@ func withoutSpentFields(hdr []byte) []byte {
 }
 
 // markIfOutput returns the message to store. Its header is marked if, and only if, it is the output of a stream.
-func (in *ingest) markIfOutput(m *bridge.Message) *bridge.Message {
+func markIfOutput(m *bridge.Message) *bridge.Message {
 	var hdr []byte
 	switch {
 	case m.Rerouted:
 		return m // it has been here before
 	case isStreamOutput(m):
-		hdr = withoutSpentFields(m.Header)
-		if in.groups.Version().Has(rules.CapturesMarked) {
-			hdr = header.MarkCaptured(hdr, uint64(m.Stream))
-		}
+		hdr = header.MarkCaptured(withoutSpentFields(m.Header), uint64(m.Stream))
 	case header.IsCaptured(m.Header):
 		hdr = header.Delete(m.Header, header.Captured)
 	default:
@@ -58,17 +54,6 @@ func (in *ingest) markIfOutput(m *bridge.Message) *bridge.Message {
 	own := *m
 	own.Header = hdr
 	return &own
-}
-
-// unmarkIfEarly removes the mark from a forwarded message if its stream would store the mark as an ordinary field. That happens when the
-// sender learns of a finalized upgrade before the leader does.
-func (in *ingest) unmarkIfEarly(g *multiraft.Group, m *bridge.Message) {
-	if !header.IsCaptured(m.Header) || g.Stream == nil {
-		return
-	}
-	if version := max(in.groups.Version(), g.Stream.Version()); !version.Has(rules.CapturesMarked) {
-		m.Header, _ = header.CutCaptured(m.Header)
-	}
 }
 
 // reportUncaptured tells the operator that a stream has not stored the output of another, and why.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"weir/model/consumer"
-	"weir/model/rules"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
 	"weir/spec/ident"
@@ -40,7 +39,5 @@ func (d *deliveries) AppendSubscribed(dst []delivery.Session, id ident.Group, su
 	}
 	return dst, spelled
 }
-
-func (d *deliveries) NamesPushOutlets() bool { return d.groups.Version().Has(rules.PushOutletsNamed) }
 
 func (d *deliveries) ResumeTransfer(id ident.Group) { d.groups.ResumeTransfer(id) }

@@ -3,7 +3,6 @@ package jetstream
 import (
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
@@ -27,8 +26,7 @@ func (s *Service) HasStream(account, name string) bool { return s.groups.Named(a
 // ReadRules implements broker.Catalog.
 func (s *Service) ReadRules(account, stream string, subscriber *readrules.Subscriber) *readrules.Rules {
 	catalog := s.groups.Catalog()
-	// A leader of an earlier version admits the consumer without narrowing it, and its reader would wait for the withheld messages forever.
-	if catalog == nil || !s.groups.Version().Has(rules.SubscribeRulesProtectStreams) {
+	if catalog == nil {
 		return nil
 	}
 	entry := catalog.Stream(account, stream)

@@ -78,8 +78,8 @@ func (s *Service) FlushPeer(server ident.Server, done func()) { s.forwarder.Flus
 
 // Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it cannot track that leader.
 func (s *Service) Relay(account string, stream ident.Group, m *bridge.Message) bool {
-	m = s.ingest.markIfOutput(m) // the leader cannot tell who has sent a relayed message
-	return s.forwarder.PublishRemote(s.accounts.OrDetached(account), stream, s.ingest.followUpload(stream, m))
+	m = markIfOutput(m) // the leader cannot tell who has sent a relayed message
+	return s.forwarder.PublishRemote(s.accounts.OrDetached(account), stream, m)
 }
 
 // Leave tells the Service that the server is about to stop.

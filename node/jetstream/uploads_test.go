@@ -2,16 +2,17 @@ package jetstream
 
 import "testing"
 
-func TestChunkCountsForgetOnlyAbandonedUploads(t *testing.T) {
-	var counts chunkCounts
+func TestOnlyAbandonedUploadsAreForgotten(t *testing.T) {
+	var counts byUpload[int]
+	count := func(u upload) { counts.put(u, counts.take(u)+1) }
 	slow, abandoned := upload{stream: 1, id: 1}, upload{stream: 1, id: 2}
-	counts.add(abandoned)
+	count(abandoned)
 	const chunks = 3
 	for i := range uint32(chunks * uploadsPerGeneration) {
 		if i%uploadsPerGeneration == 0 {
-			counts.add(slow)
+			count(slow)
 		}
-		counts.add(upload{stream: 2, id: i})
+		count(upload{stream: 2, id: i})
 	}
 
 	if kept := len(counts.recent) + len(counts.older); kept > 2*uploadsPerGeneration {

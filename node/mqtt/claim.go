@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"weir/model/mqtt"
-	"weir/model/rules"
 	"weir/node/internal/mapping"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
@@ -28,7 +27,7 @@ type contest struct {
 // claim returns what the Connect says about its user, or nil if that user may have any session.
 func (c *client) claim() *mqtt.Claim {
 	reader := c.reader()
-	if reader.Digests.Permissions == 0 || !c.service.Groups.Version().Has(rules.MQTTChecksUsers) {
+	if reader.Digests.Permissions == 0 {
 		return nil
 	}
 	return &mqtt.Claim{Reader: reader, Approved: c.contest.approved}

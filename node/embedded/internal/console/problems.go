@@ -61,11 +61,10 @@ func mergeProblems(reports []*Report, s *selection) []monitor.Problem {
 	var lists [][]monitor.Problem
 	streams := map[cause]int{}
 	for _, r := range reports {
-		list := groupProblems(r.Problems, s) // earlier releases do not group them
-		lists = append(lists, list)
-		for i := range list {
-			c, shared := s.causeOf(&list[i])
-			switch n := max(list[i].Streams, 1); {
+		lists = append(lists, r.Problems)
+		for _, p := range r.Problems {
+			c, shared := s.causeOf(&p)
+			switch n := max(p.Streams, 1); {
 			case !shared:
 			case c.kind == monitor.ProblemNoQuorum:
 				streams[c] += n // only a stream's leader lists it

@@ -39,7 +39,7 @@ func (c *call) streamDelete(body []byte) {
 				consumers = append(consumers, state.Name())
 			}
 		}
-		proposal := deletionOf(c.backend.Catalog(), entry)
+		proposal := meta.Delete(entry)
 		c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 			if r.Err != nil {
 				c.refuse(r.Err)

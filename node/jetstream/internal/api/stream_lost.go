@@ -1,11 +1,9 @@
 package api
 
 import (
-	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/model/rules"
 )
 
 // Applications declare their streams at every start, so a create or an update does not show that anybody has given up the data of a lost
@@ -62,12 +60,4 @@ func (c *call) deleteIfLost(then func(deleted bool)) {
 			then(true)
 		})
 	})
-}
-
-// deletionOf returns the command that deletes a stream at a client's request, and spares the volume of a lost stream.
-func deletionOf(catalog *meta.Machine, entry *meta.Stream) command.Command {
-	if catalog.Stranded(entry) && !catalog.Version().Has(rules.LostDataQuarantined) {
-		return meta.Shelve(entry, false) // until the upgrade is finalized, nothing else keeps the data
-	}
-	return meta.Delete(entry)
 }

@@ -23,8 +23,6 @@ type CarrierEnv interface {
 	// AppendSubscribed appends the servers whose plain subscriptions spell out the most bytes of a subject, and returns that number. The
 	// others, such as one to ">", only overhear the subject.
 	AppendSubscribed(dst []Session, group ident.Group, subject []byte) (servers []Session, spelled int)
-	// NamesPushOutlets reports whether each possible successor knows what the outlets of a push consumer mean.
-	NamesPushOutlets() bool
 	// ResumeTransfer has a handover of the stream, if there is one, call Dispatcher.AwaitsDeliveries again, possibly at once.
 	ResumeTransfer(group ident.Group)
 }
@@ -276,8 +274,6 @@ func (c *activeConsumer) bequeathCarriers() bool {
 		return true
 	case slices.ContainsFunc(servers, inDoubt):
 		return false
-	case c.push != nil && !c.env.NamesPushOutlets():
-		return !slices.ContainsFunc(servers, func(s Session) bool { return c.env.Peer(s.Server).Leaving })
 	}
 
 	for _, s := range servers {

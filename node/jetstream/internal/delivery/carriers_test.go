@@ -24,8 +24,6 @@ type fakeRoutes struct {
 	// trips are the round trips under way, and resumed counts the calls of ResumeTransfer.
 	trips   []func(answered bool)
 	resumed int
-	// pinned says that the cluster has the previous version.
-	pinned bool
 }
 
 func (f *fakeRoutes) Peer(server ident.Server) Peer { return f.peers[server] }
@@ -46,8 +44,6 @@ func (f *fakeRoutes) AppendSubscribed(dst []Session, _ ident.Group, subject []by
 func (f *fakeRoutes) Overhears(_ ident.Group, _ []byte, server ident.Server) bool {
 	return server == f.overhearing
 }
-
-func (f *fakeRoutes) NamesPushOutlets() bool { return !f.pinned }
 
 func (f *fakeRoutes) ResumeTransfer(ident.Group) { f.resumed++ }
 
@@ -132,7 +128,7 @@ func (w *routedWorld) endSession(o consumer.Outlet) {
 // handOver lets a new leader inherit in full.
 func (w *routedWorld) handOver() {
 	w.t.Helper()
-	if !w.dispatcher.Resign(w.now, testGroup, nil) {
+	if !w.dispatcher.Resign(w.now, testGroup) {
 		w.t.Fatal("the leader does not resign in full")
 	}
 	w.decideEntry()
@@ -384,7 +380,7 @@ func TestNoMessageOvertakesOneThatHasFoundNoRequest(t *testing.T) {
 func TestHandoverWaitsUntilDeliveriesHaveArrived(t *testing.T) {
 	for _, answered := range []bool{true, false} {
 		forBothKinds(t, fmt.Sprint("answered ", answered), func(w *routedWorld) {
-			if !w.dispatcher.AwaitsDeliveries(w.now, testGroup) || w.dispatcher.Resign(w.now, testGroup, nil) {
+			if !w.dispatcher.AwaitsDeliveries(w.now, testGroup) || w.dispatcher.Resign(w.now, testGroup) {
 				w.t.Error("the handover needs no round trip")
 			}
 			w.endTrips(answered)
@@ -392,7 +388,7 @@ func TestHandoverWaitsUntilDeliveriesHaveArrived(t *testing.T) {
 			if w.resumed != 1 || w.dispatcher.AwaitsDeliveries(w.now, testGroup) {
 				w.t.Errorf("the handover was resumed %d times, or still waits", w.resumed)
 			}
-			if inFull := w.dispatcher.Resign(w.now, testGroup, nil); inFull != answered {
+			if inFull := w.dispatcher.Resign(w.now, testGroup); inFull != answered {
 				w.t.Errorf("Resign returns %t", inFull)
 			}
 		})
@@ -400,24 +396,20 @@ func TestHandoverWaitsUntilDeliveriesHaveArrived(t *testing.T) {
 }
 
 func TestNextLeaderKnowsTheCarriers(t *testing.T) {
-	for _, pinned := range []bool{false, true} {
-		forBothKinds(t, fmt.Sprint("pinned ", pinned), func(w *routedWorld) {
-			w.pinned = pinned
-			w.dispatcher.AwaitsDeliveries(w.now, testGroup)
-			w.endTrips(true)
-			w.handOver()
-			state := w.states[0]
-			if named, want := len(state.Outlets()) > 0, !pinned || !state.Config().Push(); named != want {
-				w.t.Errorf("the outlets are %v", state.Outlets())
-			}
+	forBothKinds(t, "handover", func(w *routedWorld) {
+		w.dispatcher.AwaitsDeliveries(w.now, testGroup)
+		w.endTrips(true)
+		w.handOver()
+		if len(w.states[0].Outlets()) == 0 {
+			w.t.Error("the state names no outlet")
+		}
 
-			w.cluster = &fakeCluster{} // a pull consumer goes on naming its outlets
-			w.expect("")
-			w.read(serverB, 10)
-			w.endSession(serverA)
-			w.expect("1/2 2/2")
-		})
-	}
+		w.cluster = &fakeCluster{} // a pull consumer goes on naming its outlets
+		w.expect("")
+		w.read(serverB, 10)
+		w.endSession(serverA)
+		w.expect("1/2 2/2")
+	})
 }
 
 func TestNextLeaderRepeatsIfACarrierHasRestarted(t *testing.T) {
@@ -430,17 +422,6 @@ func TestNextLeaderRepeatsIfACarrierHasRestarted(t *testing.T) {
 		w.read(serverB, 10)
 		w.expect("1/2 2/2")
 	})
-}
-
-func TestLeavingCarrierThatCannotBeNamedCountsAsAFailure(t *testing.T) {
-	w := newRoutedWorld(t, pushAll())
-	w.pinned = true
-	w.change(serverA, leave)
-	w.dispatcher.AwaitsDeliveries(w.now, testGroup)
-	w.endTrips(true)
-	if w.dispatcher.Resign(w.now, testGroup, nil) {
-		t.Error("the leader resigns in full")
-	}
 }
 
 func TestConsumerThatBecomesAQueueGroupForgetsItsCarriers(t *testing.T) {

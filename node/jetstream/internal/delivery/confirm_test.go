@@ -133,7 +133,7 @@ func TestHandoverWithoutAcksNeitherSkipsNorRepeats(t *testing.T) {
 			if awaitsAfter := w.dispatcher.AwaitsDeliveries(w.now, testGroup); !awaitsBefore || awaitsAfter {
 				t.Errorf("the handover waits %t before the answer, and %t after it", awaitsBefore, awaitsAfter)
 			}
-			w.dispatcher.Resign(w.now, testGroup, nil)
+			w.dispatcher.Resign(w.now, testGroup)
 			w.decideEntry()
 			if owed := w.states[0].LowestOwed(); owed != 2 {
 				t.Errorf("the consumer owes the messages from %d on, want 2", owed)
@@ -244,23 +244,6 @@ func TestDeliverThatWasGivenUpDoesNotOvertakeAnUndo(t *testing.T) {
 	w.finishReads(func(int) int { return 0 })
 	w.pass(RetryNanos)
 	w.expectSent(t, "1/1 2/1")
-}
-
-// The upgrade is finalized just ahead of a Deliver that is in flight at the stop, so the stop has found nothing to wind up.
-func TestStoppingServerConfirmsAtOnceAfterAnUpgrade(t *testing.T) {
-	w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
-	w.rules = rules.Version(rules.UnconfirmedComeAgain) - 1
-	w.publishMany(1)
-	w.dispatcher.Flush(w.now)
-	w.shutdown()
-	w.rules = rules.Latest
-	w.expectSent(t, "1/1")
-
-	w.endTrips(true)
-	w.decideAll()
-	if n := w.states[0].NumUnconfirmed(); n != 0 {
-		t.Errorf("the next leader would repeat %d deliveries", n)
-	}
 }
 
 func TestStopWaitsOnlyForUnconfirmedDeliveriesOfServedConsumers(t *testing.T) {

@@ -143,7 +143,7 @@ func TestOverdraftOfAHungReaderOutlastsAHandover(t *testing.T) {
 	r.failOver()
 	r.store(100)
 	r.w.tick(int64(paceAckWait - time.Second))
-	if r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+	if r.w.dispatcher.Resign(r.w.now, testGroup) {
 		t.Error("the next leader would not repeat the deliveries beyond the window")
 	}
 }

@@ -313,12 +313,12 @@ func TestStepDownPassesThePacingOn(t *testing.T) {
 	r.receive()
 	r.w.failOver()
 	r.receive()
-	if r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+	if r.w.dispatcher.Resign(r.w.now, testGroup) {
 		t.Error("the next leader would send a whole window to a reader that holds one")
 	}
 
 	r.workUntil(t, 5)
-	if !r.w.dispatcher.Resign(r.w.now, testGroup, nil) {
+	if !r.w.dispatcher.Resign(r.w.now, testGroup) {
 		t.Error("the next leader would repeat messages, although the reader is past all repeats")
 	}
 }

@@ -205,7 +205,7 @@ func TestLeaderResignsInFullOnlyIfNothingIsInDoubt(t *testing.T) {
 	} {
 		w := pendingWorld(pushAll())
 		c.event(w)
-		if inFull := w.dispatcher.Resign(w.now, testGroup, nil); inFull != c.inFull {
+		if inFull := w.dispatcher.Resign(w.now, testGroup); inFull != c.inFull {
 			t.Errorf("%s: Resign returns %t", c.name, inFull)
 		}
 	}
@@ -312,7 +312,7 @@ func TestPacedConsumerLeavesNothingInDoubtOnceItIsDeleted(t *testing.T) {
 		if deleted {
 			w.deleteConsumer(w.batch(), w.states[0])
 		}
-		if inFull := w.dispatcher.Resign(w.now, testGroup, nil); inFull != deleted {
+		if inFull := w.dispatcher.Resign(w.now, testGroup); inFull != deleted {
 			t.Errorf("deleted %t: Resign returns %t", deleted, inFull)
 		}
 	}

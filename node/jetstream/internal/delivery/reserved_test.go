@@ -215,7 +215,6 @@ func TestWhoGetsCreditWithMaxDeliver(t *testing.T) {
 		{name: "three attempts", maxDeliver: 3, version: rules.Latest, credit: true},
 		{name: "two attempts", maxDeliver: 2, version: rules.Latest},
 		{name: "a limit can remove the jobs", maxDeliver: 3, version: rules.Latest, limited: true},
-		{name: "version 15", maxDeliver: 3, version: 15},
 	} {
 		w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: c.maxDeliver})
 		w.credit, w.rules, w.limited = true, c.version, c.limited

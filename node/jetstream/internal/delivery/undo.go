@@ -5,7 +5,6 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
-	"weir/model/rules"
 )
 
 // A consumer without acks has no redeliveries. It goes back instead, so a delivery can be undone only together with all later ones. The
@@ -125,8 +124,7 @@ func (c *activeConsumer) undoAgain() {
 // windUp prepares a consumer without acks for the end of this leader. It undoes the deliveries that have not left, and has the others confirmed
 // as soon as they have arrived. The stream must accept no further Deliver.
 func (c *activeConsumer) windUp() {
-	state := c.state()
-	if !c.needsConfirmation || state == nil || !c.env.Rules(c.key.group).Has(rules.UnconfirmedComeAgain) {
+	if !c.needsConfirmation || c.state() == nil {
 		return
 	}
 

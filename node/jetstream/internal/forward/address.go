@@ -18,8 +18,6 @@ type address struct {
 	kind kind
 	// repeated says that an earlier leader may have had the message.
 	repeated bool
-	// saved marks a publish whose result the leader has to save in its checkpoints. Only the previous release reads it.
-	saved bool
 	// server and boot identify the process that keeps the message, and group and number the message there.
 	server ident.Server
 	boot   uint64
@@ -35,11 +33,8 @@ type address struct {
 	reply []byte
 }
 
-// The flags of an encoded address.
-const (
-	flagRepeated = 1 << iota
-	flagSaved
-)
+// flagRepeated is the only flag of an encoded address. A receiver ignores the other bits.
+const flagRepeated = 1
 
 // isAddress reports whether a reply subject is a return address.
 func isAddress[T string | []byte](reply T) bool { return len(reply) > 0 && reply[0] == addressMark }
@@ -48,9 +43,6 @@ func (a *address) append(dst []byte) []byte {
 	var flags byte
 	if a.repeated {
 		flags |= flagRepeated
-	}
-	if a.saved {
-		flags |= flagSaved
 	}
 
 	dst = append(dst, addressMark, byte(a.kind), flags)
@@ -91,7 +83,6 @@ func (a *address) parse(reply []byte) bool {
 
 	a.kind = kind(reply[1])
 	a.repeated = reply[2]&flagRepeated != 0
-	a.saved = reply[2]&flagSaved != 0
 	a.server = ident.Server(binary.LittleEndian.Uint64(reply[3:]))
 	a.boot = binary.LittleEndian.Uint64(reply[3+8:])
 	a.group = ident.Group(numbers[0])

@@ -7,12 +7,10 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
 	"weir/node/jetstream/internal/api"
 	"weir/node/multiraft"
-	"weir/spec/ident"
 )
 
 // The response to the creation of an ordered consumer is recognized by its reply subject (readers.go). A direct get with the same reply
@@ -69,17 +67,6 @@ func (rs *Readers) scopeOf(g *multiraft.Group, a *multiraft.Account) func(*readr
 func mayBeRefused(m *bridge.Message) bool {
 	frequent := bytes.HasPrefix(m.Subject, []byte("$JS.API.CONSUMER.MSG.NEXT.")) || bytes.HasPrefix(m.Subject, []byte(directGets))
 	return !frequent && header.Has(m.Header, readrules.SubscriberField)
-}
-
-// headerFor returns the header of a request without the subscribe rules, if the server to which it goes does not know them.
-func (fw *Forwarder) headerFor(to ident.Server, hdr []byte) []byte {
-	if len(hdr) == 0 {
-		return hdr
-	}
-	if peer := fw.Peers.Get(to); peer != nil && !peer.Version().Has(rules.SubscribeRulesProtectStreams) {
-		return header.Delete(hdr, readrules.SubscriberField)
-	}
-	return hdr
 }
 
 // allows reports whether the client may have the consumer that a response describes. A nil permit allows nothing.

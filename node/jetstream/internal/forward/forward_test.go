@@ -6,10 +6,7 @@ import (
 	"testing"
 
 	"weir/model/command"
-	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/event"
 	"weir/node/internal/peers"
@@ -132,21 +129,6 @@ func TestOnlyForwardedFramesCanBeReturned(t *testing.T) {
 	back.ReturnedKind = uint64(peerwire.Raft)
 	if err := x.fw.HandleReturned(x.peer, &back); !errors.Is(err, peerwire.ErrMalformed) {
 		t.Errorf("got %v for a returned Raft frame", err)
-	}
-}
-
-func TestSubscribeRulesAreRemovedOnlyForAServerThatPredatesThem(t *testing.T) {
-	const current, withoutSession = 3, 4
-	x := start()
-	x.Peers.Speak(rules.Latest)
-	x.peer.Hello.Versions.Newest = peerwire.ClusterVersion(rules.SubscribeRulesProtectStreams) - 1
-	x.Peers.Begin(current, &peerwire.Hello{Versions: peerwire.Versions{Newest: peerwire.ClusterVersion(rules.Latest)}}, 1)
-
-	for _, to := range []ident.Server{x.peer.ID, current, withoutSession} {
-		hdr := x.fw.headerFor(to, header.Append(nil, readrules.SubscriberField, "+a"))
-		if kept := header.Has(hdr, readrules.SubscriberField); kept != (to != x.peer.ID) {
-			t.Errorf("the request for server %d has the header %q", to, hdr)
-		}
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/meta"
-	"weir/model/rules"
 )
 
 // A copy in another account or domain reads an origin with limits retention through an ephemeral consumer without acks. With interest
@@ -63,7 +62,7 @@ func (c *Copier) putExternalFeed(entry *meta.Stream, name string, ephemeral *con
 		config.FilterSubject = wanted.FilterSubject
 		config.FilterSubjects = wanted.FilterSubjects
 		action := command.Upsert
-		if config.Refilters(existing.Config()) && c.env.Stream(entry.Group).Version().Has(rules.RefilteredFeedsBeginAnew) {
+		if config.Refilters(existing.Config()) {
 			action = command.Refilter
 			config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = wanted.DeliverPolicy, wanted.OptStartSeq, wanted.OptStartTime
 		}

@@ -86,10 +86,9 @@ func TestAnswersToASharedInboxAreNotAttributed(t *testing.T) {
 func TestARefusalOfWeirCoversOneAttempt(t *testing.T) {
 	const notStored = `{"stream":"S","error":{"code":503,"err_code":10008,"description":"unavailable: the message was not stored"}}`
 	for info, want := range map[string][]history.Outcome{
-		`{"git_commit":"weir-0.12.0"}`:              {history.Rejected, history.OK},
-		`{"weir_release":"0.7.0 (commit unknown)"}`: {history.Rejected, history.OK},
-		`{"git_commit":"2f1c9ab"}`:                  {history.OK},
-		`{}`:                                        {history.OK},
+		`{"git_commit":"weir-0.12.0"}`: {history.Rejected, history.OK},
+		`{"git_commit":"2f1c9ab"}`:     {history.OK},
+		`{}`:                           {history.OK},
 	} {
 		d := newDecoder(record.NewLog(), 1)
 		d.log.Partial = true
