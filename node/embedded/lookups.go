@@ -10,9 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"weir/node/auth"
 	"weir/node/embedded/internal/resolver"
 	"weir/node/event"
+	"weir/node/host"
 	"weir/node/monitor/collector"
 )
 
@@ -46,33 +49,53 @@ type lookups struct {
 	// refreshes are under way, or wait for one of the refreshSlots.
 	refreshes    map[string]chan struct{}
 	refreshSlots chan struct{}
+	// searches lets the logins of an account share one exporterSearch. The lookups of all searches take turns for the exporterSlots.
+	searches      singleflight.Group
+	exporterSlots chan struct{}
 }
 
 func newLookups() *lookups {
 	return &lookups{
 		asked: map[string]time.Time{}, running: map[string]chan struct{}{}, loading: map[string]int{},
 		failing: map[string]time.Time{}, refreshes: map[string]chan struct{}{}, refreshSlots: make(chan struct{}, refreshesMax),
+		exporterSlots: make(chan struct{}, exporterLookupsMax),
 	}
 }
 
-// begin reports whether the caller must look the account up and then call end. If a lookup is already running, begin waits for it.
-func (l *lookups) begin(now *settings, account string) bool {
+// beginLookup reports whether the caller must look the account up and then call lookups.end. If a lookup is running, it waits for that.
+//
+// A lookup begins only in the caller's turn, and the caller must then call endTurn too. A caller that waits for another's lookup holds no
+// turn, because the clients of one account could otherwise take all turns.
+func (p *process) beginLookup(account string, turn host.Turn) (endTurn func(), begun bool) {
+	l := p.lookups
 	l.mu.Lock()
-	if running := l.running[account]; running != nil {
+	isMine := func() bool { return l.running[account] == nil && l.due(p.current.Load(), account) }
+	if isMine() {
 		l.mu.Unlock()
+		endTurn = turn()
+		l.mu.Lock()
+		if isMine() { // somebody whose turn came earlier may have looked it up
+			l.markRunning(account)
+			l.mu.Unlock()
+			return endTurn, true
+		}
+		endTurn()
+	}
+	running := l.running[account]
+	l.mu.Unlock()
+	if running != nil {
 		<-running
-		return false
 	}
-	defer l.mu.Unlock()
-	if !l.due(now, account) {
-		return false
-	}
+	return nil, false
+}
+
+// markRunning notes the beginning of a lookup. mu is held.
+func (l *lookups) markRunning(account string) {
 	if len(l.asked) >= lookupsMissing {
 		l.asked = map[string]time.Time{}
 	}
 	l.asked[account] = time.Now()
 	l.running[account] = make(chan struct{})
-	return true
 }
 
 func (l *lookups) end(account string) {
@@ -99,71 +122,50 @@ func (l *lookups) addLoading(account string, searches int) {
 }
 
 // accountFinder returns the account lookup function, or nil if all accounts are known at startup.
-func (p *process) accountFinder() func(account string) {
+func (p *process) accountFinder() func(account string, turn host.Turn) {
 	switch t := &p.Trust; {
 	case t.URL != "":
-		return func(account string) { p.findWithExporters(account, (*settings).fetch) }
+		return func(account string, turn host.Turn) { p.findWithExporters(account, turn, (*settings).fetch) }
 	case t.Dir != "": // even on a single server, a client of the system account may answer
-		return func(account string) { p.findWithExporters(account, p.askServers) }
+		return func(account string, turn host.Turn) { p.findWithExporters(account, turn, p.askServers) }
 	}
 	return nil
 }
 
-// exportersMax bounds the accounts that are looked up for one connection.
-const exportersMax = 64
+// lookFunc asks the resolver for the JWT of an account.
+type lookFunc func(now *settings, account string) (text string, err error)
 
-// findWithExporters looks up an account and, if it was fetched or is still loading, the accounts from which it imports, directly or in turn.
-func (p *process) findWithExporters(account string, look func(*settings, string) (string, error)) {
-	queue := []string{account}
-	follow := func(a *auth.Account) {
-		for _, imported := range a.Claims.Imports {
-			if auth.IsAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
-				queue = append(queue, imported.Account)
-			}
-		}
-	}
-	for i := 0; i < min(len(queue), exportersMax); i++ {
-		if p.current.Load().accounts.Get(queue[i]) == nil {
-			p.lookups.addLoading(queue[i], 1)
-			defer p.lookups.addLoading(queue[i], -1)
-		}
-		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
-			text, err := look(s, key)
-			if err != nil {
-				return "", err
-			}
-			a, err := auth.DecodeAccount(text)
-			if err != nil {
-				return "", err
-			}
-			follow(a)
-			if a.Claims.Limits.IsJSEnabled() {
-				p.spread(key, text)
-			}
-			return text, nil
-		})
-		// Another search may have fetched the account. Waiting for the end of that search would include exporters of other accounts.
-		if a := p.current.Load().accounts.Get(queue[i]); a != nil && p.lookups.isLoading(queue[i]) {
-			follow(a)
-		}
-	}
-	if len(queue) > exportersMax {
-		p.log.Warn(fmt.Sprintf("Resolver: account %s imports from more than %d accounts; the others are not fetched for it", account, exportersMax-1))
-	}
-}
+// atOnce is the turn of callers that bound their own number.
+func atOnce() (end func()) { return func() {} }
 
-// findAccount looks up and activates an account, if that is due. Accounts found concurrently share one update.
-func (p *process) findAccount(account string, look func(*settings, string) (string, error)) {
-	now := p.current.Load()
-	if !p.lookups.begin(now, account) {
-		return
+// findAccount looks up and activates an account, if that is due, and reports whether this call has fetched it.
+func (p *process) findAccount(account string, turn host.Turn, look lookFunc) (fetched bool) {
+	endTurn, begun := p.beginLookup(account, turn)
+	if !begun {
+		return false
 	}
+	defer endTurn()
 	defer p.lookups.end(account)
+
+	now := p.current.Load()
 	text, err := look(now, account)
+	var a *auth.Account
+	if err == nil {
+		a, err = auth.DecodeAccount(text)
+	}
 	if err != nil {
 		p.lookupFailed(now, account, err)
-		return
+		return false
 	}
+	if a.Claims.Limits.IsJSEnabled() {
+		p.spread(account, text)
+	}
+	p.activateFound(now, account, text)
+	return true
+}
+
+// activateFound activates a fetched account. Accounts that are found concurrently share one update.
+func (p *process) activateFound(now *settings, account, text string) {
 	p.lookups.mu.Lock()
 	p.lookups.found = append(p.lookups.found, account+"|"+text)
 	p.lookups.mu.Unlock()
@@ -177,7 +179,7 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 		return // a concurrent lookup has already activated it, or nothing may be written any more
 	}
 
-	err = p.merge(found, true)
+	err := p.merge(found, true)
 	if err != nil {
 		p.log.Error("Resolver: " + err.Error())
 	}
@@ -267,12 +269,12 @@ func (p *process) checkAccountServer() {
 const remoteAccountsInterval = 5 * time.Second
 
 // findRemoteAccounts looks up the accounts of leaf remotes, which may have no client that would, until end is closed.
-func (p *process) findRemoteAccounts(find func(account string), end <-chan struct{}) {
+func (p *process) findRemoteAccounts(find func(account string, turn host.Turn), end <-chan struct{}) {
 	for {
 		now := p.current.Load()
 		for _, r := range now.LeafNodes.Remotes {
 			if !r.Disabled && now.accounts.Get(r.Account) == nil {
-				find(r.Account)
+				find(r.Account, atOnce)
 			}
 		}
 		select {

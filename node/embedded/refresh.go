@@ -58,7 +58,7 @@ func (p *process) refreshIfDue(account string) <-chan struct{} {
 		defer close(done)
 		l.refreshSlots <- struct{}{}
 		if !p.isStopped() {
-			p.accountFinder()(account)
+			p.accountFinder()(account, atOnce)
 		}
 		<-l.refreshSlots
 
