@@ -219,3 +219,9 @@ func isBlank(b byte) bool {
 func SplitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ' ' })
 }
+
+// IsInbox reports whether a subject or pattern is that of inboxes. The first token may go on, as in the custom prefix "_INBOX_app".
+func IsInbox[T Text](s T) bool {
+	const prefix = "_INBOX"
+	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
+}
