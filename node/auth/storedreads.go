@@ -76,8 +76,8 @@ var consumerSubjects = [...]struct {
 
 // consumersIn returns the consumers that a publish rule names.
 func consumersIn(pattern string) (named []namedConsumer) {
-	if local, hasDomain := jsapi.AppendLocal(nil, []byte(pattern)); hasDomain {
-		pattern = string(local)
+	if call := jsapi.ParseCall([]byte(pattern)); call.HasDomain() {
+		pattern = string(call.AppendLocal(nil))
 	}
 	tokens := subject.Tokenize(pattern)
 	for _, form := range consumerSubjects {

@@ -99,7 +99,8 @@ func (q *needSearch) routed(r reach, to []byte) *rights.Need {
 		return unmet
 	}
 	if own := r.account.Guard.DomainAPI(); own != "" && bytes.HasPrefix(to, []byte(own)) {
-		to, _ = jsapi.AppendLocal(nil, to)
+		call := jsapi.ParseCall(to)
+		to = call.AppendLocal(nil)
 		if unmet := q.imported(r, to); unmet != nil {
 			return unmet
 		}
@@ -170,7 +171,7 @@ func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
 	}
 
 	announced, leads := r.account.LeadsElsewhere(to, claim.Origin)
-	if !leads || announced == 0 && bytes.HasPrefix(to, []byte("_INBOX")) {
+	if !leads || announced == 0 && subject.IsInbox(to) {
 		return true
 	}
 	far := bucketOf(to)
@@ -216,8 +217,8 @@ func (r *reach) mayEmptyAnyStream(n *rights.Need, far *target) bool {
 // bucketOf returns the target for a subject of a stream elsewhere. Only the subjects of buckets show the name and extent of their stream.
 func bucketOf(to []byte) target {
 	t := target{name: "*", elsewhere: true}
-	if local, hasDomain := jsapi.AppendLocal(nil, to); hasDomain && bytes.HasSuffix(to, local) {
-		t.api, to = string(to[:len(to)-len(local)]), local
+	if call := jsapi.ParseCall(to); call.Kind == jsapi.CallBucket {
+		t.api, to = string(call.Prefix), to[len(call.Prefix):]
 	}
 	kind, rest, _ := strings.Cut(string(to), ".")
 	switch bucket, _, _ := strings.Cut(rest, "."); {

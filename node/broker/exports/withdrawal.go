@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/event"
@@ -34,7 +35,7 @@ func (r *response) upstream() *response {
 
 // notePull marks the path of a request that goes to a subject, and those upstream of it, if that makes the request a pull request.
 func (r *response) notePull(to []byte) {
-	if !isPull(to) && !(r.pullsByAck && bytes.HasPrefix(to, ackPrefix)) {
+	if jsapi.ParseCall(to).Kind != jsapi.CallPull && !(r.pullsByAck && bytes.HasPrefix(to, ackPrefix)) {
 		return
 	}
 	for ; r != nil && !r.pulls; r = r.upstream() {
@@ -119,15 +120,7 @@ func (v *service) endWithdrawn() (count int, changed bool) {
 		}
 		changed = changed || withdrawn != r.withdrawn
 		r.withdrawn = withdrawn
-		r.pulls = r.pulls || lostPull || isPull(asked)
+		r.pulls = r.pulls || lostPull || jsapi.ParseCall(asked).Kind == jsapi.CallPull
 	}
 	return count, changed
-}
-
-// isPull reports whether a subject is that of a pull request, in any domain.
-func isPull(to []byte) bool {
-	if !bytes.HasPrefix(to, []byte("$JS.")) {
-		return false
-	}
-	return subject.Matches(to, "$JS.API.CONSUMER.MSG.NEXT.>") || subject.Matches(to, "$JS.*.API.CONSUMER.MSG.NEXT.>")
 }

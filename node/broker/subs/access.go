@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/readrules"
 	"weir/model/rights"
+	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/node/internal/violations"
@@ -71,7 +72,7 @@ func (ownerless) DomainAPI() string                                      { retur
 // LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject; see jsapi.IsRequest.
 func (t *Table) LeadsToRequest(to []byte) bool {
 	// Nearly all reply subjects are inboxes, which need no search.
-	if len(to) == 0 || bytes.HasPrefix(to, []byte("_INBOX")) {
+	if len(to) == 0 || subject.IsInbox(to) {
 		return false
 	}
 	return jsapi.IsRequest(to) || t.Guard.AliasesRequest(to)

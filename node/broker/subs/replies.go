@@ -6,6 +6,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/subject"
 	"weir/node/internal/violations"
 )
 
@@ -40,11 +41,7 @@ func InBucket(to []byte) bool {
 	if len(to) == 0 || to[0] != '$' {
 		return false
 	}
-	if rest, ofJetStream := bytes.CutPrefix(to, []byte("$JS.")); ofJetStream {
-		_, rest, _ = bytes.Cut(rest, []byte("."))
-		return bytes.HasPrefix(rest, []byte("API.$KV.")) || bytes.HasPrefix(rest, []byte("API.$OBJ."))
-	}
-	return bytes.HasPrefix(to, []byte("$KV.")) || bytes.HasPrefix(to, []byte("$O."))
+	return bytes.HasPrefix(to, []byte("$KV.")) || bytes.HasPrefix(to, []byte("$O.")) || jsapi.ParseCall(to).Kind == jsapi.CallBucket
 }
 
 // AdmitImportedReply is AdmitReply for a message of a stream import, which also loses a reply subject that its account may not name here.
@@ -68,7 +65,7 @@ func (t *Table) AdmitResponseTopic(from *Table, hdr []byte) []byte {
 // MayBeNamedBy reports whether the clients of an account may have a response published on a subject of this table. Those of another account
 // have no permissions here. So the response must not lead into a stream, unless this account has set up a way back for it.
 func (t *Table) MayBeNamedBy(requester *Table, reply []byte) bool {
-	if len(reply) == 0 || bytes.HasPrefix(reply, []byte("_INBOX")) || requester == t || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
+	if len(reply) == 0 || subject.IsInbox(reply) || requester == t || jsapi.IsAck(reply) || jsapi.IsFlowControl(reply) {
 		return true
 	}
 

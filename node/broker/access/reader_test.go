@@ -1,4 +1,4 @@
-package session
+package access
 
 import (
 	"fmt"
@@ -23,12 +23,7 @@ func (oneStream) ReadRules(_, stream string, subscriber *readrules.Subscriber) *
 }
 
 func TestTheAllowListHoldsForAnyNumberOfConsumers(t *testing.T) {
-	permissions, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "s.open"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := policy{host: oneStream{}}
-	p.setPermissions(permissions, nil)
+	r := newPolicy(t, NATSClient, oneStream{}, auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "s.open"}}}).reader
 
 	for consumer := range readScopesMax + 1 {
 		for _, c := range []struct {
@@ -36,10 +31,10 @@ func TestTheAllowListHoldsForAnyNumberOfConsumers(t *testing.T) {
 			withheld       bool
 		}{{"S", "s.secret", true}, {"S", "s.open", false}, {"_.hash.S", "s.secret", true}, {"_.hash.T", "t", false}, {"T", "t", false}} {
 			m := subs.Message{To: []byte("_INBOX.1"), Subject: []byte(c.stored), Reply: fmt.Appendf(nil, "$JS.ACK.%s.c%d.1.1.1.1.0", c.stream, consumer)}
-			if got := p.outsideAllowList(&m); got != c.withheld || len(p.scopes.rules) > readScopesMax {
-				t.Fatalf("%s with %s: withheld %v, with %d consumers remembered", c.stored, m.Reply, got, len(p.scopes.rules))
+			if got := r.outsideAllowList(&m); got != c.withheld || len(r.scopes) > readScopesMax {
+				t.Fatalf("%s with %s: withheld %v, with %d consumers remembered", c.stored, m.Reply, got, len(r.scopes))
 			}
-			if consumer == 0 && testing.AllocsPerRun(10, func() { p.outsideAllowList(&m) }) > 0 {
+			if consumer == 0 && testing.AllocsPerRun(10, func() { r.outsideAllowList(&m) }) > 0 {
 				t.Errorf("a further delivery with %s allocates", m.Reply)
 			}
 		}
