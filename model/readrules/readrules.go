@@ -86,6 +86,12 @@ func Permits[T subject.Text](r *Rules, stored T) bool {
 	return slices.ContainsFunc(r.allow, matches) && !slices.ContainsFunc(r.deny, matches)
 }
 
+// Denies reports whether a denied entry matches the subject of a message, whatever the allowed entries say. In the rules of a Scope, that
+// includes the names which transforms have given to denied subjects.
+func Denies[T subject.Text](r *Rules, stored T) bool {
+	return slices.ContainsFunc(r.deny, func(entry string) bool { return subject.Matches(stored, entry) })
+}
+
 // Covers reports whether a pattern is valid, the allowed entries contain it, and no denied entry overlaps it. Every message that such a
 // pattern selects may be read.
 func (r *Rules) Covers(pattern string) bool {
