@@ -94,7 +94,7 @@ type Rules struct {
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.
 	StoredAt map[uint64]uint64
-	// RemovedAfter does the same for unanswered purges and deletes. Unless it is nil, it has the sequences of all messages that have left
+	// RemovedAfter does the same for the writes that remove messages. Unless it is nil, it has the sequences of all messages that have left
 	// the stream, each with the last sequence of the stream at that moment.
 	RemovedAfter map[uint64]uint64
 	// ReadBackAt is when the read-back began, if operations may overlap it; otherwise 0.

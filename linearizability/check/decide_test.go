@@ -228,3 +228,46 @@ func TestManyUnansweredPurgesAreDecided(t *testing.T) {
 		t.Error("with the caller's knowledge:", got)
 	}
 }
+
+// pipelinedPurges returns bursts of three publishes to a subject that keeps two messages, each with a purge that has removed the last two.
+// Each purge would also fit before the third publish. Only the info at the end, which counts so many messages, shows where they were.
+func pipelinedPurges(bursts int, messages uint64) ([]history.Record, *check.Rules) {
+	var records []history.Record
+	rules := &check.Rules{MaxMsgsPerSubject: 2, Complete: true, RemovedAfter: map[uint64]uint64{}}
+	for burst := range bursts {
+		subject, last := string(rune('a'+burst)), uint64(3*burst+3)
+		purge := history.Record{Kind: history.Purge, Subject: subject, Messages: 2}
+		records = append(records, purge, put(subject, last-2), put(subject, last-1), put(subject, last))
+		rules.RemovedAfter[last-2], rules.RemovedAfter[last-1], rules.RemovedAfter[last] = last, last, last
+	}
+
+	records = inTurn(append(records, info(history.NotRecorded, uint64(3*bursts), messages))...)
+	for i := range 4 * bursts {
+		records[i].Return = records[i|3].Return
+	}
+	return records, rules
+}
+
+func TestAnsweredPurgesThatFitAtSeveralPlacesAreDecided(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		bursts   int
+		messages uint64
+		want     check.Verdict
+	}{
+		{name: "as the caller knows", bursts: 26, messages: 0, want: check.Linearizable},
+		{name: "otherwise than the caller knows", bursts: 4, messages: 2, want: check.Linearizable},
+		{name: "impossible", bursts: 4, messages: 5, want: check.Violated},
+	} {
+		records, rules := pipelinedPurges(c.bursts, c.messages)
+		if got := check.Decide(records, nil, rules, check.Options{Steps: 1_000_000}); got.Verdict != c.want {
+			t.Errorf("%s: %v, want %s", c.name, got, c.want)
+		}
+	}
+
+	records, rules := pipelinedPurges(26, 0)
+	rules.RemovedAfter = nil
+	if got := check.Decide(records, nil, rules, check.Options{Steps: 1_000_000}); got.Verdict != check.Undecided {
+		t.Errorf("the history is too easy to show anything: it is %v without the caller's knowledge", got)
+	}
+}

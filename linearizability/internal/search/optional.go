@@ -97,11 +97,6 @@ func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 // worthKeeping reports whether the search has to go on from the state after an optional operation.
 func (s *Search) worthKeeping(f *frontier, state *models.State) bool {
 	needed := func(seq uint64) bool {
-		removedAfter, everRemoved := s.RemovedAfter[seq]
-		staysLonger := !everRemoved || removedAfter > state.Last()
-		if s.guided && staysLonger {
-			return true
-		}
 		i, found := s.clues.lastNeed[seq]
 		return found && f.awaits(i)
 	}

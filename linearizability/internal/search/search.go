@@ -1,7 +1,7 @@
 // Package search lets Porcupine search the history of a stream for an order that models.State allows.
 //
-// Two things make that feasible for long histories. Pruning (frontier.go, optional.go) refuses steps that need not be tried. It allows no
-// step that the model forbids, so a mistake in it could raise a false alarm, but could not let a wrong history pass.
+// Two things make that feasible for long histories. Pruning (frontier.go, optional.go, guide.go) refuses steps that need not be tried. It
+// allows no step that the model forbids, so a mistake in it could raise a false alarm, but could not let a wrong history pass.
 //
 // And Porcupine gets the history in pieces, because with each state it keeps one bit for every operation that it was given. A piece ends with
 // a marker at the time of the next call, which Porcupine can place only after all operations that have returned by then. The marker's step
@@ -75,8 +75,7 @@ type Search struct {
 	furthest  *frontier
 	// horizon is how many later operations may be placed before an optional one takes effect. states counts the frontiers that were made.
 	horizon, states int
-	// guided says that optional operations may remove only what RemovedAfter allows.
-	guided bool
+	guide           guide
 }
 
 // Run searches a history.
@@ -94,14 +93,13 @@ func Run(p Problem) *Search {
 	s.indexWriters()
 	s.clues = s.gatherClues()
 
-	if s.clues != nil && p.RemovedAfter != nil {
-		// The caller's knowledge may be wrong, so a failure proves nothing.
-		if guided := s.attempt(math.MaxInt, true); guided.Found {
+	for _, g := range s.guides() {
+		if guided := s.attempt(math.MaxInt, g); guided.Found {
 			return guided
 		}
 	}
 
-	full := s.attempt(math.MaxInt, false)
+	full := s.attempt(math.MaxInt, unguided)
 	if tooLong := full.states < 2*full.furthest.depth; full.Exhausted == "" || tooLong || s.clues == nil {
 		return full
 	}
@@ -113,7 +111,7 @@ func Run(p Problem) *Search {
 		s.Steps = full.Steps
 	}
 	for _, horizon := range []int{8, 64, 512} {
-		narrow := s.attempt(horizon, false)
+		narrow := s.attempt(horizon, unguided)
 		if narrow.Found {
 			return narrow
 		}
@@ -123,9 +121,9 @@ func Run(p Problem) *Search {
 }
 
 // attempt searches from the start, in a copy of s.
-func (s *Search) attempt(horizon int, guided bool) *Search {
+func (s *Search) attempt(horizon int, g guide) *Search {
 	a := *s
-	a.horizon, a.guided = horizon, guided
+	a.horizon, a.guide = horizon, g
 	a.failed, a.furthest = frontierSet{}, &frontier{state: models.NewState(s.Limits)}
 	a.Found = a.searchSegments(a.furthest)
 	a.failed, a.segment = nil, segment{}
@@ -231,7 +229,10 @@ func (s *Search) step(f *frontier, i int) *frontier {
 		return nil
 	}
 	state, edits := s.try(f, r)
-	if state == nil || r.Optional() && (!s.worthKeeping(f, state) || s.removesOnlyDue(f, r, state)) {
+	if state == nil || s.removesTooEarly(f, r, state) {
+		return nil
+	}
+	if r.Optional() && (!s.worthKeeping(f, state) || s.removesOnlyDue(f, r, state)) {
 		return nil
 	}
 
