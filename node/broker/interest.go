@@ -90,10 +90,11 @@ func (a *meshAccount) announce(to ident.Server, i *subs.Interest) {
 	})
 }
 
-// The flag bits of an Interest frame: slow and first.
+// The flag bits of an Interest frame. They need no version, because a server ignores those that it does not know.
 const (
-	slowInterest  = 1
-	firstInterest = 2
+	slowInterest     = 1
+	firstInterest    = 2
+	isolatedInterest = 4
 )
 
 func marks(i *subs.Interest) (bits uint64) {
@@ -102,6 +103,9 @@ func marks(i *subs.Interest) (bits uint64) {
 	}
 	if i.First {
 		bits |= firstInterest
+	}
+	if i.Isolated {
+		bits |= isolatedInterest
 	}
 	return bits
 }
@@ -166,7 +170,7 @@ func (x *exchange) learn(p *peers.Peer, f *peerwire.Frame) (changed bool, err er
 	}
 	interest := subs.Interest{
 		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
-		First: f.Interest.Marks&firstInterest != 0, Origin: string(f.Origin), Stream: f.Group,
+		First: f.Interest.Marks&firstInterest != 0, Isolated: f.Interest.Marks&isolatedInterest != 0, Origin: string(f.Origin), Stream: f.Group,
 	}
 	known := &p.Interest
 	if f.Interest.Count > 0 && known.Count >= InterestMax && (a == nil || !a.routes.Cluster.Fits(p.ID, &interest, InterestReserve)) {

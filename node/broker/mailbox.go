@@ -123,6 +123,7 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 		return false // this is a delivery, and the worker that it is for would get it twice
 	}
 	l := heldMessage{i, i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
+	l.message.FromLeafNode = msg.FromLeafNode
 	if i.elsewhere(to) {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}
@@ -151,6 +152,7 @@ func (m *mailbox) send(l *heldMessage) bool {
 func copied(m *subs.Message) subs.Message {
 	return subs.Message{
 		Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+		FromLeafNode: m.FromLeafNode,
 	}
 }
 

@@ -87,6 +87,13 @@ type Importer struct {
 	Names   *subject.Renaming
 
 	exporter *Account
+	groups   []byte // the result of Groups
+}
+
+// Groups translates the subs.Message.Groups of the exporter for the importer. The result is valid until the next call.
+func (i *Importer) Groups(chosen []byte) []byte {
+	i.groups = i.Account.routes.AppendImportedGroups(i.groups[:0], chosen, i.exporter.routes)
+	return i.groups
 }
 
 // Admit returns the reply subject and the header with which a message of the exporter reaches the MQTT clients of the importer.

@@ -146,7 +146,9 @@ func TestReferenceAgrees(t *testing.T) {
 			continue
 		}
 		s.subscribe(ref)
+		s.groupsSpanImports = true
 		err = s.verify(ref, &count)
+		s.groupsSpanImports = false
 		if ref.close(); err != nil {
 			t.Errorf("case %d, reference server: %v", seed, err)
 		}

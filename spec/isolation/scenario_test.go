@@ -19,6 +19,8 @@ type scenario struct {
 	accounts  []exports.Account // one for each name
 	clients   []client
 	publishes []publish
+	// groupsSpanImports is the rule of the reference server: the queue groups of a stream's exporter and of its importers are one.
+	groupsSpanImports bool
 }
 
 type client struct {

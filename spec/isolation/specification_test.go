@@ -106,8 +106,12 @@ func (s *scenario) expect(p publish) []expectation {
 // arrive returns the deliveries of a message in one account and, through service imports, beyond it. The message has passed the
 // given imports, and passes none twice.
 func (s *scenario) arrive(publisher int, a *exports.Account, subject string, passed []*exports.Import) (all []expectation) {
-	var group expectation // a queue group spans the exporter of a stream and its importers
+	groups := make([]expectation, len(names)) // by account
 	offer := func(account, subject string, streamImport bool) {
+		group := &groups[slices.Index(names, account)]
+		if s.groupsSpanImports {
+			group = &groups[0]
+		}
 		for n, c := range s.clients {
 			remote := c.server != s.clients[publisher].server
 			// A request that came through a service import is not exported as a stream. Only the first server knows how it came.
@@ -136,8 +140,10 @@ func (s *scenario) arrive(publisher int, a *exports.Account, subject string, pas
 			}
 		}
 	}
-	if len(group.oneOf) > 0 {
-		all = append(all, group)
+	for _, group := range groups {
+		if len(group.oneOf) > 0 {
+			all = append(all, group)
+		}
 	}
 	for n := range a.Imports {
 		if i := &a.Imports[n]; i.Kind == exports.Service && covers(asPattern(i.Local()), subject) && !slices.Contains(passed, i) {

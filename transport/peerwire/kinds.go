@@ -172,8 +172,8 @@ type Frame struct {
 type InterestState struct {
 	// Count is their number. 0 withdraws the interest.
 	Count uint64
-	// Marks has the bit 1 if a client is about to be closed as a slow consumer, and the bit 2 if these members of the queue group
-	// take precedence.
+	// Marks has the bit 1 if a client is about to be closed as a slow consumer, the bit 2 if these members of the queue group
+	// take precedence, and the bit 4 if the subscriptions are those of an isolated leaf node.
 	Marks uint64
 	// Behind is set if none of the clients keeps up.
 	Behind bool

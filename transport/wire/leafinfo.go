@@ -22,6 +22,8 @@ type LeafInfo struct {
 	Export *SubjectRules `json:"export,omitempty"`
 	// WeirHeartbeats agrees to LeafConnect.WeirHeartbeat.
 	WeirHeartbeats bool `json:"weir_heartbeats,omitempty"`
+	// WeirGroups answers LeafConnect.WeirGroups, and says the same of this server.
+	WeirGroups bool `json:"weir_groups,omitempty"`
 }
 
 // SubjectRules are patterns of subjects. What is denied is not allowed; no allowed ones are all.
@@ -55,7 +57,7 @@ type LeafConnect struct {
 	JetStream bool `json:"jetstream,omitempty"`
 	// DenyPub are the subjects that it does not want to get.
 	DenyPub []string `json:"deny_pub,omitempty"`
-	// Isolate asks not to be sent the interest of other leaf nodes.
+	// Isolate asks not to be sent the interest and the messages of other leaf nodes.
 	Isolate bool `json:"isolate,omitempty"`
 	// Compression is the outcome of the negotiation at the sender.
 	Compression CompressionMode `json:"compress_mode,omitempty"`
@@ -67,6 +69,8 @@ type LeafConnect struct {
 	Gateway string `json:"gateway,omitempty"`
 	// WeirHeartbeat proposes that both servers send +OK at this interval.
 	WeirHeartbeat time.Duration `json:"weir_heartbeat,omitempty"`
+	// WeirGroups says that the server knows the names by which Weir announces the queue groups of importing accounts.
+	WeirGroups bool `json:"weir_groups,omitempty"`
 }
 
 // AppendLeafConnect appends CONNECT.

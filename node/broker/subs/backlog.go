@@ -222,7 +222,7 @@ func (r *router) announceIfCrowded(to []byte) {
 // reaches reports whether the message is for a subscription or its queue group, as deliverLocal decides it.
 func (a *arrival) reaches(s *Sub) bool {
 	if s.Queue != "" {
-		return a.names(s.Queue)
+		return a.names(NameFor(a.Message, s.Queue))
 	}
 	return s.remote == nil && (a.Plain && !s.Home || s.Upstream && a.names(HubGroup))
 }

@@ -32,6 +32,8 @@ type Interest struct {
 	First bool
 	// Stream is the stream that captures the pattern, if that is the only member of HomeGroup; otherwise 0.
 	Stream ident.Group
+	// Isolated says that all the subscriptions are Sub.Isolated.
+	Isolated bool
 }
 
 // Outgoing is a message for another server.
@@ -108,7 +110,7 @@ type peerInterest struct {
 
 // add returns the subscription that stands for a new interest.
 func (p *peerInterest) add(i *Interest) *Sub {
-	s := &Sub{Pattern: i.Pattern, Queue: i.Queue, Origin: i.Origin, Slot: len(p.subs), Holder: p.holder}
+	s := &Sub{Pattern: i.Pattern, Queue: i.Queue, Origin: i.Origin, Isolated: i.Isolated, Slot: len(p.subs), Holder: p.holder}
 	s.remote = &remote{peer: p.id, queue: []byte(i.Queue)}
 	s.remote.update(i)
 	p.byKey[i.key()] = s
@@ -168,6 +170,8 @@ func (c *ClusterInterest) Fits(peer ident.Server, i *Interest, limit int) bool {
 type announced struct {
 	originKey
 	count, behind, slow uint64
+	// isolated counts those that are Sub.Isolated.
+	isolated uint64
 	// crowded is set while its messages from other servers meet a crowded backlog.
 	crowded bool
 }
@@ -175,6 +179,7 @@ type announced struct {
 // shown returns the Interest that other servers see.
 func (a *announced) shown() Interest {
 	i := Interest{Pattern: a.pattern, Queue: a.queue, Origin: a.origin, Count: a.count, Behind: a.count > 0 && a.behind == a.count, Slow: a.slow > 0}
+	i.Isolated = a.count > 0 && a.isolated == a.count
 	if a.crowded && a.count > 0 {
 		i.Behind, i.Slow = true, true
 	}
@@ -219,6 +224,7 @@ func (c *ClusterInterest) change(s *Sub, subscriptions int, lag Lag) {
 	l := &c.local[at]
 	before := l.shown()
 	l.count += uint64(subscriptions)
+	l.isolated += uint64(subscriptions) * one(s.Isolated)
 	l.behind += (one(lag >= Behind) - one(was >= Behind)) * uint64(s.weight())
 	l.slow += one(lag >= Slow) - one(was >= Slow)
 	assert.True(l.slow <= l.behind && l.behind <= l.count, "slow <= behind <= subscriptions", l.slow, l.behind, l.count)

@@ -104,10 +104,11 @@ func (r *router) keep(to []byte, m *Message) *Fanout {
 func (f *Fanout) match() (cached bool) {
 	r := f.router
 	f.matched = true
-	f.sorted = &Result{}
+	f.sorted = &Result{spans: f.message.isDelivery()}
 	found, _ := r.index.subs.Find(f.message.To, math.MaxInt)
 	if found.Len() > cachedResultMax {
-		if result := r.index.largeResult(found); result != nil {
+		// Merging the cached groups of several accounts could take too long for one slice.
+		if result := r.index.largeResult(found); result != nil && !(result.marked && f.sorted.spans) {
 			f.left, f.cached = slices.Concat(result.Plain, result.Remotes), result.Groups
 			return true
 		}
@@ -174,7 +175,7 @@ func (f *Fanout) continuePlain() (looked int) {
 		switch s := f.left[looked]; {
 		case s.gone() || f.crossed && s.ofServer() || f.arrival != nil && !f.arrival.reaches(s):
 		case s.Queue != "":
-			part := &f.queued[saltedHash(s.Queue, f.salt)%uint64(len(f.queued))]
+			part := &f.queued[saltedHash(NameFor(m, s.Queue), f.salt)%uint64(len(f.queued))]
 			*part = append(*part, s)
 		case s.remote != nil:
 			f.remotes = append(f.remotes, s)

@@ -121,19 +121,50 @@ func TestImportsCanBeReplaced(t *testing.T) {
 	}
 }
 
-func TestSpokeGroupsDoNotSpanImports(t *testing.T) {
-	for queue, want := range map[string]int{"workers": 1, SpokeGroupPrefix + "x": 3} {
-		exporter, box := newTable(1), &inbox{}
-		box.sub(exporter, "1", "a", queue)
-		for _, name := range []string{"B", "C"} {
-			importer := newTable(2)
-			importer.Import(StreamImport{From: exporter, Names: renaming(t, "a", "a"), Importer: name})
-			box.sub(importer, "2", "a", queue)
-			box.sub(importer, "3", "a", queue)
+func TestOnlyDeliveriesSeeQueueGroupsSpanImports(t *testing.T) {
+	const ack = "$JS.ACK.S.C.1.1.1.1.0"
+	for _, c := range []struct {
+		queue, reply string
+		want         int
+	}{
+		{queue: "workers", want: 3},
+		{queue: "workers", reply: ack, want: 1},
+		{queue: SpokeGroupPrefix + "x", want: 3},
+		{queue: SpokeGroupPrefix + "x", reply: ack, want: 3},
+	} {
+		// The larger groups are served in slices, and their matches are cached after some messages.
+		for _, members := range []int{2, GroupsMax} {
+			exporter, box := newTable(1), &inbox{}
+			box.sub(exporter, "1", "a", c.queue)
+			for _, name := range []string{"B", "C"} {
+				importer := newTable(2)
+				importer.Import(StreamImport{From: exporter, Names: renaming(t, "a", "a"), Importer: name})
+				for range members {
+					box.sub(importer, "2", "a", c.queue)
+				}
+			}
+
+			for range 10 {
+				box.got = nil
+				_, remainder := exporter.RouteInParts([]byte("a"), &Message{Subject: []byte("a"), Reply: []byte(c.reply)})
+				for remainder != nil && remainder.Continue() {
+				}
+				if len(box.got) != c.want {
+					t.Fatalf("%+v with %d members: %d get a message", c, members, len(box.got))
+				}
+			}
 		}
-		if got := send(exporter, "a"); got != want {
-			t.Errorf("group %s: %d deliveries, want %d", queue, got, want)
-		}
+	}
+}
+
+func TestImporterSeesOnlyItsOwnAmongChosenGroups(t *testing.T) {
+	exporter, importer := newTable(1), newTable(2)
+	importer.Import(StreamImport{From: exporter, Names: renaming(t, "a", "a"), Importer: "B"})
+	ofB, ofC := markPrefix+importerDigits("B"), markPrefix+importerDigits("C")
+
+	chosen := []byte("own x" + ofB + " y" + ofC + " z" + ofC + ofB)
+	if got, want := string(importer.AppendImportedGroups(nil, chosen, exporter)), "x z"+ofC; got != want {
+		t.Errorf("the importer sees %q, want %q", got, want)
 	}
 }
 

@@ -31,8 +31,11 @@ type Link struct {
 	Origin string
 	// Up is set if the far end is the hub.
 	Up bool
-	// Isolated withholds the interest of other links.
+	// Isolated withholds the interest of other links. Their messages are withheld by Sub.Isolated.
 	Isolated bool
+	// IgnoresMarks is set if the far end takes the marked queue group of an importer for an unrelated group, as nats-server does. Its
+	// consumers would find no member of their deliver group, so the link announces the importers' members under the unmarked name as well.
+	IgnoresMarks bool
 	// Self is the ID of this server.
 	Self ident.Server
 	// Announce is called when the far end needs to know a new number of subscriptions. It must not change any table.
@@ -67,7 +70,7 @@ type LeafInterest struct {
 	known                        []patternCount
 	at                           map[interestKey]int
 	// byOrigin counts the subscriptions that came over links, to this server or another one.
-	byOrigin map[originKey]uint64
+	byOrigin map[originKey][views]uint64
 	// uplinks counts the interests that other servers have learned from hubs, which shows which of them are linked.
 	uplinks map[uplink]int
 	links   []*Link
@@ -86,7 +89,22 @@ type uplink struct {
 // patternCount counts the subscriptions to one pattern and queue group: all for spokes, own for hubs.
 type patternCount struct {
 	interestKey
-	all, own tally
+	all, own [views]tally
+}
+
+// A view is a way of counting the members of a queue group. With two members of "workers" in the account and three in an importing account,
+// "workers" has 2 in ownAccount and 5 in anyAccount. The importer's marked group has 3 in both.
+const (
+	ownAccount = iota
+	anyAccount
+	views
+)
+
+func (l *Link) view() int {
+	if l.IgnoresMarks {
+		return anyAccount
+	}
+	return ownAccount
 }
 
 // tally counts subscriptions, and those among them that came over links.
@@ -106,7 +124,7 @@ func (li *LeafInterest) Start() {
 	}
 	li.started = true
 	li.at = map[interestKey]int{}
-	li.byOrigin = map[originKey]uint64{}
+	li.byOrigin = map[originKey][views]uint64{}
 	li.uplinks = map[uplink]int{}
 	for _, s := range li.index.subs.All() {
 		li.change(s, s.weight())
@@ -162,7 +180,7 @@ func (li *LeafInterest) AnnounceInitial(l *Link, n int) (more bool) {
 	for ; n > 0 && l.unannounced > 0; n-- {
 		l.unannounced-- // from the end, because forget moves the last entry
 		k := &li.known[l.unannounced]
-		if count := l.sees(k, li.byOrigin[originKey{k.interestKey, l.Origin}]); count > 0 {
+		if count := l.sees(k, li.byOrigin[originKey{k.interestKey, l.Origin}][l.view()]); count > 0 {
 			l.Announce(k.pattern, k.queue, count)
 		}
 	}
@@ -172,11 +190,11 @@ func (li *LeafInterest) AnnounceInitial(l *Link, n int) (more bool) {
 // sees returns the count to announce for k, of whose subscriptions theirs came from the link's own origin.
 func (l *Link) sees(k *patternCount, theirs uint64) uint64 {
 	if k.queue == HomeGroup {
-		return l.homeWeight * one(k.own.total > 0)
+		return l.homeWeight * one(k.own[ownAccount].total > 0)
 	}
-	t := k.all
+	t := k.all[l.view()]
 	if l.Up && !strings.HasPrefix(k.pattern, LoopPrefix) { // loop detection has to pass from hub to hub, too
-		t, theirs = k.own, 0
+		t, theirs = k.own[l.view()], 0
 	}
 	if l.Isolated {
 		theirs = t.linked
@@ -212,38 +230,53 @@ func (li *LeafInterest) changeHome(pattern string, by int) {
 	}
 }
 
-// count adds to an entry. own is set if hubs learn of the subscriptions.
+// count adds subscriptions to the entries that they belong to. own is set if hubs learn of the subscriptions.
 func (li *LeafInterest) count(key originKey, by int, own bool) {
+	li.countInViews(key, [views]int{ownAccount: by, anyAccount: by}, own)
+	if IsMarked(key.queue) {
+		key.queue = Unmarked(key.queue)
+		li.countInViews(key, [views]int{anyAccount: by}, own)
+	}
+}
+
+// countInViews adds to one entry.
+func (li *LeafInterest) countInViews(key originKey, by [views]int, own bool) {
 	at, known := li.at[key.interestKey]
 	if !known {
-		assert.True(by > 0, "a subscription that ends was counted")
+		assert.True(by[anyAccount] > 0, "a subscription that ends was counted")
 		at = len(li.known)
 		li.known = append(li.known, patternCount{interestKey: key.interestKey})
 		li.at[key.interestKey] = at
 	}
 	k, before := &li.known[at], li.known[at]
-	k.all.add(by, key.origin != "")
-	if own {
-		k.own.add(by, key.origin != "")
+	for view := range views {
+		k.all[view].add(by[view], key.origin != "")
+		if own {
+			k.own[view].add(by[view], key.origin != "")
+		}
+		assert.True(k.own[view].total <= k.all[view].total, "subscriptions of this server <= all", k.own[view].total, k.all[view].total)
 	}
-	assert.True(k.own.total <= k.all.total, "subscriptions of this server <= all", k.own.total, k.all.total)
 	for _, l := range li.links {
-		theirs := li.byOrigin[originKey{key.interestKey, l.Origin}]
+		theirs := li.byOrigin[originKey{key.interestKey, l.Origin}][l.view()]
 		was := l.sees(&before, theirs)
 		if l.Origin == key.origin {
-			theirs += uint64(by)
+			theirs += uint64(by[l.view()])
 		}
 		if is := l.sees(k, theirs); is != was {
 			l.Announce(key.pattern, key.queue, is)
 		}
 	}
 	if key.origin != "" {
-		li.byOrigin[key] += uint64(by)
-		if li.byOrigin[key] == 0 {
+		counts := li.byOrigin[key]
+		for view := range views {
+			counts[view] += uint64(by[view])
+		}
+		li.byOrigin[key] = counts
+		if counts[anyAccount] == 0 {
 			delete(li.byOrigin, key)
 		}
 	}
-	if k.all.total == 0 {
+	if k.all[anyAccount].total == 0 {
 		li.forget(at)
 	}
 }

@@ -35,7 +35,7 @@ func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 		}
 	case g.Name == HomeGroup:
 		return !m.SkipHome && r.routeToHome(g.Remotes, m)
-	case m.Names(g.Name):
+	case m.Names(g.Name) || r.namesBeforeRenaming(result, g, m):
 		return r.routeToMember(g, m)
 	}
 	return false
@@ -147,7 +147,8 @@ func (r *router) passOn(g *Group, in *Outgoing) bool {
 	// The differences wrap around.
 	next := slices.MinFunc(candidates, func(a, b *Sub) int { return cmp.Compare(a.remote.peer-c.Self, b.remote.peer-c.Self) }).remote
 	r.work += uint64(len(g.Remotes))
-	return c.mesh.Forward(next.peer, &Outgoing{To: in.To, Queues: [][]byte{next.queue}, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
+	queues := [][]byte{NameFor(in.Message, next.queue)}
+	return c.mesh.Forward(next.peer, &Outgoing{To: in.To, Queues: queues, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
 }
 
 // routeToGroup hands m to one member: the first that takes it, from a random one on.
@@ -210,7 +211,7 @@ func (r *router) relayHome(remotes []*Sub, m *Message) bool {
 // another server, which has chosen a spoke of this one.
 func (r *router) routeToLinks(g *Group, m *Message, forwarded bool) bool {
 	links := g.Links
-	avoidsSilent := g.ofClients() && r.hasHeardLink(g, m, forwarded)
+	avoidsSilent := ofClients(g.Name) && r.hasHeardLink(g, m, forwarded)
 	weight := func(s *Sub) uint64 {
 		if !mayCross(s, m, forwarded) || avoidsSilent && r.cluster.onSilentServer(s) {
 			return 0
@@ -250,10 +251,9 @@ func (r *router) routeToLinks(g *Group, m *Message, forwarded bool) bool {
 
 // mayCross reports whether a message may go to the members behind a link. forwarded is as in routeToLinks.
 func mayCross(link *Sub, m *Message, forwarded bool) bool {
-	returns := link.Origin == string(m.Origin)
 	staysHere := forwarded || m.Near
 	barred := link.remote != nil && staysHere || link.Upstream && forwarded
-	return !link.gone() && !returns && !barred
+	return !link.gone() && !m.barredFrom(link) && !barred
 }
 
 // hasHeardLink reports whether a message can reach members behind a link without passing a silent server.
@@ -261,16 +261,16 @@ func (r *router) hasHeardLink(g *Group, m *Message, forwarded bool) bool {
 	return slices.ContainsFunc(g.Links, func(s *Sub) bool { return mayCross(s, m, forwarded) && !r.cluster.onSilentServer(s) })
 }
 
-// ofClients reports whether the group is one of applications. The groups of servers carry messages whose order matters, so they do not
+// ofClients reports whether a queue group is one of applications. The groups of servers carry messages whose order matters, so they do not
 // go round a silent server.
-func (g *Group) ofClients() bool {
-	return g.Name != HomeGroup && g.Name != HubGroup && !strings.HasPrefix(g.Name, SpokeGroupPrefix)
+func ofClients(queue string) bool {
+	return queue != HomeGroup && queue != HubGroup && !strings.HasPrefix(queue, SpokeGroupPrefix)
 }
 
 // avoidsSilent reports whether the group has members that get the share of those on silent servers.
 func (g *Group) avoidsSilent(silent func(ident.Server) bool) bool {
 	heard := func(s *Sub) bool { return s.remote == nil || !silent(s.remote.peer) }
-	return g.ofClients() && (len(g.Members) > 0 || slices.ContainsFunc(g.Remotes, heard) || slices.ContainsFunc(g.Links, heard))
+	return ofClients(g.Name) && (len(g.Members) > 0 || slices.ContainsFunc(g.Remotes, heard) || slices.ContainsFunc(g.Links, heard))
 }
 
 // choose picks a remote interest of a queue group, weighted by members. Those marked First exclude the others.

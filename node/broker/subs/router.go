@@ -16,6 +16,7 @@ type router struct {
 	index   *index
 	cluster *ClusterInterest
 	random  Random
+	scope   *GroupScope
 	// work counts deliveries, and what they have caused in other tables.
 	work uint64
 	// selected holds the queue interests of other servers that get the message, for all nested calls of Route.
@@ -57,6 +58,7 @@ func (r *router) deliver(result *Result, to []byte, m *Message) int {
 	if result.Empty() {
 		return 0
 	}
+	result = result.seenBy(m)
 	r.index.depth++
 	r.work += uint64(len(result.Plain) + len(result.Groups) + len(result.Remotes))
 	m.To = to
@@ -86,7 +88,7 @@ func (r *router) deliver(result *Result, to []byte, m *Message) int {
 func (r *router) forward(result *Result, base int, to []byte, m *Message) int {
 	for _, chosen := range r.selected[base:] {
 		p := result.peerOf(chosen.remote.peer)
-		p.queues = append(p.queues, chosen.remote.queue)
+		p.queues = append(p.queues, NameFor(m, chosen.remote.queue))
 		p.slow = p.slow || chosen.remote.slow
 	}
 	for _, s := range result.Remotes {
@@ -101,7 +103,7 @@ func (r *router) forward(result *Result, base int, to []byte, m *Message) int {
 		p := &result.Peers[i]
 		plain := p.Plain && !m.Near
 		if plain && len(m.Origin) > 0 {
-			plain = slices.ContainsFunc(result.Remotes, func(s *Sub) bool { return s.remote.peer == p.ID && s.Origin != string(m.Origin) })
+			plain = slices.ContainsFunc(result.Remotes, func(s *Sub) bool { return s.remote.peer == p.ID && !m.barredFrom(s) })
 		}
 		if !plain && len(p.queues) == 0 {
 			continue
@@ -135,6 +137,7 @@ func (r *router) RouteLocal(in *Outgoing) int {
 
 // deliverLocal is RouteLocal for the matches of the subject.
 func (r *router) deliverLocal(result *Result, in *Outgoing) int {
+	result = result.seenBy(in.Message)
 	r.index.depth++
 	r.work += uint64(len(result.Plain) + len(in.Queues))
 	in.Message.To = in.To
@@ -149,7 +152,7 @@ func (r *router) deliverLocal(result *Result, in *Outgoing) int {
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(g, in) {
+		if g := r.arrivedFor(result, queue); g != nil && r.routeToLocalQueue(g, in) {
 			taken++
 		}
 	}

@@ -38,6 +38,8 @@ type Sub struct {
 	Link, Upstream bool
 	// Origin is the Link.Origin of the leaf connection, on any server, that brought the interest; empty for clients.
 	Origin string
+	// Isolated is set if that connection leads to a leaf node that gets no messages of other leaf nodes; see Message.FromLeafNode.
+	Isolated bool
 	// MQTT marks the subscription of an MQTT client.
 	MQTT bool
 	// Unannounced hides the subscription from links.
@@ -70,7 +72,7 @@ type Sub struct {
 // be too many for one step.
 type Holder struct{ ended bool }
 
-//go:generate go tool stringer -type=Lag,Form,Audience,Destination,Screen -output=enum_string.go
+//go:generate go tool stringer -type=Lag,Form,Audience,Destination,Screen,GroupState -output=enum_string.go
 
 // Lag is how well the client of a subscription keeps up with what it is sent.
 type Lag uint8

@@ -9,7 +9,7 @@ type Tracer interface {
 
 // receiver returns the receiver of a subscription for this message.
 func (m *Message) receiver(s *Sub) Receiver {
-	if m.Audience != 0 && !m.Audience.includes(s) {
+	if m.Audience != 0 && !m.Audience.includes(s) || m.isolatedFrom(s) {
 		return excluded{}
 	}
 	return m.tracer(s)

@@ -176,5 +176,5 @@ func (s *Sub) watchedGroup() string {
 	if s.Queue == HubGroup {
 		return ""
 	}
-	return s.Queue
+	return Unmarked(s.Queue) // a deliver group spans accounts
 }

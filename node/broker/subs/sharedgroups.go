@@ -1,0 +1,85 @@
+package subs
+
+import (
+	"maps"
+	"slices"
+
+	"weir/model/subject"
+)
+
+// SharedGroup is a queue group whose members in several accounts divide the messages of one exporter among them.
+type SharedGroup struct {
+	Name string
+	// Accounts is sorted, and has at least two entries.
+	Accounts []string
+}
+
+// groupInterest is what the members of a queue group in one account take from the exporter's table.
+type groupInterest struct{ account, pattern string }
+
+// SharedGroups lists the groups that the exporter, whose table this is, and its importers share in the state SharedGroups, sorted by name.
+// It walks all their tables.
+//
+// The members of importers count on any server. Those of the exporter count only on this one, because other servers announce them together
+// with the importers' members.
+func (t *Table) SharedGroups(exporter string, importers []*Table) (shared []SharedGroup) {
+	interests := map[string]map[groupInterest]bool{}
+	add := func(group string, interest groupInterest) {
+		if interests[group] == nil {
+			interests[group] = map[groupInterest]bool{}
+		}
+		interests[group][interest] = true
+	}
+
+	for _, s := range t.subs.All() {
+		if s.isMember() && s.remote == nil {
+			add(s.Queue, groupInterest{exporter, s.Pattern})
+		}
+	}
+	for _, importer := range importers {
+		for _, s := range importer.subs.All() {
+			if !s.isMember() {
+				continue
+			}
+			for _, i := range importer.imports.active {
+				if pattern, listens := i.patternThere(s.Pattern); listens && i.From == t {
+					add(s.Queue, groupInterest{i.Importer, pattern})
+				}
+			}
+		}
+	}
+
+	for _, group := range slices.Sorted(maps.Keys(interests)) {
+		if accounts := competing(interests[group]); len(accounts) > 0 {
+			shared = append(shared, SharedGroup{Name: group, Accounts: accounts})
+		}
+	}
+	return shared
+}
+
+// isMember reports whether the subscription is in a queue group of an application of the table's own account.
+func (s *Sub) isMember() bool { return s.Queue != "" && ofClients(s.Queue) && !s.shadow && !s.gone() }
+
+// competing returns the accounts that have a subject in common with another account, sorted.
+func competing(interests map[groupInterest]bool) []string {
+	if len(interests) < 2 {
+		return nil
+	}
+	byPattern := subject.NewSublist[groupInterest]()
+	for i := range interests { // order-free: the result is a set
+		byPattern.Insert(i.pattern, i)
+	}
+
+	accounts := map[string]bool{}
+	var overlapping []groupInterest
+	for i := range interests { // order-free: the result is a set
+		if accounts[i.account] {
+			continue
+		}
+		overlapping, _ = byPattern.AppendOverlapping(overlapping[:0], []byte(i.pattern))
+		if slices.ContainsFunc(overlapping, func(other groupInterest) bool { return other.account != i.account }) {
+			accounts[i.account] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(accounts))
+}
