@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"weir/node/event"
+	"weir/node/monitor"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -110,6 +111,7 @@ func storedCosts() []costCase {
 		{"infos of a consumer", 400, inOrder(consumer, pull), requestEach(api+"CONSUMER.INFO.S.c", "")},
 		{"pull and reset", 400, consumer, inOrder(pull, requestOnce(api+"CONSUMER.RESET.S.c", ""))},
 	}
+	cases = append(cases, deadLetterCosts())
 	for _, ack := range []string{"+ACK", "-NAK", "+WPI", "+TERM"} {
 		var replies []string
 		collect := func(r *rig, n int) {
@@ -124,6 +126,23 @@ func storedCosts() []costCase {
 		}})
 	}
 	return cases
+}
+
+// deadLetterCosts lists the problems of a stream whose n consumers each have an unread dead letter on a subject of their own.
+func deadLetterCosts() costCase {
+	const consumer = `{"stream_name":"S","config":{"durable_name":"c#","ack_policy":"explicit","filter_subject":"s.#",` +
+		`"metadata":{"weir.dead_letter_subject":"dead.#"}}}`
+	prepare := inOrder(
+		requestOnce("$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>","dead.>"]}`), requestEach("s.#", "x"),
+		requestEach("$JS.API.CONSUMER.CREATE.S.c#", consumer), requestEach("$JS.API.CONSUMER.MSG.NEXT.S.c#", "1"),
+		requestEach("$JS.ACK.S.c#.1.#.1.1.0", "+TERM"))
+	list := func(r *rig, n int) {
+		if problems := monitor.Problems(source{r}); len(problems) != n {
+			r.t.Fatalf("%d problems, want %d", len(problems), n)
+		}
+		r.send(1, "PING\r\n")
+	}
+	return costCase{"problems of dead letters", 200, prepare, list}
 }
 
 // archiveCosts covers backup and restore of a stream with n messages and n consumers.

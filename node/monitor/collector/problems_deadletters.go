@@ -7,28 +7,32 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"weir/model/consumer"
+	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/monitor"
 )
 
 // checkDeadLetters reports the dead letters that no program is going to read.
 func (d *diagnosis) checkDeadLetters(g *Group) {
-	var readers [][]string
-	for _, letters := range g.Stream.DeadLetters() {
-		if letters.Msgs == 0 {
-			continue
-		}
-		if readers == nil {
-			readers = d.readersOf(g)
-		}
-		if slices.ContainsFunc(readers, func(filters []string) bool { return subject.Selected(letters.Subject, filters) }) {
+	stored := slices.DeleteFunc(g.Stream.DeadLetters(), func(letters jsapi.SubjectCount) bool { return letters.Msgs == 0 })
+	if len(stored) == 0 {
+		return
+	}
+
+	// Each of thousands of consumers may have a subject of its own, so no subject is compared with every consumer.
+	read, inUse := d.filtersOfReaders(g), map[string]bool{}
+	for _, c := range g.Stream.Consumers() {
+		inUse[c.Config().DeadLetterSubject()] = true
+	}
+
+	for _, letters := range stored {
+		if read.Matches([]byte(letters.Subject)) {
 			continue
 		}
 
 		// The command finds dead letters by the subjects that the consumers have now.
 		list := "weir dead-letters list"
-		inUse := func(c *consumer.State) bool { return c.Config().DeadLetterSubject() == letters.Subject }
-		if !slices.ContainsFunc(g.Stream.Consumers(), inUse) {
+		if !inUse[letters.Subject] {
 			list += " --dead-letter-subject " + monitor.ShellWord(letters.Subject)
 		}
 
@@ -49,20 +53,28 @@ func (d *diagnosis) checkDeadLetters(g *Group) {
 	}
 }
 
-// readersOf returns the filters of each consumer of a stream, and of each source that copies from it. A source in another account or
+// filtersOfReaders returns the filters of the consumers of a stream, and of the sources that copy from it. A source in another account or
 // domain has a consumer. A mirror does not count, because it is usually a spare copy that nobody reads.
-func (d *diagnosis) readersOf(g *Group) (readers [][]string) {
+func (d *diagnosis) filtersOfReaders(g *Group) *subject.Patterns {
+	var all []string
+	add := func(filters []string) {
+		if len(filters) == 0 {
+			all = append(all, ">")
+		}
+		all = append(all, filters...)
+	}
+
 	for _, c := range g.Stream.Consumers() {
-		readers = append(readers, c.Filters())
+		add(c.Filters())
 	}
 	for _, copier := range d.env.Catalog().Copiers(g.Entry.Account, g.Entry.Name) {
 		for _, source := range copier.Config.Sources {
 			if source.Name == g.Entry.Name && source.External == nil {
-				readers = append(readers, source.Filters())
+				add(source.Filters())
 			}
 		}
 	}
-	return readers
+	return subject.NewPatterns(all)
 }
 
 // refusedDeadLetters describes the failed messages of a consumer whose dead letters the stream did not take.
