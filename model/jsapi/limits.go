@@ -64,19 +64,15 @@ func (l *Limits) ConsumersMax(stream *StreamConfig) int {
 	return 0
 }
 
-// CopyConsumersMax returns how many consumers for mirrors and sources a stream may have beside its others, or 0 for no limit. Any client can
-// ask for such a consumer, so the account's limit holds for them. The limits of the stream and of the server concern applications, as in
-// nats-server, and leave room for at least ConsumersDefaultMax.
+// CopyConsumersMax returns how many consumers for mirrors and sources a stream may have beside its others, or 0 for no limit. As in
+// nats-server, max_consumers concerns applications. But any client can ask for such a consumer, so they have a bound of their own, which is
+// at least ConsumersDefaultMax.
 func (l *Limits) CopyConsumersMax(stream *StreamConfig) int {
 	limit := l.ConsumersMax(stream)
 	if limit == 0 {
 		return 0
 	}
-	limit = max(limit, ConsumersDefaultMax)
-	if l.Account.MaxConsumers > 0 {
-		return min(limit, l.Account.MaxConsumers)
-	}
-	return limit
+	return max(limit, ConsumersDefaultMax)
 }
 
 // NoCapacity is the value of ServerMaxMemory or ServerMaxStore that forbids streams of the storage type. 0 cannot express that, because

@@ -74,12 +74,13 @@ func TestLastMessageIDIsQuotedOnlyToReaders(t *testing.T) {
 	}
 }
 
-func TestConsumersOfCopiesMeetOnlyTheAccountsLimit(t *testing.T) {
-	const asked = 5
-	for name, c := range map[string]struct{ account, stream, applications, copies int }{
-		"account": {account: 2, stream: -1, applications: 2, copies: 2},
-		"both":    {account: 3, stream: 1, applications: 1, copies: 3},
-		"stream":  {account: -1, stream: 1, applications: 1, copies: asked},
+func TestMaxConsumersDoesNotCountCopies(t *testing.T) {
+	const bound = jsapi.ConsumersDefaultMax
+	for name, c := range map[string]struct{ account, stream, asked, applications, copies int }{
+		"account":           {account: 2, stream: -1, asked: 5, applications: 2, copies: 5},
+		"both":              {account: 3, stream: 1, asked: 5, applications: 1, copies: 5},
+		"stream":            {account: -1, stream: 1, asked: 5, applications: 1, copies: 5},
+		"account, too many": {account: 2, stream: -1, asked: bound + 1, applications: 2, copies: bound},
 	} {
 		for _, option := range []string{`"sourcing":true`, `"direct":true`} {
 			r := newRig(t, func(config *engine.Config) { config.JetStream.Limits.Account.MaxConsumers = c.account })
@@ -91,12 +92,16 @@ func TestConsumersOfCopiesMeetOnlyTheAccountsLimit(t *testing.T) {
 			// The requests arrive together, so only the state machine can count them.
 			create := func(prefix, option string) (created int) {
 				var requests string
-				for i := range asked {
+				for i := range c.asked {
 					body := fmt.Sprintf(`{"stream_name":"S","config":{"deliver_subject":"out.%s%d",%s}}`, prefix, i, option)
 					requests += fmt.Sprintf("PUB $JS.API.CONSUMER.CREATE.S.%s%d in %d\r\n%s\r\n", prefix, i, len(body), body)
+					if len(requests) > 32<<10 { // the server reads no more at once
+						r.send(1, requests)
+						requests = ""
+					}
 				}
 				r.send(1, requests)
-				return asked - strings.Count(r.read(1), `"error"`)
+				return c.asked - strings.Count(r.read(1), `"error"`)
 			}
 			copies, applications := create("copy", option), create("app", `"ack_policy":"none"`)
 			if copies != c.copies || applications != c.applications {
@@ -112,8 +117,8 @@ func TestRestoreCountsTheConsumersOfCopiesApart(t *testing.T) {
 		applications, copies, feeds int
 		refused                     bool
 	}{
-		{applications: limit, copies: limit, feeds: limit + 1},
-		{copies: limit + 1, refused: true},
+		{applications: limit, copies: limit + 1, feeds: limit + 1},
+		{applications: limit + 1, copies: 1, refused: true},
 		{copies: 1, feeds: jsapi.ConsumersDefaultMax, refused: true},
 	} {
 		total := c.applications + c.copies + c.feeds
