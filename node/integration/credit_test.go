@@ -62,10 +62,10 @@ func TestBusyWorkerWaitsForNoSync(t *testing.T) {
 	})
 }
 
-func TestWorkerWithMaxDeliverWaitsOnlyIfALimitCanRemoveItsJobs(t *testing.T) {
+func TestWorkerWithMaxDeliverWaitsOnlyIfACrashCouldLoseOrLongDelayItsJobs(t *testing.T) {
 	gate.Only(t, "runs servers for many steps")
 
-	const fiveAttempts = `,"max_deliver":5`
+	const fiveAttempts, longWait = `,"max_deliver":5`, `,"ack_wait":61000000000`
 	for _, c := range []struct {
 		name, stream, consumer string
 		waited                 int
@@ -78,6 +78,12 @@ func TestWorkerWithMaxDeliverWaitsOnlyIfALimitCanRemoveItsJobs(t *testing.T) {
 		{name: "discard old", stream: `,"max_msgs":9000`, consumer: fiveAttempts, waited: 20},
 		{name: "an hour", stream: `,"max_age":3600000000000`, consumer: fiveAttempts, waited: 20},
 		{name: "dead letters alone", stream: `,"max_age":3600000000000`, consumer: withDeadLetters, waited: 20},
+		{name: "an ack wait of a minute", consumer: fiveAttempts + `,"ack_wait":60000000000`},
+		{name: "a longer ack wait", consumer: fiveAttempts + longWait, waited: 20},
+		{name: "a longer ack wait and dead letters alone", consumer: withDeadLetters + longWait, waited: 20},
+		{name: "a longer ack wait alone", consumer: longWait},
+		{name: "a long first backoff", consumer: fiveAttempts + `,"backoff":[61000000000]`, waited: 20},
+		{name: "a long later backoff", consumer: fiveAttempts + `,"backoff":[1000000000,3600000000000]`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := busyWorker(newLockstep(t, 1, c.stream).caller(0), c.consumer)

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -44,7 +45,7 @@ func newClusterWorld(t *testing.T, config jsapi.ConsumerConfig) clusterWorld {
 	w.now = int64(time.Hour)
 	w.cluster = &fakeCluster{asked: map[consumer.Outlet][]Question{}}
 	w.listeners["a"], w.listeners["b"], w.listeners["own"] = 1, 1, 1
-	config.Name, config.AckPolicy, config.AckWait = "C", jsapi.AckExplicit, time.Hour
+	config.Name, config.AckPolicy, config.AckWait = "C", jsapi.AckExplicit, cmp.Or(config.AckWait, time.Hour)
 	w.createConsumer(1, &config)
 	for range 100 {
 		w.publish(fakeMessage{subject: "job"})

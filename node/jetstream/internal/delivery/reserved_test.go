@@ -216,7 +216,7 @@ func TestWhoGetsCreditWithMaxDeliver(t *testing.T) {
 		{name: "two attempts", maxDeliver: 2, version: rules.Latest},
 		{name: "a limit can remove the jobs", maxDeliver: 3, version: rules.Latest, limited: true},
 	} {
-		w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: c.maxDeliver})
+		w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: c.maxDeliver, AckWait: longestSettledWait})
 		w.credit, w.rules, w.limited = true, c.version, c.limited
 		w.fetch("a", 10)
 		w.fetch("a", 10)
@@ -233,7 +233,7 @@ func TestWhoGetsCreditWithMaxDeliver(t *testing.T) {
 }
 
 func TestReservedJobsWithMaxDeliverWaitAlthoughALimitHasComeNear(t *testing.T) {
-	w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: 5})
+	w := newClusterWorld(t, jsapi.ConsumerConfig{MaxDeliver: 5, AckWait: longestSettledWait})
 	w.credit, w.rules = true, rules.Latest
 	w.fetch("a", 10)
 	w.fetch("a", 10)
