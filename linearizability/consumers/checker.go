@@ -40,6 +40,8 @@ type message struct {
 	publishUnknown bool
 	// These are the earliest such times, or history.Never.
 	ackSent, ackConfirmed, nakSent int64
+	// naks has the call of each nak.
+	naks []int64
 }
 
 type info struct {
@@ -60,6 +62,7 @@ func newChecker(h *History) *checker {
 		case m == nil:
 		case a.Nak:
 			m.nakSent = min(m.nakSent, a.Call)
+			m.naks = append(m.naks, a.Call)
 		default:
 			m.ackSent, m.ackConfirmed = min(m.ackSent, a.Call), min(m.ackConfirmed, a.Return)
 		}

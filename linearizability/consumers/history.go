@@ -73,6 +73,9 @@ type Delivery struct {
 	// AfterFailure says that the stream's leader may have failed before this delivery, and that the next leader was not serving yet when
 	// the publish was called. The failure of a follower does not count, and neither does the step-down of a healthy leader.
 	AfterFailure bool
+	// MayBeRepeat says that the failure of a server, a route or a disk may have caused this delivery, or an unseen one since the message's
+	// previous delivery. It matters only under cumulative acks.
+	MayBeRepeat bool
 	// ClockError is how much too early the delivery may come, because the clocks of servers are wrong.
 	ClockError int64
 }

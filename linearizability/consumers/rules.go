@@ -69,16 +69,39 @@ func (c *checker) owes(m *message, at int64) bool {
 // isOpen reports whether a message still needs an ack at a time, when the consumer has reached a consumer sequence. That ends as
 // soon as a worker has sent an ack, or a client has got the last attempt that max_deliver allows.
 func (c *checker) isOpen(m *message, at int64, consumerSeq uint64) bool {
-	return at < m.ackSent && c.attemptsLeft(m, consumerSeq) > 0 && c.owes(m, at)
+	return at < m.ackSent && c.attemptsLeft(m, at, consumerSeq) > 0 && c.owes(m, at)
 }
 
-// attemptsLeft returns how many unseen deliveries it takes to use up a message's max_deliver by a consumer sequence. Rules 6 and 7 excuse
-// an open message that may be used up in this way, but each unseen delivery counts for only one message.
-func (c *checker) attemptsLeft(m *message, consumerSeq uint64) uint64 {
-	if c.MaxDeliver <= 0 {
+// attemptsLeft returns how many unseen deliveries it takes to use up a message's max_deliver by a time and a consumer sequence. Rules 6
+// and 7 excuse an open message that may be used up in this way, but each unseen delivery counts for only one message.
+func (c *checker) attemptsLeft(m *message, at int64, consumerSeq uint64) uint64 {
+	if !c.mayRunOut(m, at) {
 		return math.MaxUint64
 	}
 	return uint64(c.MaxDeliver) - min(m.attemptUpTo(consumerSeq), uint64(c.MaxDeliver))
+}
+
+// repeatsAreFree reports whether the deliveries that a server's failure causes are exempt from max_deliver. That is promised under
+// cumulative acks, except with a max_deliver of 1, which means at most once.
+func (c *checker) repeatsAreFree() bool { return c.Cumulative && c.MaxDeliver > 1 }
+
+// mayRunOut reports whether enough deliveries can have used up a message's max_deliver by a time. Where repeats are free, deliveries alone
+// use up nothing: each of the max_deliver attempts must have ended with a nak or with a whole ack wait.
+func (c *checker) mayRunOut(m *message, at int64) bool {
+	if !c.repeatsAreFree() {
+		return c.MaxDeliver > 0
+	}
+	if len(c.AckWaits) == 0 || m.publishUnknown {
+		return true // any number of ack waits may have passed
+	}
+
+	failed := max(at-m.Sent, 0) / max(slices.Min(c.AckWaits), 1)
+	for _, sent := range m.naks {
+		if sent <= at {
+			failed++
+		}
+	}
+	return failed >= int64(c.MaxDeliver)
 }
 
 // Rule 1: A delivery has the subject and the payload that were published under its sequence, and the subject matches the filter.
@@ -103,15 +126,19 @@ func (c *checker) checkConsumerSeqs() {
 	}
 }
 
-// Rule 3: The attempts of a message rise, and never exceed max_deliver.
+// Rule 3: The attempts of a message rise, and never exceed max_deliver. Where repeats are free, the rises that a failure may have caused
+// are not counted.
 func (c *checker) checkAttempts() {
 	for _, m := range c.messages {
-		previous := uint64(0)
+		var previous, free uint64
 		for _, d := range m.deliveries {
 			if d.Attempt <= previous {
 				c.fail("consumer-count", d.Return, "delivery %d of message %d came after delivery %d", d.Attempt, d.Seq, previous)
 			}
-			if c.MaxDeliver > 0 && d.Attempt > uint64(c.MaxDeliver) {
+			if c.repeatsAreFree() && d.MayBeRepeat && d.Attempt > previous {
+				free += d.Attempt - max(previous, 1) // the first attempt repeats nothing
+			}
+			if c.MaxDeliver > 0 && d.Attempt > uint64(c.MaxDeliver)+free {
 				c.fail("consumer-max-deliver", d.Return, "message %d was delivered %d times, and max_deliver is %d", d.Seq, d.Attempt, c.MaxDeliver)
 			}
 			previous = d.Attempt
@@ -159,14 +186,20 @@ func (c *checker) checkRedeliveries() {
 		if c.mayHaveBeenReserved(d) {
 			waits = c.ackWaits(2, d.Attempt)
 		}
-		mustWait := waits > 0 && !m.publishUnknown && d.Return < m.nakSent
+		mustWait := waits > 0 && !m.publishUnknown && d.Return < m.nakSent && !c.mayFollowRepeat(d)
 		if early := m.Sent + waits - d.Return; mustWait && early > d.ClockError {
 			c.fail("consumer-early", d.Return, "delivery %d of message %d came %d ns before the end of its ack wait", d.Attempt, d.Seq, early)
 		}
 	}
 }
 
-// mayHaveBeenReserved is the one exception to the ack wait. A leader may reserve first attempts in advance, unless the consumer has a
+// mayFollowRepeat is one exception to the ack wait. Under cumulative acks, a failure makes the unacknowledged messages come again at once.
+func (c *checker) mayFollowRepeat(d *delivery) bool {
+	upToHere := func(other *delivery) bool { return other.MayBeRepeat && other.ConsumerSeq <= d.ConsumerSeq }
+	return c.Cumulative && slices.ContainsFunc(c.bySeq[d.Seq].deliveries, upToHere)
+}
+
+// mayHaveBeenReserved is the other exception. A leader may reserve first attempts in advance, unless the consumer has a
 // max_deliver, or a max_ack_pending of 1. If that leader fails, and a limit of the stream could remove a reserved message, the second attempt
 // comes at once ("Busy workers" in docs/consumers.md). Later attempts wait as usual.
 func (c *checker) mayHaveBeenReserved(d *delivery) bool {
@@ -188,7 +221,7 @@ func (c *checker) checkMaxAckPending() {
 		if len(pending) <= c.MaxAckPending {
 			continue
 		}
-		if waiting := len(pending) - c.mostExcused(pending, d.ConsumerSeq); waiting > c.MaxAckPending {
+		if waiting := len(pending) - c.mostExcused(pending, d.madeBy, d.ConsumerSeq); waiting > c.MaxAckPending {
 			c.fail("consumer-max-ack-pending", d.Return, "with message %d, %d messages wait for an ack, and max_ack_pending is %d",
 				d.Seq, waiting, c.MaxAckPending)
 			return
@@ -197,10 +230,10 @@ func (c *checker) checkMaxAckPending() {
 }
 
 // mostExcused returns how many of the open messages can have been used up by the unseen deliveries up to a consumer sequence.
-func (c *checker) mostExcused(open map[uint64]*message, consumerSeq uint64) int {
+func (c *checker) mostExcused(open map[uint64]*message, at int64, consumerSeq uint64) int {
 	var needs []uint64
 	for _, seq := range slices.Sorted(maps.Keys(open)) {
-		needs = append(needs, c.attemptsLeft(open[seq], consumerSeq))
+		needs = append(needs, c.attemptsLeft(open[seq], at, consumerSeq))
 	}
 	slices.Sort(needs)
 
@@ -225,7 +258,7 @@ func (c *checker) checkInfos() {
 			if !c.isOpen(m, info.Return, info.ConsumerSeq) {
 				continue
 			}
-			need := c.attemptsLeft(m, info.ConsumerSeq)
+			need := c.attemptsLeft(m, info.Return, info.ConsumerSeq)
 			if need > unseen-min(spent, unseen) {
 				c.fail("consumer-floor", info.Return, "the ack floor %d covers message %d, which nobody had acknowledged", info.Floor, m.Seq)
 				break
@@ -259,7 +292,7 @@ func (c *checker) checkDrained() (holds bool) {
 			continue
 		}
 		lacking := uint64(max(c.MaxDeliver-len(m.deliveries), 0))
-		if c.MaxDeliver <= 0 || lacking > unseen {
+		if !c.mayRunOut(m, c.end) || lacking > unseen {
 			c.fail("consumer-lost", c.end, "nothing is left to do, but message %d has had %d deliveries and no ack", m.Seq, len(m.deliveries))
 			return false
 		}
@@ -292,7 +325,7 @@ func (h *History) CheckWatch() []check.Violation {
 // ack also covers messages that no client has got. A message is excused in two cases:
 //
 //   - It has used up max_deliver, for which it needs unseen deliveries of its own, and the server has reported that. Under cumulative
-//     acks no report is needed, because a later ack can cover the last attempt before that times out.
+//     acks with a max_deliver of 1 no report is needed, because a later ack can cover the only attempt before that times out.
 //   - Acks are cumulative, and the client's own connection has broken under the message, while its server went on running.
 func (c *checker) checkArrivals() {
 	if !c.Drained {
@@ -304,10 +337,10 @@ func (c *checker) checkArrivals() {
 			continue
 		}
 		ackedByItself := !c.Cumulative && m.ackSent != history.Never // so a client has got it, although the history lacks that delivery
-		switch attempts := c.attemptsLeft(m, c.lastConsumerSeq); {
+		switch attempts := c.attemptsLeft(m, c.end, c.lastConsumerSeq); {
 		case ackedByItself:
 		case c.Cumulative && c.LostInBreak != nil && c.LostInBreak(m.Seq):
-		case attempts <= unseen && (c.Cumulative || c.GivenUp == nil || c.GivenUp(m.Seq)):
+		case attempts <= unseen && (c.Cumulative && c.MaxDeliver == 1 || c.GivenUp == nil || c.GivenUp(m.Seq)):
 			unseen -= attempts
 		default:
 			c.fail("consumer-lost", c.end, "nothing is left to do, but message %d has reached no client", m.Seq)

@@ -3,6 +3,7 @@ package consumers_test
 import (
 	"testing"
 
+	"weir/linearizability/check"
 	"weir/linearizability/consumers"
 	"weir/linearizability/history"
 )
@@ -34,7 +35,7 @@ func TestDrainedConsumerHasBroughtEveryMessageToAClient(t *testing.T) {
 		{name: "covered and removed", cumulative: true, removableFrom: removed},
 		{name: "covered, in a break", cumulative: true, lostInBreak: only(2)},
 		{name: "covered, beside a break", cumulative: true, lostInBreak: only(3), lost: true},
-		{name: "covered on its last attempt", cumulative: true, maxDeliver: 1, givenUp: only(1)},
+		{name: "covered on its only attempt", cumulative: true, maxDeliver: 1, givenUp: only(1)},
 		{name: "covered with an attempt left", cumulative: true, maxDeliver: 2, lost: true},
 	} {
 		h := consumers.History{
@@ -66,5 +67,63 @@ func TestConfirmedCumulativeAckEndsTheEarlierMessages(t *testing.T) {
 	}
 	if found := h.Check(); len(found) != 1 || found[0].Class != "consumer-redelivered" {
 		t.Errorf("found %v, want a redelivery after the ack", found)
+	}
+}
+
+// A reader gets message 1 several times, and refuses some of these deliveries. Each event takes a tenth of the ack wait.
+func TestRepeatsUseUpNoAttemptUnderCumulativeAcks(t *testing.T) {
+	const ackWait = 100
+	for _, c := range []struct {
+		name       string
+		explicit   bool
+		maxDeliver int
+		// events has d for a delivery, r for a delivery after a failure, n for a nak, w for an ack wait, and f for an info whose ack
+		// floor has passed the message. With drained, the consumer then reports that nothing is left.
+		events  string
+		drained bool
+		want    check.Class
+	}{
+		{name: "repeats beyond max_deliver", maxDeliver: 2, events: "drrndrnf", drained: true},
+		{name: "the first deliveries are lost", maxDeliver: 2, events: "rndnf"},
+		{name: "timeouts", maxDeliver: 2, events: "drwdwf", drained: true},
+		{name: "given up at the first nak", maxDeliver: 2, events: "drnf", want: "consumer-floor"},
+		{name: "given up after one ack wait", maxDeliver: 2, events: "drwf", want: "consumer-floor"},
+		{name: "drained at the first nak", maxDeliver: 2, events: "drn", drained: true, want: "consumer-lost"},
+		{name: "an attempt too many", maxDeliver: 2, events: "drndnd", want: "consumer-max-deliver"},
+		{name: "an attempt too many after a failure", maxDeliver: 2, events: "rndnd", want: "consumer-max-deliver"},
+		{name: "early without a failure", maxDeliver: 2, events: "dd", want: "consumer-early"},
+		{name: "at most once", maxDeliver: 1, events: "dr", want: "consumer-max-deliver"},
+		{name: "explicit acks", explicit: true, maxDeliver: 2, events: "dndnr", want: "consumer-max-deliver"},
+	} {
+		h := consumers.History{
+			Config: consumers.Config{Cumulative: !c.explicit, MaxDeliver: c.maxDeliver, AckWaits: []int64{ackWait}, Drained: c.drained},
+			Stream: consumers.Stream{Messages: []consumers.Message{{Seq: 1}}},
+		}
+		var now int64
+		var count uint64
+		for _, event := range c.events {
+			now += ackWait / 10
+			switch event {
+			case 'd', 'r':
+				count++
+				h.Deliveries = append(h.Deliveries,
+					consumers.Delivery{Return: now, Seq: 1, Attempt: count, ConsumerSeq: count, MayBeRepeat: event == 'r'})
+			case 'n':
+				h.Acks = append(h.Acks, consumers.Ack{Call: now, Return: now, Seq: 1, Nak: true})
+			case 'w':
+				now += ackWait
+			case 'f':
+				state := history.ConsumerState{ConsumerSeq: count, DeliveredSeq: 1}
+				h.Infos = append(h.Infos, consumers.Info{Call: now, Return: now, Floor: 1, ConsumerState: state})
+			}
+		}
+
+		var got check.Class
+		if found := h.Check(); len(found) > 0 {
+			got = found[0].Class
+		}
+		if got != c.want {
+			t.Errorf("%s: found %q, want %q", c.name, got, c.want)
+		}
 	}
 }
