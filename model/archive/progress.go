@@ -24,6 +24,8 @@ type progressDocument struct {
 	Due map[uint64]int64 `json:"weir_due,omitempty"`
 	// Reasons has those of consumer.Progress. They are bytes, because a worker need not send UTF-8.
 	Reasons map[uint64][]byte `json:"weir_term_reasons,omitempty"`
+	// Interrupted has that of consumer.Outstanding, by sequence.
+	Interrupted map[uint64]uint64 `json:"weir_interrupted,omitempty"`
 }
 
 type pair struct {
@@ -40,7 +42,7 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 	d := &progressDocument{
 		Delivered: pair{p.Delivered.Consumer, p.Delivered.Stream}, AckFloor: pair{p.AckFloor.Consumer, p.AckFloor.Stream},
 		Pending: map[uint64]*pendingDocument{}, Redelivered: map[uint64]uint64{}, Selected: p.Selected, Next: p.Next,
-		Terminated: p.Terminated, Due: map[uint64]int64{}, Reasons: map[uint64][]byte{},
+		Terminated: p.Terminated, Due: map[uint64]int64{}, Reasons: map[uint64][]byte{}, Interrupted: map[uint64]uint64{},
 	}
 	for _, seq := range p.Terminated {
 		if reason := p.Reasons[seq]; reason != "" {
@@ -51,6 +53,9 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 		d.Pending[o.Seq] = &pendingDocument{Sequence: o.ConsumerSeq, Timestamp: o.Time}
 		if o.Due != 0 {
 			d.Due[o.Seq] = o.Due
+		}
+		if o.Interrupted != 0 {
+			d.Interrupted[o.Seq] = o.Interrupted
 		}
 		if o.Deliveries != 1 {
 			d.Redelivered[o.Seq] = max(o.Deliveries, 1) - 1
@@ -75,6 +80,7 @@ func (d *progressDocument) progress() consumer.Progress {
 	for seq, pending := range d.Pending { // order-free: sorted below
 		if pending != nil {
 			o := consumer.Outstanding{Seq: seq, ConsumerSeq: pending.Sequence, Time: pending.Timestamp, Due: d.Due[seq], Deliveries: 1}
+			o.Interrupted = d.Interrupted[seq]
 			if again, ok := d.Redelivered[seq]; ok && again > 0 {
 				o.Deliveries = again + 1
 			} else if ok {

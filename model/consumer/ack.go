@@ -170,14 +170,14 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	out := b.Out.Add(effect.Naked)
 	out.Consumer, out.Seq, out.ConsumerSeq, out.Deliveries = s.id, d.StreamSeq, d.ConsumerSeq, d.Deliveries
 	before := s.urgency()
-	if delay <= 0 && s.policy.nakBacksOff && e.phase < queued && !s.policy.exhausted(uint64(e.deliveries)) {
-		delay = s.policy.wait(uint64(e.deliveries))
+	if delay <= 0 && s.policy.nakBacksOff && e.phase < queued && !s.policy.spent(e) {
+		delay = s.policy.wait(e.attempts())
 	}
 	if delay > 0 {
 		to := *e
 		to.phase, to.deadline = delayed, addNanos(b.Time, delay)
 		// After the ack wait the clock may have leapt since the delivery, and StepClock has to know on which side the delay began.
-		if b.Rules.Has(rules.ClockCorrections) && b.Time > s.policy.deadline(e.last, uint64(e.deliveries)) {
+		if b.Rules.Has(rules.ClockCorrections) && b.Time > s.policy.deadline(e.last, e.attempts()) {
 			to.last = b.Time
 		}
 		s.pending.update(e, to)
@@ -190,9 +190,13 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	s.check()
 }
 
-// RedeliversAtOnce reports whether a Nak without a delay queues a message that has been delivered that often.
-func (s *State) RedeliversAtOnce(deliveries uint64) bool {
-	return !s.policy.nakBacksOff && !s.policy.exhausted(deliveries)
+// RedeliversAtOnce reports whether a Nak without a delay queues a message that is outstanding.
+func (s *State) RedeliversAtOnce(seq uint64) bool {
+	e := s.pending.find(seq)
+	if e == nil {
+		e = &entry{deliveries: 1} // a delivery on credit, whose record is not applied yet
+	}
+	return !s.policy.nakBacksOff && !s.policy.spent(e)
 }
 
 // Progress restarts the ack wait of a pending message, unless that is already queued for redelivery.
@@ -206,7 +210,7 @@ func (s *State) Progress(b *Batch, d Delivery) {
 	to := *e
 	to.phase, to.last = waiting, b.Time
 	to.settled = false
-	to.deadline = s.policy.deadline(b.Time, uint64(e.deliveries))
+	to.deadline = s.policy.deadline(b.Time, e.attempts())
 	s.pending.update(e, to)
 }
 
@@ -227,6 +231,7 @@ func (s *State) Release(b *Batch, d Delivery) {
 	before := s.urgency()
 	to := *e
 	to.deliveries--
+	to.interrupted = uint16(min(uint32(to.interrupted), to.deliveries)) // an Expedite may have come first
 	to.redeliveredAs = 0
 	s.pending.update(e, to)
 	s.requeue(b, e, atFront)

@@ -12,6 +12,7 @@ func (s *State) Audit() {
 			continue
 		}
 		assert.True(e.seq > s.floor.Stream, "no message at or below the ack floor is pending", s.id, e.seq, s.floor.Stream)
+		assert.True(uint32(e.interrupted) <= e.deliveries, "interrupted deliveries <= deliveries", s.id, e.seq)
 		want.live++
 		want.hash ^= e.digest()
 		if e.phase == terminated {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"weir/model/fields"
@@ -31,6 +32,9 @@ const encodedReserved = 0x81
 // encodedWithReason stands for the phase of a terminated entry whose reason follows; see rules.DeadLettersExplain.
 const encodedWithReason = 0x82
 
+// encodedInterrupted and the number of interrupted deliveries precede the phase of an entry that has any; see rules.RepeatsUseNoAttempt.
+const encodedInterrupted = 0x83
+
 // ErrMalformed is returned for an encoded state or Progress that cannot be decoded.
 var ErrMalformed = errors.New("malformed consumer state")
 
@@ -42,7 +46,7 @@ var ErrMalformed = errors.New("malformed consumer state")
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
 // in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). After encodedWithReason comes a text.
-// Numbers are varints.
+// Before the phase there may be encodedInterrupted and a count. Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
 	if s.configJSON == "" {
 		s.configJSON = string(s.config.AppendJSON(nil))
@@ -100,7 +104,8 @@ func (p *pendingSet) append(dst []byte) []byte {
 		dst = binary.AppendUvarint(dst, e.cseq-before.cseq)
 		dst = binary.AppendVarint(dst, e.last-before.last)
 		// The rest is mostly the same as before. Copying an array and cutting it is the fastest way to repeat it.
-		if e.deliveries != before.deliveries || e.phase != before.phase || e.settled != before.settled || e.wait() != before.wait() {
+		sameCounts := e.deliveries == before.deliveries && e.interrupted == before.interrupted
+		if !sameCounts || e.phase != before.phase || e.settled != before.settled || e.wait() != before.wait() {
 			tailBytes = len(e.appendTail(tail[:0]))
 		}
 		n := len(dst)
@@ -116,7 +121,7 @@ func (p *pendingSet) append(dst []byte) []byte {
 }
 
 // entryTailBytes is the longest output of appendTail.
-const entryTailBytes = binary.MaxVarintLen32 + 1 + binary.MaxVarintLen64
+const entryTailBytes = binary.MaxVarintLen32 + 1 + binary.MaxVarintLen16 + 1 + binary.MaxVarintLen64
 
 // appendTail appends the fields of an entry that are not deltas.
 func (e *entry) appendTail(dst []byte) []byte {
@@ -127,7 +132,11 @@ func (e *entry) appendTail(dst []byte) []byte {
 	case e.isReserved():
 		encoded = encodedReserved
 	}
-	dst = append(binary.AppendUvarint(dst, uint64(e.deliveries)), byte(encoded))
+	dst = binary.AppendUvarint(dst, uint64(e.deliveries))
+	if e.interrupted > 0 {
+		dst = binary.AppendUvarint(append(dst, encodedInterrupted), uint64(e.interrupted))
+	}
+	dst = append(dst, byte(encoded))
 	if e.phase < queued || encoded == encodedQueuedByTime {
 		dst = binary.AppendUvarint(dst, e.wait())
 	}
@@ -241,6 +250,13 @@ func (p *pendingSet) read(r *fields.Reader) {
 		e := entry{
 			seq: before.seq + r.Uvarint(), cseq: before.cseq + r.Uvarint(), last: before.last + r.Varint(),
 			deliveries: uint32(r.Uvarint()), phase: phase(r.Byte()), deadline: never,
+		}
+		if e.phase == encodedInterrupted {
+			interrupted := r.Uvarint()
+			if interrupted == 0 || interrupted > min(uint64(e.deliveries), math.MaxUint16) {
+				r.Fail()
+			}
+			e.interrupted, e.phase = uint16(interrupted), phase(r.Byte())
 		}
 		if e.phase == encodedReserved {
 			e.phase, e.settled = waiting, true

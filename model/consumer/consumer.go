@@ -1,8 +1,8 @@
 // Package consumer is the replicated state machine of one consumer: its position, its unacknowledged messages and its redeliveries (ADR-13,
 // ADR-15, ADR-42).
 //
-// It is deterministic. It never skips an undelivered message, whatever is deleted, purged or rolled up; it never exceeds max_deliver; and
-// it never redelivers an acknowledged message. Operations cost O(log pending) unless documented otherwise.
+// It is deterministic. It never skips an undelivered message, whatever is deleted, purged or rolled up; it never makes more attempts than
+// max_deliver; and it never redelivers an acknowledged message. Operations cost O(log pending) unless documented otherwise.
 //
 // Pull requests, subscriptions, heartbeats and flow control are soft state of the leader (node/jetstream/internal/delivery). Time comes only from the log, and
 // configurations must already be normalized.

@@ -90,7 +90,7 @@ func (f Failures) Of(seq uint64, now int64) (Failure, bool) {
 }
 
 func (r *policy) timedOutFinally(e *entry, now int64) bool {
-	return r.deadLetters && e.phase < queued && e.deadline <= now && r.exhausted(uint64(e.deliveries))
+	return r.deadLetters && e.phase < queued && e.deadline <= now && r.spent(e)
 }
 
 // FinalTimeouts returns up to limit messages that need a dead letter because their last delivery has timed out by now, in ascending
@@ -131,7 +131,7 @@ func (f Failures) Final(d Delivery, term bool) bool {
 	if e.phase.failed() {
 		return false
 	}
-	return term || f.policy.exhausted(uint64(e.deliveries)) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer
+	return term || f.policy.spent(e) && d.ConsumerSeq > f.state.floor.Consumer && d.ConsumerSeq <= f.state.delivered.Consumer
 }
 
 // DeadLetterHeader returns the header of the dead letter of a message whose own header is original. Fields that instruct the

@@ -7,8 +7,9 @@ import (
 	"weir/spec/assert"
 )
 
-// A consumer promises that a message is delivered until it is acknowledged, but at most max_deliver times, and that at most max_ack_pending
-// messages are unacknowledged. These promises must hold across a change of leader, so a delivery is a command in the stream's log.
+// A consumer promises that a message is delivered until it is acknowledged, but in at most max_deliver attempts, and that at most
+// max_ack_pending messages are unacknowledged. These promises must hold across a change of leader, so a delivery is a command in the
+// stream's log.
 //
 // The leader's Deliver command says only how many messages are wanted. This file chooses the messages when the command is applied, and
 // records each as pending, with its delivery count and the deadline for its ack. Every replica does the same, but only the leader sends the
@@ -113,7 +114,7 @@ func (s *State) deliverAll(d *delivery) effect.Stop {
 
 // redeliver delivers a pending message again. It returns false if that would exceed MaxBytes.
 func (s *State) redeliver(d *delivery, e *entry) bool {
-	assert.True(!s.policy.exhausted(uint64(e.deliveries)), "deliveries < max_deliver", uint64(e.deliveries), s.policy.maxDeliver)
+	assert.True(!s.policy.spent(e), "attempts < max_deliver", e.attempts(), s.policy.maxDeliver)
 	h := handoff{seq: e.seq, deliveries: uint64(e.deliveries) + 1, pending: s.numPending}
 	if !s.emitHandoff(d, h) {
 		return false
@@ -126,7 +127,7 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	to.phase = waiting
 	to.settled = false
 	to.last = d.batch.Time
-	to.deadline = s.policy.deadline(d.batch.Time, uint64(to.deliveries))
+	to.deadline = s.policy.deadline(d.batch.Time, to.attempts())
 	s.pending.update(e, to)
 	return true
 }

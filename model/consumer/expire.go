@@ -21,7 +21,7 @@ func (s *State) LatestDeadline() (latest int64) {
 		if e.phase == gone {
 			continue
 		}
-		for _, at := range [...]int64{e.deadline, s.policy.deadline(e.last, uint64(e.deliveries))} {
+		for _, at := range [...]int64{e.deadline, s.policy.deadline(e.last, e.attempts())} {
 			if at != never {
 				latest = max(latest, at)
 			}
@@ -63,7 +63,7 @@ func (e *entry) failedAt(b *Batch) int64 {
 // the stream, but the ack floor passes it.
 func (s *State) requeue(b *Batch, e *entry, due int64) {
 	s.outcomes.failed(b, e)
-	switch last := e.phase.failed() || s.policy.exhausted(uint64(e.deliveries)); {
+	switch last := e.phase.failed() || s.policy.spent(e); {
 	case last && !s.policy.deadLetters:
 		s.giveUp(b, e, false)
 	case e.phase.failed(): // it still waits for its dead letter

@@ -43,10 +43,15 @@ type entry struct {
 	deadline int64
 	// deliveries is the delivery count, excluding released deliveries.
 	deliveries uint32
-	phase      phase
+	// interrupted counts those of them that have used up no attempt (repeat.go). Invariant: interrupted <= deliveries.
+	interrupted uint16
+	phase       phase
 	// settled says that a settlement began the ack wait. It has no meaning in the other phases; see isReserved.
 	settled bool
 }
+
+// attempts returns how many deliveries count against max_deliver and select the backoff.
+func (e *entry) attempts() uint64 { return uint64(e.deliveries) - uint64(e.interrupted) }
 
 // atFront takes the place of the time at which a message became due if it has not failed: it was released, held or redirected. Such
 // messages go first. They cannot starve the others, as a failure sends each of them to the back.
@@ -72,7 +77,7 @@ func (e *entry) digest() uint64 {
 	if e.isReserved() {
 		h ^= encodedReserved
 	}
-	return mix(h ^ uint64(e.deliveries)<<8 ^ uint64(e.phase))
+	return mix(h ^ uint64(e.interrupted)<<40 ^ uint64(e.deliveries)<<8 ^ uint64(e.phase))
 }
 
 // pendingSet holds entries in sequence order. First deliveries ascend, so entries are only appended. Removals, mostly at the front, leave
@@ -223,7 +228,7 @@ func (p *pendingSet) retime(r *policy) {
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase == waiting {
 			p.hash ^= e.digest()
-			e.deadline = r.deadline(e.last, uint64(e.deliveries))
+			e.deadline = r.deadline(e.last, e.attempts())
 			p.hash ^= e.digest()
 		}
 	}

@@ -49,27 +49,35 @@ func policyOf(c *jsapi.ConsumerConfig) policy {
 	return r
 }
 
-// wait returns the ack wait after a given delivery. The last backoff value applies to all later deliveries.
-func (r *policy) wait(deliveries uint64) int64 {
+// wait returns the ack wait of an attempt. The last backoff value applies to all later attempts.
+func (r *policy) wait(attempt uint64) int64 {
 	wait := r.ackWaitNanos
 	if n := uint64(len(r.backoffNanos)); n > 0 {
-		wait = r.backoffNanos[min(max(deliveries, 1), n)-1]
+		wait = r.backoffNanos[min(max(attempt, 1), n)-1]
 	}
 	return wait
 }
 
 // deadline returns when a delivery made at now times out.
-func (r *policy) deadline(now int64, deliveries uint64) int64 {
-	wait := r.wait(deliveries)
+func (r *policy) deadline(now int64, attempt uint64) int64 {
+	wait := r.wait(attempt)
 	if wait <= 0 {
 		return never
 	}
 	return addNanos(now, wait)
 }
 
-// exhausted reports whether a message with that many deliveries must not be delivered again.
-func (r *policy) exhausted(deliveries uint64) bool {
-	return r.maxDeliver > 0 && deliveries >= r.maxDeliver
+// exhausted reports whether a message with that many attempts must not be delivered again.
+func (r *policy) exhausted(attempts uint64) bool {
+	return r.maxDeliver > 0 && attempts >= r.maxDeliver
+}
+
+// spent reports whether a pending message must not be delivered again.
+func (r *policy) spent(e *entry) bool {
+	if r.maxDeliver == 1 {
+		return e.deliveries > 0 // it promises at most once, and a client may have had an interrupted delivery
+	}
+	return r.exhausted(e.attempts())
 }
 
 // full reports whether that many messages in flight reach max_ack_pending.

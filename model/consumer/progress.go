@@ -42,7 +42,12 @@ type Outstanding struct {
 	Due int64
 	// Deliveries is the delivery count. It is 0 if the only delivery was released.
 	Deliveries uint64
+	// Interrupted is how many of these deliveries have used up no attempt. Only rules.RepeatsUseNoAttempt can restore it.
+	Interrupted uint64
 }
+
+// attempts returns how many deliveries count against max_deliver.
+func (o *Outstanding) attempts() uint64 { return o.Deliveries - min(o.Interrupted, o.Deliveries) }
 
 // Capture is the Progress of a consumer at one moment. It shares nothing that changes with the consumer. The pending and exhausted
 // messages are still in compact forms, which are quick to make.
@@ -75,11 +80,11 @@ func (c *Capture) Progress() Progress {
 	p.Pending = slices.Grow(p.Pending, pending.live)
 	reasonBytes := 0
 	for _, e := range pending.entries {
-		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
+		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries), Interrupted: uint64(e.interrupted)}
 		if e.queuedByTime() {
 			o.Time = e.deadline
 		}
-		wait := c.policy.wait(o.Deliveries)
+		wait := c.policy.wait(e.attempts())
 		switch {
 		case e.phase == delayed:
 			o.Due = e.deadline
@@ -189,7 +194,10 @@ func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 		}
 		// The clock of the other server may have been ahead.
 		e := entry{seq: o.Seq, cseq: o.ConsumerSeq, last: min(o.Time, s.created), deliveries: uint32(min(o.Deliveries, DeliveriesMax))}
-		e.deadline = s.policy.deadline(e.last, o.Deliveries)
+		if s.policy.ack == jsapi.AckAll && version.Has(rules.RepeatsUseNoAttempt) {
+			e.interrupted = uint16(min(o.Interrupted, uint64(e.deliveries), math.MaxUint16))
+		}
+		e.deadline = s.policy.deadline(e.last, e.attempts())
 		if o.Due != 0 {
 			e.phase = delayed
 			e.deadline = o.Due
@@ -229,7 +237,7 @@ func (p *Progress) InferDelays(config *jsapi.ConsumerConfig, takenAt int64) {
 	policy := policyOf(config)
 	for i := range p.Pending {
 		if o := &p.Pending[i]; o.Due == 0 && o.Time > takenAt {
-			o.Due = addNanos(o.Time, max(policy.wait(o.Deliveries), 0))
+			o.Due = addNanos(o.Time, max(policy.wait(o.attempts()), 0))
 		}
 	}
 }
@@ -237,6 +245,15 @@ func (p *Progress) InferDelays(config *jsapi.ConsumerConfig, takenAt int64) {
 // HasDelays reports whether any pending message has a Due.
 func (p *Progress) HasDelays() bool {
 	return slices.ContainsFunc(p.Pending, func(o Outstanding) bool { return o.Due != 0 })
+}
+
+// ForgetInterruptions makes the Progress readable without rules.RepeatsUseNoAttempt. It takes the interrupted deliveries out of the delivery
+// counts, where they would use up attempts. One delivery stays, so that no message seems new that a client may have had.
+func (p *Progress) ForgetInterruptions() {
+	for i := range p.Pending {
+		o := &p.Pending[i]
+		o.Deliveries, o.Interrupted = max(o.attempts(), min(o.Deliveries, 1)), 0
+	}
 }
 
 // selected returns those of seqs that are still deliverable and below next.
@@ -268,7 +285,8 @@ func (s *State) resumable(o *Outstanding, before *entry) bool {
 
 // AppendBinary appends the encoding used in the log: the two positions; Pending and Exhausted, each as a count and per message the sequence
 // delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; Terminated likewise; the Due of each pending
-// message; and the reason of each terminated one. The last three are left out as far as they are empty. Numbers are varints.
+// message; the reason of each terminated one; and the Interrupted of each pending one. The last four are left out as far as they are empty.
+// Numbers are varints.
 func (p *Progress) AppendBinary(dst []byte) []byte {
 	dst = appendPosition(appendPosition(dst, p.Delivered), p.AckFloor)
 	for _, list := range [...][]Outstanding{p.Pending, p.Exhausted} {
@@ -284,11 +302,14 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 		}
 	}
 	dst = appendSequences(binary.AppendUvarint(dst, p.Next), p.Selected)
-	delays, reasons := p.HasDelays(), len(p.Reasons) > 0
-	if len(p.Terminated) > 0 || delays || reasons {
+	// A part is written if it is not empty, or if a later part is written.
+	interruptions := slices.ContainsFunc(p.Pending, func(o Outstanding) bool { return o.Interrupted > 0 })
+	reasons := interruptions || len(p.Reasons) > 0
+	delays := reasons || p.HasDelays()
+	if delays || len(p.Terminated) > 0 {
 		dst = appendSequences(dst, p.Terminated)
 	}
-	if delays || reasons {
+	if delays {
 		for i := range p.Pending {
 			dst = binary.AppendVarint(dst, p.Pending[i].Due)
 		}
@@ -296,6 +317,11 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 	if reasons {
 		for _, seq := range p.Terminated {
 			dst = fields.AppendText(dst, p.Reasons[seq])
+		}
+	}
+	if interruptions {
+		for i := range p.Pending {
+			dst = binary.AppendUvarint(dst, p.Pending[i].Interrupted)
 		}
 	}
 	return dst
@@ -345,6 +371,11 @@ func ParseProgress(data []byte) (Progress, error) {
 	if r.Len() > 0 {
 		for _, seq := range p.Terminated {
 			p.SetReason(seq, string(r.Bytes()))
+		}
+	}
+	if r.Len() > 0 {
+		for i := range p.Pending {
+			p.Pending[i].Interrupted = r.Uvarint()
 		}
 	}
 	if !r.Done() {

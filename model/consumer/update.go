@@ -104,7 +104,7 @@ func (u *update) due(e *entry) int64 {
 
 // postpones reports whether a message that the update requeues is left for Tick to give up.
 func (u *update) postpones(e *entry) bool {
-	return u.gradual && !e.phase.failed() && u.policy.exhausted(uint64(e.deliveries))
+	return u.gradual && !e.phase.failed() && u.policy.spent(e)
 }
 
 // overdue returns the entry with a timer that has already run out. It is a delay, which a later ack wait does not change.
@@ -145,7 +145,7 @@ func (s *State) ExpectUpdate(x ExpectedUpdate, few int) *Remainders {
 
 // drops reports whether the update ends a message without any effect, because the filters no longer select it.
 func (u *update) drops(e *entry) bool {
-	return u.requeues(e) && !e.phase.failed() && !u.policy.exhausted(uint64(e.deliveries)) && !u.selects(e.seq)
+	return u.requeues(e) && !e.phase.failed() && !u.policy.spent(e) && !u.selects(e.seq)
 }
 
 // anticipate changes a copy of an entry that is not dropped as the update will. blocked is set if an older message of its subject remains.
@@ -154,13 +154,13 @@ func (u *update) anticipate(e *entry, blocked bool) {
 	switch {
 	case !u.requeues(e):
 		if u.retimed && e.phase == waiting {
-			e.deadline = u.policy.deadline(e.last, uint64(e.deliveries))
+			e.deadline = u.policy.deadline(e.last, e.attempts())
 		}
 	case u.postpones(e):
 		*e = e.overdue()
 	case e.phase.failed():
 		u.incomplete = u.incomplete || !u.policy.deadLetters
-	case u.policy.exhausted(uint64(e.deliveries)):
+	case u.policy.spent(e):
 		u.incomplete = true
 	case blocked:
 		e.phase, e.deadline = held, never

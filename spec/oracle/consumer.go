@@ -48,8 +48,8 @@ type Position struct{ Consumer, Stream uint64 }
 type Pending struct {
 	// Seq is the stream sequence, First the consumer sequence of the first delivery.
 	Seq, First uint64
-	// Deliveries counts the deliveries.
-	Deliveries uint64
+	// Deliveries counts the deliveries, and Attempts those of them that no repetition has cut short.
+	Deliveries, Attempts uint64
 	// Last is the time of the last delivery or sign of progress.
 	Last int64
 	// Due is the redelivery time. Queued is set once the message is due, Delayed if Due comes from a nak with a delay.
@@ -231,7 +231,7 @@ func (c *Consumer) UpdateConfig(config *jsapi.ConsumerConfig) {
 		} else if p.Queued {
 			c.again(p.Seq, p.Since)
 		} else if rewaited && !p.Delayed {
-			c.find(p.Seq).Due = c.dueAt(p.Last, p.Deliveries)
+			c.find(p.Seq).Due = c.dueAt(p.Last, p.Attempts)
 		}
 	}
 	c.stream.removeUnwanted()

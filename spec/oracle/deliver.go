@@ -35,7 +35,7 @@ func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, ef
 		if c.blocked(h.Seq) { // it becomes pending without a delivery
 			c.handOut(now, h)
 			p := c.find(h.Seq)
-			p.Deliveries, p.Queued = 0, true
+			p.Deliveries, p.Attempts, p.Queued = 0, 0, true
 			continue
 		}
 		size := c.sizeOf(h)
@@ -90,7 +90,8 @@ func (c *Consumer) handOut(now int64, h Handoff) {
 	c.Delivered.Consumer++
 	if p := c.find(h.Seq); p != nil {
 		p.Deliveries++
-		p.Queued, p.Delayed, p.Last, p.Due = false, false, now, c.dueAt(now, p.Deliveries)
+		p.Attempts++
+		p.Queued, p.Delayed, p.Last, p.Due = false, false, now, c.dueAt(now, p.Attempts)
 		return
 	}
 	c.Delivered.Stream = h.Seq
@@ -104,7 +105,7 @@ func (c *Consumer) handOut(now int64, h Handoff) {
 		c.noteUnconfirmed(h)
 		return
 	}
-	c.Pending = append(c.Pending, Pending{Seq: h.Seq, First: h.ConsumerSeq, Deliveries: 1, Last: now, Due: c.dueAt(now, 1)})
+	c.Pending = append(c.Pending, Pending{Seq: h.Seq, First: h.ConsumerSeq, Deliveries: 1, Attempts: 1, Last: now, Due: c.dueAt(now, 1)})
 }
 
 // Release undoes the latest delivery of a message, which reached no client. The earlier deliveries may still exhaust max_deliver if it was
@@ -115,14 +116,15 @@ func (c *Consumer) Release(seq, deliveries uint64) {
 		return
 	}
 	p.Deliveries--
+	p.Attempts = max(p.Attempts, 1) - 1
 	c.again(seq, 0)
 }
 
-// dueAt is when a message is due again after its nth delivery.
-func (c *Consumer) dueAt(now int64, deliveries uint64) int64 {
+// dueAt is when a message is due again after its nth attempt.
+func (c *Consumer) dueAt(now int64, attempt uint64) int64 {
 	wait := int64(c.Config.AckWait)
 	if n := len(c.Config.BackOff); n > 0 {
-		wait = int64(c.Config.BackOff[min(max(int(deliveries), 1), n)-1])
+		wait = int64(c.Config.BackOff[min(max(int(attempt), 1), n)-1])
 	}
 	if wait == 0 { // ack policy flow_control
 		return math.MaxInt64
@@ -198,7 +200,8 @@ func (c *Consumer) again(seq uint64, since int64) {
 
 // spent reports whether a message has had its last delivery.
 func (c *Consumer) spent(p *Pending) bool {
-	return c.Config.MaxDeliver > 0 && p.Deliveries >= uint64(c.Config.MaxDeliver)
+	atMostOnce := c.Config.MaxDeliver == 1 && p.Deliveries > 0
+	return atMostOnce || c.Config.MaxDeliver > 0 && p.Attempts >= uint64(c.Config.MaxDeliver)
 }
 
 func (c *Consumer) find(seq uint64) *Pending {
@@ -289,12 +292,12 @@ func (c *Consumer) Nak(now int64, seq, consumerSeq uint64, delay int64) {
 		return
 	}
 	if delay <= 0 && c.Config.Metadata["weir.nak_backoff"] == "true" && !p.Queued && !c.spent(p) {
-		delay = c.dueAt(0, p.Deliveries)
+		delay = c.dueAt(0, p.Attempts)
 	}
 	if delay > 0 {
 		p.Queued, p.Delayed, p.Due = false, true, now+delay
 		p.Reserved = false
-		if c.stream.Version.Has(rules.ClockCorrections) && now > c.dueAt(p.Last, p.Deliveries) {
+		if c.stream.Version.Has(rules.ClockCorrections) && now > c.dueAt(p.Last, p.Attempts) {
 			p.Last = now
 		}
 		return
@@ -307,7 +310,7 @@ func (c *Consumer) Nak(now int64, seq, consumerSeq uint64, delay int64) {
 // Progress restarts the ack wait of a pending message that is not due.
 func (c *Consumer) Progress(now int64, seq uint64) {
 	if p := c.find(seq); p != nil && !p.Queued {
-		p.Delayed, p.Last, p.Due = false, now, c.dueAt(now, p.Deliveries)
+		p.Delayed, p.Last, p.Due = false, now, c.dueAt(now, p.Attempts)
 		p.Reserved = false
 	}
 }

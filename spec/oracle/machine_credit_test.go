@@ -107,3 +107,15 @@ func (r *machineRun) onCredit() {
 		r.fail("%s has sent up to %+v, but is at %+v and goes on with message %d", c.Name, last, after.Delivered(), next)
 	}
 }
+
+// TestRepeatsAgreeWithOracle is TestMachineAgreesWithOracle for a consumer with the ack policy "all" whose leaders often fail.
+func TestRepeatsAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startRepeats)) }
+
+func startRepeats(t *rapid.T) *machineRun {
+	r := newMachineRun(t, drawConfig(t))
+	r.often = slices.Repeat([]string{"publish", "deliver", "deliver", "ack", "expedite", "expedite"}, 8)
+
+	config := &jsapi.ConsumerConfig{Name: "c1", Durable: "c1", AckPolicy: jsapi.AckAll, MaxDeliver: oneOf(t, "max_deliver", -1, 1, 2, 2, 3)}
+	r.putConsumerConfig(command.CreateOnly, config)
+	return r
+}

@@ -68,7 +68,10 @@ func (c *Consumer) attempt(seq uint64) uint64 {
 // undoDoubtful undoes the unconfirmed deliveries, except those that may have been the last attempt of their message. Their consumer
 // sequences stay used.
 func (c *Consumer) undoDoubtful() {
-	c.confirmWhile(func(d Position) bool { return c.spent(&Pending{Deliveries: c.attempt(d.Stream)}) })
+	c.confirmWhile(func(d Position) bool {
+		attempts := c.attempt(d.Stream)
+		return c.spent(&Pending{Deliveries: attempts, Attempts: attempts})
+	})
 	if n := len(c.Unconfirmed); n > 0 {
 		last := c.Unconfirmed[n-1]
 		c.doubts = c.attempt(c.Unconfirmed[0].Stream)

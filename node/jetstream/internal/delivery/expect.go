@@ -104,7 +104,7 @@ func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent 
 	}
 
 	ends := ack.Kind == command.Ack || ack.Kind == command.Term
-	comesAgain := ack.Kind == command.Nak && ack.Delay == 0 && state.RedeliversAtOnce(ack.Deliveries)
+	comesAgain := ack.Kind == command.Nak && ack.Delay == 0 && state.RedeliversAtOnce(ack.StreamSeq)
 	if ends {
 		c.unblocked.room++
 	}

@@ -46,8 +46,10 @@ func without(list []*activeConsumer, c *activeConsumer) []*activeConsumer {
 	return slices.Delete(list, at, at+1)
 }
 
-// underWay reports whether the consumer has a proposal in flight, something in its outbox, or a release to repeat.
-func (c *activeConsumer) underWay() bool { return len(c.proposals)+c.out.len()+len(c.out.releases) > 0 }
+// underWay reports whether the consumer has a proposal in flight, something in its outbox, a release to repeat, or messages to queue.
+func (c *activeConsumer) underWay() bool {
+	return len(c.proposals)+c.out.len()+len(c.out.releases) > 0 || c.repetition.phase == repeatQueueing
+}
 
 // noteBusy must be called whenever the consumer may have become underWay.
 func (c *activeConsumer) noteBusy() {

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -42,7 +43,7 @@ func shortestWait(config *jsapi.ConsumerConfig) (wait int64) {
 }
 
 // BeforeTimeouts must precede the proposals that let deliveries of a stream time out. It returns how far the timers of its consumers have
-// to stay behind the present, to spare the deliveries that are still being committed.
+// to stay behind the present, to spare the deliveries that are still being committed. The largest duration stops these timers.
 func (d *Dispatcher) BeforeTimeouts(now int64, group ident.Group) (lag time.Duration) {
 	d.now = now
 	g := d.groups[group]
@@ -57,6 +58,9 @@ func (d *Dispatcher) BeforeTimeouts(now int64, group ident.Group) (lag time.Dura
 		c.out.retryReleases()
 		if len(c.proposals) > 0 && c.ackWait > 0 {
 			lag = max(lag, time.Duration(now-c.proposals[0].proposedAt-c.ackWait/2))
+		}
+		if c.precedesTimeouts() {
+			lag = math.MaxInt64
 		}
 	}
 	return lag

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -116,12 +117,13 @@ func TestNewLeaderRepeatsNothingForOtherConsumers(t *testing.T) {
 	for name, config := range map[string]jsapi.ConsumerConfig{
 		"explicit":     {AckPolicy: jsapi.AckExplicit, DeliverSubject: "in"},
 		"at most once": {AckPolicy: jsapi.AckNone, DeliverSubject: "in", MaxDeliver: 1},
+		"only attempt": {AckPolicy: jsapi.AckAll, DeliverSubject: "in", MaxDeliver: 1},
 		"flow control": {AckPolicy: jsapi.AckFlowControl, DeliverSubject: "in"},
 		"queue group":  {AckPolicy: jsapi.AckAll, DeliverSubject: "in", DeliverGroup: "q"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := pendingWorld(config)
-			w.unheard = true // they do not wait for a sign of life either
+			w.unheard = name != "only attempt" // the others do not wait for a sign of life either
 			w.failOver()
 			w.expectSent(t, "5/1")
 		})
@@ -140,17 +142,43 @@ func TestNewLeaderKeepsTheDelayOfANak(t *testing.T) {
 	w.expectSent(t, "2/2")
 }
 
-func TestNewLeaderGivesUpNoLastAttempt(t *testing.T) {
-	config := pushAll()
-	config.MaxDeliver = 2
-	w := pendingWorld(config)
-	w.nak(2, 0)
-	w.expectSent(t, "2/2")
+func TestNewLeaderRepeatsALastAttempt(t *testing.T) {
+	for version, want := range map[rules.Version]string{
+		rules.Latest: "1/2 2/3 3/2 4/2 5/1", rules.Version(rules.RepeatsUseNoAttempt) - 1: "1/2 3/2 4/2 5/1",
+	} {
+		config := pushAll()
+		config.MaxDeliver = 2
+		w := pendingWorld(config)
+		w.rules = version
+		w.nak(2, 0)
+		w.expectSent(t, "2/2")
+
+		w.failOver()
+		w.expectSent(t, want)
+		if waiting := w.states[0].NumAckPending() - w.states[0].NumQueued(); waiting != 5 {
+			t.Errorf("version %v: %d messages wait for their acks, want all", version, waiting)
+		}
+	}
+}
+
+func TestTimeoutsWaitUntilThePendingMessagesAreQueued(t *testing.T) {
+	stopped := func(w *fakeWorld) bool { return w.dispatcher.BeforeTimeouts(w.now, testGroup) == math.MaxInt64 }
+	w := pendingWorld(pushAll())
+	w.failOver()
+	if !stopped(w) {
+		t.Error("the timeouts precede the Expedite")
+	}
+	w.decideAll()
+	if stopped(w) {
+		t.Error("the timeouts wait although the messages are queued")
+	}
 
 	w.failOver()
-	w.expectSent(t, "1/2 3/2 4/2 5/1")
-	if !w.states[0].AwaitsAck(2, 2) {
-		t.Error("the last attempt no longer waits for its ack")
+	w.refuses = true
+	w.dispatcher.Flush(w.now)
+	w.now += int64(timeToQueue)
+	if stopped(w) {
+		t.Error("an Expedite that is always refused stops the timeouts of the stream for good")
 	}
 }
 
