@@ -21,7 +21,8 @@ import (
 //
 // Every message has to reach its reader. A connection breaks only together with its server here, so nothing excuses a message.
 // Until the first failure no message may come twice. A third consumer takes no acks. Its reader may miss only what was on its own
-// connection when that broke, and the stop of a single server must repeat nothing for it.
+// connection when that broke, and the stop of a single server must repeat nothing for it. A fourth reader holds its
+// messages through all events, and must then still have every attempt of a low max_deliver (cumulative_holder.go).
 var CumulativeRow = scenario.Row{
 	Name: "cumulative-acks", PerMille: 150, Epilogue: true, OwnServers: true, AvoidsDamage: true,
 	Start: startReplay,
@@ -75,6 +76,8 @@ func startReplay(e *scenario.Env) scenario.Running {
 		r.addReader("unacked", "none", r.rand.Chance(500))
 	}
 
+	holder := r.addHolder()
+
 	events := []func(leader int){r.crash, r.crashSilently, r.stop}
 	if servers > 1 {
 		events = []func(leader int){r.stepDown, r.crash, r.crashSilently, r.cutOff, r.stallDisk}
@@ -104,6 +107,7 @@ func startReplay(e *scenario.Env) scenario.Running {
 	}
 	r.awaitStored()
 
+	holder.useUpAttempts()
 	for _, reader := range r.readers {
 		reader.awaitDrained()
 		reader.judge()
@@ -208,7 +212,7 @@ func (r *replay) await(limit time.Duration, done func() bool) bool {
 func (r *replay) awaitProgress() bool {
 	missing := func() (messages int) {
 		for _, reader := range r.readers {
-			messages += r.stored - len(reader.received)
+			messages += reader.missing()
 		}
 		return messages
 	}
@@ -319,27 +323,38 @@ func (r *replay) failWhile(lasts time.Duration, fault func()) {
 	r.await(end-r.Now(), func() bool { return false })
 }
 
-// addReader creates a consumer and its reader. Half of the readers begin at the leader.
+// addReader adds a reader that replays the whole stream.
 func (r *replay) addReader(name, ackPolicy string, pushed bool) {
-	reader := &reader{replay: r, name: name, acks: ackPolicy != "none", received: map[uint64]bool{}, receivedFirst: map[uint64]bool{}}
-	reader.seen = consumers.History{Name: r.stream + " > " + name, Config: consumers.Config{Cumulative: true, Drained: true}}
-
+	reader := r.newReader(name, ackPolicy)
 	options := ""
 	reader.ackEvery = keyed.Pick[uint64](r.rand, 1, 1, 3)
-	if reader.acks {
+	if reader.acks() {
 		// A small window stretches the replay over all changes of leader. A large one lets new messages overtake lost ones at once.
 		reader.seen.MaxAckPending = keyed.Pick(r.rand, r.rand.Between(4, 12), r.rand.Between(4, 12), 1000)
 		reader.seen.MaxDeliver = keyed.Pick(r.rand, 0, 0, 0, 2)
 		const format = `,"ack_wait":%d,"max_ack_pending":%d,"max_deliver":%d`
 		options = fmt.Sprintf(format, replayAckWait, reader.seen.MaxAckPending, reader.seen.MaxDeliver)
 	}
+	r.startReader(reader, pushed, options)
+}
+
+func (r *replay) newReader(name, ackPolicy string) *reader {
+	return &reader{
+		replay: r, name: name, ackPolicy: ackPolicy, first: 1, ackEvery: 1,
+		received: map[uint64]bool{}, receivedFirst: map[uint64]bool{},
+		seen: consumers.History{Name: r.stream + " > " + name, Config: consumers.Config{Cumulative: true, Drained: true}},
+	}
+}
+
+// startReader creates the consumer of a reader, with further options. Half of the readers begin at the leader.
+func (r *replay) startReader(reader *reader, pushed bool, options string) {
 	if pushed {
-		options += fmt.Sprintf(`,"deliver_subject":"%s.pushed"`, name)
+		options += fmt.Sprintf(`,"deliver_subject":"%s.pushed"`, reader.name)
 	} else {
 		reader.batch = r.rand.Between(2, 8)
 	}
-	config := fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":%q%s}}`, r.stream, name, ackPolicy, options)
-	r.api("CONSUMER.CREATE."+r.stream+"."+name, config, nil)
+	const format = `{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":%q%s}}`
+	r.api("CONSUMER.CREATE."+r.stream+"."+reader.name, fmt.Sprintf(format, r.stream, reader.name, reader.ackPolicy, options), nil)
 
 	reader.server, _ = r.Hub.Invariants.StreamLeader(r.stream)
 	if r.rand.Chance(500) {

@@ -15,8 +15,11 @@ import (
 // reader is the only client of a consumer in CumulativeRow.
 type reader struct {
 	*replay
-	name string
-	acks bool
+	name, ackPolicy string
+	// first is the message with which its consumer begins.
+	first uint64
+	// holder is nil unless the reader leaves its messages unanswered.
+	holder *holder
 	// batch is the size of its pull requests, or 0 for a push consumer. During the replay, it acknowledges every ackEvery-th message.
 	batch    int
 	ackEvery uint64
@@ -60,6 +63,11 @@ func (r *reader) recover() {
 	}
 }
 
+func (r *reader) acks() bool { return r.ackPolicy != "none" }
+
+// missing returns how many of its messages the reader has not got yet.
+func (r *reader) missing() int { return r.stored - int(r.first-1) - len(r.received) }
+
 func (r *reader) disconnected() bool { return r.client == nil || r.client.Interrupted() }
 
 func (r *reader) lastReceived() uint64 {
@@ -84,23 +92,31 @@ func (r *reader) take(m *sites.Message) {
 	if !delivered {
 		return // a status, after which recover pulls again
 	}
-	if r.failures == 0 && (d.Count > 1 || r.received[d.StreamSeq]) {
+	refused := r.holder != nil && r.holder.take(d.StreamSeq, m.Reply)
+	if r.failures == 0 && !refused && (d.Count > 1 || r.received[d.StreamSeq]) {
 		r.Fail("consumer-early", "%s: message %d has come again, and leaders have only stepped down", r.seen.Name, d.StreamSeq)
 	}
-	if !r.acks {
+	if !r.acks() {
 		r.checkRepeat(d.StreamSeq, d.Count)
 	}
 	r.received[d.StreamSeq] = true
-	r.seen.Deliveries = append(r.seen.Deliveries, d.Seen(0, int64(r.Now())))
+	seen := d.Seen(0, int64(r.Now()))
+	seen.MayBeRepeat = r.failures > 0 && !refused
+	r.seen.Deliveries = append(r.seen.Deliveries, seen)
 
-	if r.acks && (d.StreamSeq%r.ackEvery == 0 || d.StreamSeq > replayMessages || d.Count > 1) {
-		r.seen.Acks = append(r.seen.Acks, consumers.Ack{Call: int64(r.Now()), Return: history.Never, Seq: d.StreamSeq})
-		r.client.Publish(m.Reply, nil)
+	if r.acks() && r.holder == nil && (d.StreamSeq%r.ackEvery == 0 || d.StreamSeq > replayMessages || d.Count > 1) {
+		r.respond(d.StreamSeq, m.Reply, "+ACK")
 	}
 	r.owed--
 	if r.owed == 0 {
 		r.pull()
 	}
+}
+
+// respond sends an ack or a NAK, without asking for a confirmation.
+func (r *reader) respond(seq uint64, reply, body string) {
+	r.seen.Acks = append(r.seen.Acks, consumers.Ack{Call: int64(r.Now()), Return: history.Never, Seq: seq, Nak: body == "-NAK"})
+	r.client.Publish(reply, []byte(body))
 }
 
 // checkRepeat judges a delivery without acks. A route that a partition has held can bring a first delivery after the next leader's repeat.
@@ -119,7 +135,7 @@ func (r *reader) checkRepeat(seq, count uint64) {
 
 // awaitDrained waits until the consumer says that nothing is left, and until its last messages have had the time to arrive.
 func (r *reader) awaitDrained() {
-	hasAll := func() bool { return len(r.received) == r.stored }
+	hasAll := func() bool { return r.missing() == 0 }
 	for end := r.Now() + 2*replayPatience; !r.Failed(); {
 		r.await(time.Second, hasAll)
 		var info answer
@@ -136,10 +152,10 @@ func (r *reader) awaitDrained() {
 }
 
 func (r *reader) judge() {
-	for seq := range uint64(r.stored) {
-		r.seen.Stream.Messages = append(r.seen.Stream.Messages, consumers.Message{Seq: seq + 1})
+	for seq := r.first; seq <= uint64(r.stored); seq++ {
+		r.seen.Stream.Messages = append(r.seen.Stream.Messages, consumers.Message{Seq: seq})
 	}
-	if r.acks {
+	if r.acks() {
 		r.CheckConsumer(&r.seen)
 		return
 	}

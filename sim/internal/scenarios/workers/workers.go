@@ -142,14 +142,21 @@ func (r *run) expiry() int64 {
 // answer holds the fields of the API's responses that the scenario reads.
 type answer struct {
 	response.Result
-	Pending    uint64 `json:"num_pending"`
-	AckPending uint64 `json:"num_ack_pending"`
+	Pending    uint64   `json:"num_pending"`
+	AckPending uint64   `json:"num_ack_pending"`
+	Delivered  position `json:"delivered"`
+	AckFloor   position `json:"ack_floor"`
 	Cluster    struct {
 		Leader string `json:"leader"`
 	} `json:"cluster"`
 	State struct {
 		LastSeq int `json:"last_seq"`
 	} `json:"state"`
+}
+
+type position struct {
+	Consumer uint64 `json:"consumer_seq"`
+	Stream   uint64 `json:"stream_seq"`
 }
 
 // request repeats a request to the API until it succeeds.
