@@ -42,7 +42,10 @@ func (t *Table) SharedGroups(exporter string, importers []*Table) (shared []Shar
 				continue
 			}
 			for _, i := range importer.imports.active {
-				if pattern, listens := i.patternThere(s.Pattern); listens && i.From == t {
+				if i.From != t {
+					continue
+				}
+				if pattern, listens := i.patternThere(s.Pattern); listens {
 					add(s.Queue, groupInterest{i.Importer, pattern})
 				}
 			}
