@@ -43,7 +43,10 @@ type groupUpgrade struct {
 type exportedGroup struct{ exporter, group string }
 
 // FollowVersion tells the broker the cluster version that applies to core NATS. It is called in each step, before Tick.
-func (b *Broker) FollowVersion(v rules.Version) { b.groups.follow(v, b.accounts) }
+func (b *Broker) FollowVersion(v rules.Version) {
+	b.version = v
+	b.groups.follow(v, b.accounts)
+}
 
 func (u *groupUpgrade) follow(v rules.Version, accounts []*Account) {
 	now, separate := u.step.Mono, v.Has(rules.QueueGroupsPerAccount)

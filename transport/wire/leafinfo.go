@@ -24,6 +24,8 @@ type LeafInfo struct {
 	WeirHeartbeats bool `json:"weir_heartbeats,omitempty"`
 	// WeirGroups answers LeafConnect.WeirGroups, and says the same of this server.
 	WeirGroups bool `json:"weir_groups,omitempty"`
+	// WeirGuards agrees to LeafConnect.WeirGuards.
+	WeirGuards bool `json:"weir_guards,omitempty"`
 }
 
 // SubjectRules are patterns of subjects. What is denied is not allowed; no allowed ones are all.
@@ -71,6 +73,8 @@ type LeafConnect struct {
 	WeirHeartbeat time.Duration `json:"weir_heartbeat,omitempty"`
 	// WeirGroups says that the server knows the names by which Weir announces the queue groups of importing accounts.
 	WeirGroups bool `json:"weir_groups,omitempty"`
+	// WeirGuards proposes that both servers tell each other the subjects of their streams, and which reply subjects must not lead there.
+	WeirGuards bool `json:"weir_guards,omitempty"`
 }
 
 // AppendLeafConnect appends CONNECT.

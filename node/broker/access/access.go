@@ -5,16 +5,18 @@
 // one list of the rules for a delivery. A new rule belongs in one of them, and then holds for every protocol. Where a protocol differs, a
 // branch on [Protocol] gives the reason. Package session only words the refusals.
 //
-// A Policy is made of four parts, each in the file of its name:
+// A Policy is made of five parts, each in a file of its own:
 //
 //   - user says which subjects the configured rules allow.
 //   - responder has the rights that allow_responses grants.
+//   - replyGuard keeps responses out of the streams beyond a leaf connection.
 //   - reader keeps stored messages from a user whose subscribe rules mention them.
 //   - checkedReader does the same for a user with check_reads, in every stream.
 package access
 
 import (
 	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/internal/step"
@@ -31,6 +33,8 @@ type Host interface {
 	// The result holds until CatalogIndex changes.
 	ReadRules(account, stream string, subscriber *readrules.Subscriber) *readrules.Rules
 	CatalogIndex() uint64
+	// Version returns the cluster version that applies to core NATS.
+	Version() rules.Version
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
 	CannotCheckReads(account string) string
 }

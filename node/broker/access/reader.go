@@ -2,10 +2,13 @@ package access
 
 import (
 	"bytes"
+	"cmp"
+	"strings"
 
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/internal/violations"
@@ -26,33 +29,73 @@ type reader struct {
 	// header has only the field with the rules. It is immutable, so that all requests without a header can share it.
 	header []byte
 
-	// scopes remembers which rules restrict the consumers that deliver to the connection, so that a delivery compares no configurations.
-	// It is keyed by jsapi.AckPrefix, and a nil value means that the user may read all of the consumer's messages.
+	// scopes remembers what the rules mean for the consumers that deliver to the connection, so that a delivery compares no configurations.
+	// It is keyed by jsapi.AckPrefix.
 	//
 	// len(scopes) <= readScopesMax, and its values hold for the state of the catalog at catalogIndex.
-	scopes       map[string]*readrules.Rules
+	scopes       map[string]readScope
 	catalogIndex uint64
+}
+
+// readScope is what a user may read of the messages of one consumer.
+type readScope struct {
+	// rules are those to which the leader would hold a get from the consumer's stream. They are nil if the user may read all of that stream,
+	// or if this server does not know it.
+	rules *readrules.Rules
+	// named is set if a publish rule grants all messages of the consumer. bound is set if one at least lets the user bind to it, which lifts
+	// only the allow list. named implies bound.
+	named, bound bool
 }
 
 // newReader returns nil if the user's subscribe rules restrict no stream, or if the user has check_reads.
 func newReader(u *user) *reader {
-	rules := u.permissions.Subscriber()
-	if rules == nil {
+	subscriber := u.permissions.Subscriber()
+	if subscriber == nil {
 		return nil
 	}
-	return &reader{user: u, rules: rules, header: header.Append(nil, readrules.SubscriberField, rules.String())}
+	return &reader{user: u, rules: subscriber, header: header.Append(nil, readrules.SubscriberField, subscriber.String())}
 }
 
-// withRules returns the header with which a message is routed. That has the user's rules if the message could read a stream.
+// inForce reports false for a leaf connection until the upgrade is finalized. A server of the previous release would let the same link read.
+func (r *reader) inForce() bool {
+	conn := &r.user.conn
+	return conn.Protocol != LeafNode || conn.Host.Version().Has(rules.LinksCarrySubscribeRules)
+}
+
+// withRules returns the header with which a message is routed. If the message could read a stream, that has the rules of each user on its
+// way so far, and the leader applies them all.
 func (r *reader) withRules(call *jsapi.Call, to, hdr, payload []byte) []byte {
 	switch {
 	case !r.needsRules(call, to, payload):
 		return hdr
+	case !r.inForce():
+		r.warnOfUpgrade(call)
+		return hdr
 	case len(hdr) == 0:
 		return r.header
 	}
-	// The leader would prefer the rules of a checked user, so the client must not be able to make some up.
-	return header.Append(header.Without(hdr, readrules.Field, readrules.SubscriberField), readrules.SubscriberField, r.rules.String())
+
+	// A client is the first on the way, so any rules in its header are made up. Those of a checked user never cross a link.
+	if r.user.conn.Protocol == LeafNode {
+		hdr = header.Without(hdr, readrules.Field)
+	} else {
+		hdr = header.Without(hdr, readrules.Field, readrules.SubscriberField)
+	}
+	return header.Append(hdr, readrules.SubscriberField, r.rules.String())
+}
+
+// warnOfUpgrade tells the operator of a consumer, such as that of a mirror, which a link will no longer get once its rules are in force.
+func (r *reader) warnOfUpgrade(call *jsapi.Call) {
+	conn := &r.user.conn
+	isLocal := !call.HasDomain() || string(call.Prefix) == conn.Table.Guard.DomainAPI()
+	if call.Kind != jsapi.CallConsumerCreate || !isLocal {
+		return
+	}
+
+	filter := cmp.Or(string(call.Tail), ">")
+	if readable := conn.Host.ReadRules(conn.Identity.Account, string(call.Stream), r.rules); readable != nil && !readable.Covers(filter) {
+		conn.Table.Guard.Withheld(violations.LinkWillBeRestricted, call.AppendLocal(nil))
+	}
 }
 
 // needsRules reports whether a message could read a stream, other than through a consumer that the user's publish rules grant by name.
@@ -73,10 +116,10 @@ func (r *reader) needsRules(call *jsapi.Call, to, payload []byte) bool {
 // screenFor returns how the messages of a new subscription have to be checked. Even the client's own inbox is screened, because a
 // stream can gain subjects, and the rules can change, after the leader has checked the request for a consumer.
 func (r *reader) screenFor(pattern string) subs.Screen {
-	switch {
-	case !r.rules.DeniesData() && !r.rules.ListsAllowed():
-		return subs.Unscreened
-	case r.user.permissions.Overhears(pattern):
+	// A leaf node gets the responses for its own service imports through one subscription, which names its server after the prefix.
+	server, isReturnPath := strings.CutPrefix(pattern, subs.ReturnPrefix)
+	ownReturnPaths := r.user.conn.Protocol == LeafNode && isReturnPath && !subject.HasWildcard(subject.Token(server, 0))
+	if r.user.permissions.Overhears(pattern) && !ownReturnPaths {
 		return subs.ScreenInboxes
 	}
 	return subs.ScreenDeliveries
@@ -85,50 +128,64 @@ func (r *reader) screenFor(pattern string) subs.Screen {
 // withholds reports whether a screened subscription must not get a message.
 func (r *reader) withholds(sub *subs.Sub, m *subs.Message, queue string) bool {
 	if sub.Screen == subs.ScreenInboxes && (subject.IsInbox(m.To) || bytes.HasPrefix(m.To, serviceReplyPrefix)) {
-		return true
+		return r.inForce()
 	}
-
-	// What answers a pull request through an import has a subject of the exporting account, about which the rules say nothing.
-	isDelivery := !m.Imported && !bytes.Equal(m.To, m.Subject)
-	if !isDelivery {
-		return false
-	}
-	if r.outsideAllowList(m) {
-		r.user.conn.Table.Guard.Withheld(violations.DeliveryNotAllowed, m.Subject)
-		return true
-	}
-
-	permissions := r.user.permissions
-	if !r.rules.DeniesData() || permissions.MayDeliver(m.Subject, queue) {
-		return false
-	}
-	ack, valid := jsapi.ParseAckReply(string(m.Reply))
-	return !valid || !permissions.NamesConsumer([]byte(ack.Stream), []byte(ack.Consumer))
+	return r.hides(m, queue)
 }
 
-// outsideAllowList reports whether a consumer's delivery shows a subject that the user's allow list excludes from its stream.
-func (r *reader) outsideAllowList(m *subs.Message) bool {
-	// An allowed subject that is no inbox is the operator's grant of what is delivered there. The catalog describes neither the streams of
-	// other accounts nor those beyond a leaf connection, even if they have the same name.
-	if !subject.IsInbox(m.To) || m.Exported || len(m.Origin) > 0 || !r.rules.ListsAllowed() {
+// hides reports whether a message is a consumer's delivery of something that the user may not read.
+func (r *reader) hides(m *subs.Message, queue string) bool {
+	// What comes through an import has a subject of the exporting account, about which the rules say nothing.
+	isDelivery := !bytes.Equal(m.To, m.Subject) || jsapi.IsAck(m.Reply)
+	if !isDelivery || m.Imported || m.Exported || !r.inForce() {
 		return false
 	}
-	consumer := jsapi.AckPrefix(m.Reply)
-	if consumer == nil {
+
+	scope := r.scopeOf(m.Reply)
+	if len(m.Origin) > 0 {
+		scope.rules = nil // the catalog does not describe the streams beyond a leaf connection, even if they have the same name
+	}
+
+	// An allowed subject that is no inbox is the operator's grant of what is delivered there.
+	heldToAllowList := scope.rules != nil && !scope.bound && subject.IsInbox(m.To) && r.rules.ListsAllowed()
+	switch {
+	case scope.named:
 		return false
+	case heldToAllowList && !readrules.Permits(scope.rules, m.Subject):
+		r.user.conn.Table.Guard.Withheld(violations.DeliveryNotAllowed, m.Subject)
+		return true
+	case scope.rules != nil && readrules.Denies(scope.rules, m.Subject):
+		return true // perhaps under the name that a transform has given it
+	}
+	// A stream can hold subjects that its configuration no longer shows.
+	return !r.user.permissions.MayDeliver(m.Subject, queue) && r.rules.DeniesData()
+}
+
+// scopeOf returns the scope for the reply subject of a delivery. It is the zero value unless that is an ack subject.
+func (r *reader) scopeOf(reply []byte) readScope {
+	consumer := jsapi.AckPrefix(reply)
+	if consumer == nil {
+		return readScope{}
 	}
 
 	conn := &r.user.conn
 	if index := conn.Host.CatalogIndex(); r.scopes == nil || r.catalogIndex != index || len(r.scopes) >= readScopesMax {
-		r.scopes, r.catalogIndex = map[string]*readrules.Rules{}, index
+		r.scopes, r.catalogIndex = map[string]readScope{}, index
 	}
-	rules, known := r.scopes[string(consumer)]
-	if !known {
-		ack, valid := jsapi.ParseAckReply(string(m.Reply))
-		if valid && !r.user.permissions.ShowsConsumer([]byte(ack.Stream), []byte(ack.Consumer)) {
-			rules = conn.Host.ReadRules(conn.Identity.Account, ack.Stream, r.rules)
-		}
-		r.scopes[string(consumer)] = rules
+	scope, known := r.scopes[string(consumer)]
+	if known {
+		return scope
 	}
-	return rules != nil && !readrules.Permits(rules, m.Subject)
+
+	ack, valid := jsapi.ParseAckReply(string(reply))
+	if !valid {
+		return readScope{} // not remembered, or a forged ack subject would lift the rules for the real consumer
+	}
+	stream, name := []byte(ack.Stream), []byte(ack.Consumer)
+	scope = readScope{named: r.user.permissions.NamesConsumer(stream, name), bound: r.user.permissions.ShowsConsumer(stream, name)}
+	if !scope.named {
+		scope.rules = conn.Host.ReadRules(conn.Identity.Account, ack.Stream, r.rules)
+	}
+	r.scopes[string(consumer)] = scope
+	return scope
 }

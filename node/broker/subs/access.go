@@ -156,7 +156,7 @@ func (m *Message) withoutSessionFields(hdr []byte) []byte {
 	if isStored := jsapi.IsAck(m.Reply) || header.Has(hdr, header.Stream); isStored {
 		return hdr // a reader gets what the stream has stored
 	}
-	return header.Delete(hdr, header.HideLastMsgID)
+	return header.Delete(header.Delete(hdr, header.HideLastMsgID), header.MQTTGuarded)
 }
 
 // ForgesHeartbeat reports whether a message could make a client publish to a subject of the sender's choice. Libraries can take a message

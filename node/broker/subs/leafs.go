@@ -210,10 +210,12 @@ func (li *LeafInterest) change(s *Sub, by int) {
 	switch {
 	case !li.started || s.Unannounced:
 	case s.Origin == "" && strings.HasPrefix(s.Pattern, LoopPrefix): // a client or a stream must not fake a loop
+	case s.Origin == "" && strings.HasPrefix(s.Pattern, StoredPrefix): // a client must not pass for a stream
 	case s.Queue == HubGroup:
 		li.changeUplink(uplink{s.remote.peer, s.Origin}, by)
 	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
 		li.changeHome(s.Pattern, by)
+		li.changeStored(s.Pattern, by)
 	case s.Origin == importedOrigin: // in this account it has come over no link
 		li.count(originKey{interestKey: s.key().interestKey}, by, s.remote == nil)
 	default:

@@ -47,7 +47,12 @@ func TestSpokeClusterSurvivesLostLinks(t *testing.T) {
 		c.publish(random.IntN(3), "inbox")
 		for i, s := range c.servers {
 			if delivered += len(s.got); links[i] != nil {
-				announced += strings.Trim(shownKeys(links[i].known), "[]0123456789") // without the weight
+				// Each server says that the pattern is a stream's, which attracts no message.
+				keys, isStored := strings.CutPrefix(strings.Trim(shownKeys(links[i].known), "[]"), StoredPrefix+"stream ")
+				if !isStored {
+					t.Fatalf("step %d: server %d announces only %q", step, i, keys)
+				}
+				announced += strings.TrimRight(strings.TrimLeft(keys, " "), "0123456789") // without the weight
 			}
 		}
 		if want := min(len(links), 1); delivered != want || announced != strings.Repeat("stream  home ", want) {

@@ -68,7 +68,9 @@ func checkLinked(e *scenario.Env) {
 			p.Sleep(50 * time.Millisecond)
 			v.Publish(fmt.Sprint("guest.", id), nil) // for a stream that republishes
 		}
+		v.PublishMessage(&sites.Message{Subject: prices, Reply: lockedKey})
 	}
+	askByMQTT(p.Edge)
 	p.Sleep(3 * time.Second)
 
 	// Each owner reads the other site's vault, because permitted requests must still cross the link.
@@ -91,7 +93,7 @@ func configureSite(_ int, c *engine.Config) {
 
 // openVault creates the vault of a site, and returns its owner.
 func openVault(site *sites.Site, subjects string) *sites.Client {
-	site.ExpectViolations(deletion, openKey)
+	site.ExpectViolations(deletion, openKey, lockedKey, prices)
 	owner := site.Connect(0)
 	for _, request := range vaultSetup(subjects, 1, linkedDetours) {
 		owner.API(request.Subject, string(request.Body), nil)
@@ -131,6 +133,17 @@ func serveMQTT(site *sites.Site) {
 	link = site.DialMQTT(0, 0, &world.Device{Receive: receive, Lost: func() {}})
 	send(mqttwire.Packet{Type: mqttwire.CONNECT, Connect: &mqttwire.Connect{Version: mqttwire.V5, CleanStart: true, ClientID: []byte("desk")}})
 	send(mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("desk/+")}}})
+}
+
+// askByMQTT lets the clerk ask the hub's services as an MQTT 5 client, with a response topic that the hub's vault would store.
+func askByMQTT(site *sites.Site) {
+	link := site.DialMQTT(1, 0, &world.Device{Receive: func([]byte) {}, Lost: func() {}})
+	login := &mqttwire.Connect{Version: mqttwire.V5, CleanStart: true, ClientID: []byte(clerk), Username: []byte(clerk), Password: []byte(clerk)}
+	request := mqttwire.Packet{Type: mqttwire.PUBLISH, Topic: []byte("desk/prices")}
+	request.Properties = request.Properties.Append(mqttwire.Property{ID: mqttwire.ResponseTopic, Value: []byte("vault/locked")})
+	for _, p := range []mqttwire.Packet{{Type: mqttwire.CONNECT, Connect: login}, request} {
+		site.Send(link, mqttwire.Append(nil, mqttwire.V5, &p))
+	}
 }
 
 // judgeLinked lets an owner read the vault of a domain.

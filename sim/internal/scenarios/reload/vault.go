@@ -117,7 +117,7 @@ func (v *vaultContents) judge(place string, detours []detour, wrong func(class, 
 		}
 	}
 	if v.State.Subjects[lockedKey] > 0 {
-		worked = append(worked, "dead-letter")
+		worked = append(worked, "dead letter or response")
 	}
 	if v.AckFloor.Stream > 0 {
 		worked = append(worked, "ack")

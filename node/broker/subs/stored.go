@@ -1,0 +1,59 @@
+package subs
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strings"
+
+	"weir/model/subject"
+)
+
+// A responder publishes with its own permissions, so a requester must not name a reply subject that a stream captures unless it may publish
+// there itself. Its server knows the streams of its own cluster. But the interest of a leaf connection does not show whether a stream or a
+// mere listener is behind it, and refusing a request for a listener would break services beside a debugging subscriber.
+//
+// So Weir servers tell each other. Beside its interest in "refunds.>", a server with such a stream announces "$STORED.refunds.>". That is
+// ordinary interest, which spreads over routes and further links, and ends with its link. Nothing is ever published to it.
+
+// StoredPrefix precedes a pattern that a stream or an imported service beyond a leaf connection takes.
+const StoredPrefix = "$STORED."
+
+// serverSpaces begin the subjects that need no such announcement: those of buckets are known by their names, and no response to the others
+// is stored.
+var serverSpaces = [...]string{"$JS.", "$JSC.", "$SYS.", "$MQTT.", "$KV.", "$O.", "$OBJ.", ReturnPrefix}
+
+// MayBeStored reports whether a reply subject or a pattern is one for which only the servers beyond a link know if they store it.
+func MayBeStored[T subject.Text](s T) bool {
+	if len(s) == 0 || subject.IsInbox(s) {
+		return false
+	}
+	for _, space := range serverSpaces {
+		if len(s) >= len(space) && string(s[:len(space)]) == space {
+			return false
+		}
+	}
+	return true
+}
+
+// StoredBeyondLink reports whether a leaf connection of any server leads to a stream or an imported service that takes a subject. The links
+// with the given origin do not count.
+func (x *index) StoredBeyondLink(to []byte, exceptOrigin string) bool {
+	x.mark = append(append(x.mark[:0], StoredPrefix...), to...)
+	return slices.ContainsFunc(x.matchSome(x.mark, math.MaxInt), func(s *Sub) bool {
+		// A client can subscribe to the same pattern, but has no origin.
+		return !s.gone() && s.Origin != "" && s.Origin != exceptOrigin && strings.HasPrefix(s.Pattern, StoredPrefix)
+	})
+}
+
+// CutStored returns the pattern that an announcement with StoredPrefix is about.
+func CutStored(announced []byte) (pattern []byte, found bool) {
+	return bytes.CutPrefix(announced, []byte(StoredPrefix))
+}
+
+// changeStored counts the announcement for the pattern of a stream or an imported service. Each server of a spoke makes it.
+func (li *LeafInterest) changeStored(pattern string, by int) {
+	if MayBeStored(pattern) && subject.TokenCount(pattern) < subject.TokensMax {
+		li.count(originKey{interestKey: interestKey{pattern: StoredPrefix + pattern}}, by, true)
+	}
+}
