@@ -96,9 +96,6 @@ func (g replyGuard) enter(m *subs.Message) {
 
 // anyResponseTopic reports whether a condition holds for a response topic in a header. A NATS client can send several.
 func anyResponseTopic(hdr []byte, holds func(topic []byte) bool) bool {
-	if len(hdr) == 0 || !header.Has(hdr, header.MQTTResponse) {
-		return false
-	}
 	for name, value := range header.Fields(hdr) {
 		if string(name) == header.MQTTResponse && holds(value) {
 			return true
