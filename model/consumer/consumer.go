@@ -212,8 +212,8 @@ func (s *State) Created() int64 { return s.created }
 // Config is the configuration; do not change it.
 func (s *State) Config() *jsapi.ConsumerConfig { return s.config }
 
-// Filters returns the read-only subject filters, or nil if every message is selected.
-func (s *State) Filters() []string { return s.policy.filters }
+// Filters returns the read-only subject filters, or nil if there are none. The consumer may also hide some of their matches.
+func (s *State) Filters() []string { return s.config.Filters() }
 
 // Delivered returns the highest sequences delivered.
 func (s *State) Delivered() Position { return s.delivered }

@@ -4,7 +4,7 @@ import "weir/model/jsapi"
 
 // policy is a configuration in the form that the operations use.
 type policy struct {
-	filters       []string
+	filters       []string // jsapi.ConsumerConfig.Selection, which only the Log interprets
 	ack           jsapi.AckPolicy
 	ackWaitNanos  int64
 	backoffNanos  []int64
@@ -23,7 +23,7 @@ type policy struct {
 
 func policyOf(c *jsapi.ConsumerConfig) policy {
 	r := policy{
-		filters:       c.Filters(),
+		filters:       c.Selection(),
 		ack:           c.AckPolicy,
 		ackWaitNanos:  int64(c.AckWait),
 		creditMax:     creditMax(c),

@@ -28,6 +28,9 @@ func (c *ConsumerConfig) checkExtensions(stream *StreamConfig, _ *Limits) *Error
 
 // extensionProblem says what is wrong with one option, or returns "".
 func extensionProblem(c *ConsumerConfig, stream *StreamConfig, key string) string {
+	if key == MetadataHidden {
+		return c.hiddenProblem()
+	}
 	extension := consumerExtension(key)
 	if extension == nil {
 		var known []string
@@ -78,6 +81,9 @@ func (c *ConsumerConfig) RequireExtensions(require func(change rules.Change, wha
 		if err := require(e.Since, "the metadata "+e.Key); err != nil {
 			return err
 		}
+	}
+	if _, named := c.Metadata[MetadataHidden]; named {
+		return require(rules.ConsumersHideSubjects, "the metadata "+MetadataHidden)
 	}
 	if to, named := c.Metadata[MetadataDeadLetter]; named && to == "" {
 		return require(rules.UpdatesKeepExtensions, "an empty "+MetadataDeadLetter)

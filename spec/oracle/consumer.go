@@ -138,11 +138,11 @@ func (c *Consumer) startSeq() uint64 {
 	case jsapi.DeliverLast:
 		last := uint64(0)
 		for _, m := range s.Messages {
-			if matchesAny(m.Subject, c.Config.Filters()) {
+			if selects(c.Config, m.Subject) {
 				last = m.Seq
 			}
 		}
-		if len(c.Config.Filters()) == 0 {
+		if len(c.Config.Filters()) == 0 && len(c.Config.Hidden()) == 0 {
 			return max(s.Last, last)
 		}
 		return last
@@ -156,7 +156,7 @@ func (c *Consumer) lastOfEach() []uint64 {
 	var last []uint64
 	for i, m := range c.stream.Messages {
 		later := slices.ContainsFunc(c.stream.Messages[i+1:], func(l Message) bool { return l.Subject == m.Subject })
-		if !later && matchesAny(m.Subject, c.Config.Filters()) {
+		if !later && selects(c.Config, m.Subject) {
 			last = append(last, m.Seq)
 		}
 	}
@@ -197,7 +197,7 @@ func (c *Consumer) candidates() []Message {
 
 // awaits reports whether a stored message is still to be handed out for the first time.
 func (c *Consumer) awaits(m *Message) bool {
-	return m.Seq >= c.cursor && matchesAny(m.Subject, c.Config.Filters()) || slices.Contains(c.chosen, m.Seq)
+	return m.Seq >= c.cursor && selects(c.Config, m.Subject) || slices.Contains(c.chosen, m.Seq)
 }
 
 // NumRedelivered is the number of pending messages that were handed out more than once, and of those that reached max_deliver.
@@ -223,7 +223,7 @@ func (c *Consumer) UpdateConfig(config *jsapi.ConsumerConfig) {
 	redirected := c.Config.DeliverSubject != "" && c.Config.DeliverSubject != config.DeliverSubject
 	c.Config = config
 	c.chosen = slices.DeleteFunc(c.chosen, func(seq uint64) bool {
-		return !matchesAny(c.stream.at(seq).Subject, config.Filters())
+		return !selects(config, c.stream.at(seq).Subject)
 	})
 	for _, p := range slices.Clone(c.Pending) {
 		if redirected {

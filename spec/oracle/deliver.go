@@ -188,7 +188,7 @@ func (c *Consumer) again(seq uint64, since int64) {
 		}
 		return
 	}
-	if !matchesAny(c.stream.at(seq).Subject, c.Config.Filters()) {
+	if !selects(c.Config, c.stream.at(seq).Subject) {
 		c.finish(seq)
 		return
 	}

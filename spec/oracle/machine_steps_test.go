@@ -410,6 +410,7 @@ func (r *machineRun) drawConsumerConfig(name string) *jsapi.ConsumerConfig {
 	if r.extended && oneOf(t, "extensions", true, true, true, false) {
 		r.drawExtensions(c)
 	}
+	c.Hide(oneOf(t, "hidden", nil, nil, nil, []string{"S.a"}, []string{"*.*.b", "S.c"}))
 	return c
 }
 

@@ -29,7 +29,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *jsapi.Error) {
 	}
 	if c.Config.DeliverPolicy == jsapi.DeliverLastPerSubject && !c.stream.onePerSubject() {
 		for _, p := range c.Pending {
-			if matchesAny(c.stream.at(p.Seq).Subject, c.Config.Filters()) {
+			if selects(c.Config, c.stream.at(p.Seq).Subject) {
 				c.chosen = append(c.chosen, p.Seq)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 // owes says whether the consumer has yet to deliver the message, to get it acknowledged, or to keep it because it reached
 // max_deliver. What was handed out without acks being asked for is owed until it has been sent.
 func (c *Consumer) owes(m Message) bool {
-	if !matchesAny(m.Subject, c.Config.Filters()) {
+	if !selects(c.Config, m.Subject) {
 		return false
 	}
 	unsent := c.unsentFrom > 0 && m.Seq >= c.unsentFrom && m.Seq <= c.Delivered.Stream

@@ -42,7 +42,7 @@ func (c *Consumer) InitialValues(seq, end uint64) (chosen []uint64) {
 	}
 
 	for _, m := range c.stream.Messages {
-		isValue := lastOf[m.Subject] == m.Seq && matchesAny(m.Subject, c.Config.Filters())
+		isValue := lastOf[m.Subject] == m.Seq && selects(c.Config, m.Subject)
 		if known := c.cursor == end && m.Seq > c.Delivered.Stream; known {
 			isValue = slices.Contains(c.chosen, m.Seq)
 		}

@@ -45,7 +45,7 @@ func (c *Consumer) undoFrom(consumerSeq uint64) {
 		seq := c.Unconfirmed[n-1].Stream
 		c.Unconfirmed = c.Unconfirmed[:n-1]
 		c.Delivered.Consumer--
-		if slices.ContainsFunc(c.stream.Messages, func(m Message) bool { return m.Seq == seq && matchesAny(m.Subject, c.Config.Filters()) }) {
+		if slices.ContainsFunc(c.stream.Messages, func(m Message) bool { return m.Seq == seq && selects(c.Config, m.Subject) }) {
 			c.chosen = slices.Insert(c.chosen, 0, seq)
 			c.Delivered.Stream = seq - 1
 		}

@@ -107,7 +107,7 @@ func (l *Loader) Finish(s *Set) error {
 			return fmt.Errorf("%w: consumer %d has the flags %#x", section.ErrMalformed, c.id, c.data[0])
 		}
 		m.noteConfig(state.Config())
-		m.view = s.Views.prepareFrom(state.Config().Filters(), state.LowestOwed())
+		m.view = s.Views.prepareFrom(state.Config().Selection(), state.LowestOwed())
 		members = append(members, m)
 	}
 	s.Views.fillAll()

@@ -202,7 +202,7 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 	m := &member{set: s, id: s.lastID, name: name}
 	s.noteBegin(m)
 	m.noteConfig(config)
-	m.view = s.Views.follow(config.Filters())
+	m.view = s.Views.follow(config.Selection())
 	m.view.join(m)
 	m.state = consumer.New(consumer.Params{ID: m.id, Name: name, Config: config, Options: s.options()}, m, s.entry.Time)
 	s.insert(m)
@@ -225,7 +225,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 		s.entry.Reject(err)
 		return
 	}
-	refiltered := !slices.Equal(config.Filters(), m.view.filters)
+	refiltered := !slices.Equal(config.Selection(), m.view.selection)
 	if refiltered {
 		s.markRefiltered(m)
 	}
@@ -234,7 +234,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	}
 	owed := m.state.LowestOwed()
 	// During the update the consumer queries both its old and its new filters.
-	m.next = s.Views.follow(config.Filters())
+	m.next = s.Views.follow(config.Selection())
 	s.modify(m).Update(s.entry, config)
 	s.indexDeadLetters(m)
 	before := m.view

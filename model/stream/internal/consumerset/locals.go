@@ -62,7 +62,7 @@ func (l *Locals) Suits(config *jsapi.ConsumerConfig) bool {
 		return true
 	}
 
-	v := s.Views.Acquire(config.Filters())
+	v := s.Views.Acquire(config.Selection())
 	defer s.Views.Release(v)
 	return v.kind == oneSubject || v.Seqs().Len() <= LocalSelectedMax
 }
@@ -95,7 +95,7 @@ func (l *Locals) Adopt(name string) *consumer.State {
 
 func (l *Locals) newMember(name string, config *jsapi.ConsumerConfig) *member {
 	l.lastID++
-	return &member{set: l.set, id: localBit | l.lastID, name: name, view: l.set.Views.follow(config.Filters())}
+	return &member{set: l.set, id: localBit | l.lastID, name: name, view: l.set.Views.follow(config.Selection())}
 }
 
 func (l *Locals) insert(m *member) {

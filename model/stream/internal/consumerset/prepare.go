@@ -86,7 +86,7 @@ func (s *Set) ExpectReset(id, seq uint64) {
 
 // PrepareView is Views.Prepare for the messages that a consumer needs once it is created or updated with config. fill replaces View.Fill.
 func (s *Set) PrepareView(name string, config *jsapi.ConsumerConfig) (v *View, fill func(budget int) (done bool)) {
-	v = s.Views.prepareFrom(config.Filters(), math.MaxUint64)
+	v = s.Views.prepareFrom(config.Selection(), math.MaxUint64)
 	switch m, policy := s.findName(name), config.DeliverPolicy; {
 	case m != nil && m.view == v: // it has what it needs
 	case m != nil:

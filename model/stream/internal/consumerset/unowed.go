@@ -53,7 +53,7 @@ func (vs *Views) findOwner(seq uint64, likely *View) *View {
 	text := vs.index.Subject(seq)
 	owes := func(v *View) bool {
 		vs.load += cost.View
-		return v.owes(seq)
+		return !v.hides([]byte(text)) && v.owes(seq)
 	}
 	if at := slices.IndexFunc(vs.whole, owes); at >= 0 {
 		return vs.whole[at]

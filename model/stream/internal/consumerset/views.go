@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"weir/model/cost"
+	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
@@ -23,8 +24,10 @@ type View struct {
 	views   *Views
 	index   *index.Index
 	key     string
-	filters []string
-	kind    viewKind
+	// selection is as in jsapi.ConsumerConfig. The view has the messages that match filters and not hidden, which is nil in most views.
+	selection, filters []string
+	hidden             *subject.Patterns
+	kind               viewKind
 	// own holds the sequences if kind is ownSet.
 	own seqset.Set
 	// unrouted are the last filters of a wide view, which Fill has yet to add to Views.routes. The search begins after that.
@@ -67,8 +70,11 @@ const (
 	ownSet                      // otherwise: View.own
 )
 
-// Key returns the view's filters, separated by spaces.
+// Key returns the view's selection, separated by spaces.
 func (v *View) Key() string { return v.key }
+
+// hides reports whether the view leaves out a subject, even if a filter matches it.
+func (v *View) hides(text []byte) bool { return v.hidden != nil && v.hidden.Matches(text) }
 
 // Seqs is a read-only set of sequences; see seqset.Set.
 type Seqs interface {
@@ -128,6 +134,7 @@ func (v *View) want(seq uint64) { v.wantedFrom = min(v.wantedFrom, seq) }
 func (v *View) beginSearch() bool {
 	if v.unscanned == nil && v.wantedFrom < v.indexedFrom {
 		v.unscanned, v.scanFrom = v.index.NewRangeSelection(v.filters, v.wantedFrom, v.indexedFrom-1, &v.own), v.wantedFrom
+		v.unscanned.Except = v.hidden
 	}
 	return v.unscanned != nil
 }
@@ -187,6 +194,7 @@ func (v *View) findLasts() *index.Lasts {
 	if state := v.index.Digest(0); v.lasts == nil || v.lastsState != state {
 		selected, _ := v.Seqs().(*seqset.Set) // nil for one subject
 		v.lasts, v.lastsState = v.index.NewLasts(v.filters, selected), state
+		v.lasts.Except = v.hidden
 	}
 	return v.lasts
 }
@@ -259,8 +267,8 @@ func newViews(x *index.Index) Views {
 	return Views{index: x, byKey: make(map[string]*View), routes: subject.NewSublist[*View]()}
 }
 
-// Acquire returns the view of the filters, and must be paired with Release. Building a new view takes time proportional to the number
-// of messages that it selects.
+// Acquire returns the view of the filters, which may be a consumer's Selection, and must be paired with Release. Building a new view takes
+// time proportional to the number of messages that it selects.
 func (vs *Views) Acquire(filters []string) *View {
 	v := vs.Prepare(filters)
 	v.Fill(math.MaxInt)
@@ -287,7 +295,11 @@ func (vs *Views) prepareFrom(filters []string, seq uint64) *View {
 	key := strings.Join(filters, " ")
 	v := vs.byKey[key]
 	if v == nil {
-		v = &View{views: vs, index: vs.index, key: key, filters: filters, wantedFrom: seq}
+		v = &View{views: vs, index: vs.index, key: key, selection: filters, wantedFrom: seq}
+		var hidden []string
+		if v.filters, hidden = jsapi.SplitSelection(filters); len(hidden) > 0 {
+			v.hidden = subject.NewPatterns(hidden)
+		}
 		vs.build(v)
 		vs.byKey[key] = v
 	}
@@ -390,7 +402,7 @@ func (vs *Views) Intern(text []byte) string {
 
 // build chooses the kind of a view and, unless it is wide, routes new messages to it.
 func (vs *Views) build(v *View) {
-	v.kind = vs.kindOf(v.filters)
+	v.kind = vs.kindOf(v)
 	if v.kind == wholeStream {
 		vs.whole = append(vs.whole, v)
 		return
@@ -444,7 +456,11 @@ func (vs *Views) reclaim(budget *int) {
 	}
 }
 
-func (vs *Views) kindOf(filters []string) viewKind {
+func (vs *Views) kindOf(v *View) viewKind {
+	filters := v.filters
+	if v.hidden != nil {
+		return ownSet
+	}
 	if selectsEverySubject(filters) || len(filters) == 1 && vs.index.Scope.SelectsAll(filters[0]) {
 		return wholeStream
 	}
@@ -458,7 +474,7 @@ func (vs *Views) kindOf(filters []string) viewKind {
 // newest is a message of which the views have not been notified yet, or 0.
 func (vs *Views) recheck(newest uint64) {
 	for _, v := range slices.Clone(vs.whole) {
-		if vs.kindOf(v.filters) != wholeStream {
+		if vs.kindOf(v) != wholeStream {
 			vs.drop(v)
 			vs.build(v)
 			if v.kind == ownSet {
@@ -485,7 +501,7 @@ func (vs *Views) route(text string) []*View {
 		if v.users == 0 {
 			continue // retired
 		}
-		if v.mark != vs.marks {
+		if v.mark != vs.marks && !v.hides(vs.scratch) {
 			v.mark = vs.marks
 			unique = append(unique, v)
 		}

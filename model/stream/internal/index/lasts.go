@@ -7,6 +7,9 @@ import (
 
 // Lasts finds, in steps, the last message of each subject that a list of filters selects. The index must not change between the steps.
 type Lasts struct {
+	// Except, if set before the first step, has the subjects to leave out. The selected messages must lack them too.
+	Except *subject.Patterns
+
 	index *Index
 	// scan, if not nil, is the rest of a search by subject. It collects the candidates.
 	scan       *subject.Scan
@@ -37,9 +40,11 @@ func (x *Index) NewLasts(filters []string, selected *seqset.Set) *Lasts {
 // Step does one slice of the search and reports whether it is complete.
 func (l *Lasts) Step(budget int) (done bool) {
 	x := l.index
-	if l.scan != nil && !x.Subjects.Step(l.scan, &budget, func(_ string, seqs *Messages) bool {
-		last, _ := seqs.Last()
-		l.candidates.Add(last)
+	if l.scan != nil && !x.Subjects.Step(l.scan, &budget, func(text string, seqs *Messages) bool {
+		if !excepts(l.Except, text) {
+			last, _ := seqs.Last()
+			l.candidates.Add(last)
+		}
 		return true
 	}) {
 		return false

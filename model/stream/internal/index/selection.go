@@ -14,6 +14,9 @@ import (
 //
 // The index may change between the steps. The caller adds the matches that are stored after the start, and takes out what is removed.
 type Selection struct {
+	// Except, if set before the first step, has the subjects to leave out.
+	Except *subject.Patterns
+
 	index      *Index
 	into       *seqset.Set
 	generation uint64
@@ -100,8 +103,10 @@ func (s *Selection) visitSubjects(budget *int) (done bool) {
 
 		granted := min(*budget, s.allowance)
 		remaining := granted
-		if s.index.Subjects.Step(s.scan, &remaining, func(_ string, m *Messages) bool {
-			remaining -= s.take(m)
+		if s.index.Subjects.Step(s.scan, &remaining, func(text string, m *Messages) bool {
+			if !excepts(s.Except, text) {
+				remaining -= s.take(m)
+			}
 			return true
 		}) {
 			s.scan = nil
@@ -113,6 +118,11 @@ func (s *Selection) visitSubjects(budget *int) (done bool) {
 		}
 	}
 	return s.scan == nil
+}
+
+// excepts reports whether a subject matches a set of patterns, which may be nil.
+func excepts(except *subject.Patterns, text string) bool {
+	return except != nil && except.Matches([]byte(text))
 }
 
 // take handles the messages that one subject has in the range.
@@ -149,7 +159,7 @@ func (s *Selection) matchMessages(budget *int) (done bool) {
 		}
 
 		text := s.index.Subject(seq)
-		if slices.ContainsFunc(s.patterns, func(pattern string) bool { return subject.Matches(text, pattern) }) {
+		if slices.ContainsFunc(s.patterns, func(pattern string) bool { return subject.Matches(text, pattern) }) && !excepts(s.Except, text) {
 			s.into.Add(seq)
 		}
 		s.from = seq + 1

@@ -217,11 +217,11 @@ func (in *Interest) ReadHead(r *fields.Reader) {
 // FinishLoad builds the views of the sweeps that ReadHead decoded. The index must be complete.
 func (in *Interest) FinishLoad() error {
 	for _, s := range in.loaded {
-		filters := subject.SplitList(s.filters)
-		if slices.ContainsFunc(filters, func(f string) bool { return !subject.Valid(f) }) {
+		selection := subject.SplitList(s.filters)
+		if filters, _ := jsapi.SplitSelection(selection); slices.ContainsFunc(filters, func(f string) bool { return !subject.Valid(f) }) {
 			return fmt.Errorf("%w: invalid filters of a sweep", section.ErrMalformed)
 		}
-		in.sweeps = append(in.sweeps, sweep{view: in.views.Acquire(filters), from: s.from, to: s.to})
+		in.sweeps = append(in.sweeps, sweep{view: in.views.Acquire(selection), from: s.from, to: s.to})
 	}
 	in.loaded = nil
 	return nil
