@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/model/subject"
 )
 
 // A user who may configure streams could have the server copy messages to subjects that the user may read. So what a configuration newly
@@ -15,12 +14,13 @@ import (
 // streams at each start.
 
 // CheckConfig returns why the user may not give a stream a normalized configuration, or "". old is nil for a new stream.
-func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, origins Origins) (refusal string) {
+func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, cluster Cluster) (refusal string) {
 	if old == nil {
 		old = &jsapi.StreamConfig{}
-	} else if rules := s.Scope(old, origins).Rules(nil); rules != nil && !keepsInputs(config, old) {
-		// The messages stay, so the configuration must still show that the rules concern them.
-		if after := s.Scope(config, origins).Rules(nil); after == nil || !after.within(rules) {
+	} else if rules := s.Scope(old, cluster).Rules(); rules != nil && (!keepsInputs(config, old) || len(s.grants) > 0) {
+		// The messages stay, so the configuration must still show that the rules concern them. A further subject could turn a publish rule
+		// for all of the stream into a grant.
+		if after := s.Scope(config, cluster).Rules(); after == nil || !after.within(rules) {
 			return rules.obstacle(">") + ", and this update would lift that restriction; keep the stream's subjects, sources and transform, " +
 				"or update it as a user who may read all of it"
 		}
@@ -28,82 +28,75 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, origins Origin
 
 	for _, source := range config.Copied() {
 		if !hasSource(old, source) {
-			refusal = cmp.Or(refusal, s.checkSource(source, origins))
+			refusal = cmp.Or(refusal, s.checkSource(source, cluster))
 		}
 	}
 
 	gainsInput := !containsAll(old.Subjects, config.Subjects) ||
 		slices.ContainsFunc(config.Copied(), func(source *jsapi.StreamSource) bool { return !hasSource(old, source) })
 	if transform := config.SubjectTransform; transform != nil && (gainsInput || !reflect.DeepEqual(transform, old.SubjectTransform)) {
-		t := s.tracer(origins)
+		t := s.tracer(cluster)
 		t.traced[config.Name] = nil
-		refusal = cmp.Or(refusal, t.checkCopy(t.inputs(config), transform.Source, renames(*transform)))
+		refusal = cmp.Or(refusal, t.checkCopy(t.inputs(config), transform.Source))
 	}
 
 	republish := config.Republish
 	if republish == nil || !gainsInput && reflect.DeepEqual(republish, old.Republish) {
 		return refusal
 	}
-	if republish.NamesRequest() && (s.DeniesData() || !s.allowsAll()) && !reflect.DeepEqual(republish, old.Republish) {
+	if republish.NamesRequest() && (s.DeniesData() || !s.allowsAll) && !reflect.DeepEqual(republish, old.Republish) {
 		// The server would make those requests without the user's rules.
 		return fmt.Sprintf("%s: a user with subscribe rules may not republish to the request %.256q", Violation, republish.Destination)
 	}
-	t := s.tracer(origins)
-	return cmp.Or(refusal, t.checkCopy(t.stored(config), republish.Source, true))
+	t := s.tracer(cluster)
+	return cmp.Or(refusal, t.checkCopy(t.stored(config), republish.Source))
 }
 
 // checkSource is CheckConfig for a new mirror or source.
-func (s *Subscriber) checkSource(source *jsapi.StreamSource, origins Origins) string {
+func (s *Subscriber) checkSource(source *jsapi.StreamSource, cluster Cluster) string {
 	for _, transform := range transformsOf(source) {
-		t := s.tracer(origins)
-		if refusal := t.checkCopy(t.origin(source), transform.Source, renames(transform)); refusal != "" {
+		t := s.tracer(cluster)
+		if refusal := t.checkCopy(t.origin(source), transform.Source); refusal != "" {
 			return refusal
 		}
 		// The origin may hold subjects that it no longer captures, and this server cannot look at its messages.
-		if origin := origins(source); origin != nil {
-			if rules := s.Scope(origin, origins).Rules(nil); rules != nil && !rules.Covers(transform.Source) {
+		if origin := cluster.Origins(source); origin != nil {
+			if rules := s.Scope(origin, cluster).Rules(); rules != nil && !rules.Covers(transform.Source) {
 				return rules.Refusal(transform.Source)
 			}
 		}
-		deniesData := func(entry string) bool { return isData(entry) && subject.Overlaps(transform.Source, entry) }
-		if renames(transform) && slices.ContainsFunc(s.deny, deniesData) {
-			return t.rules.Refusal(transform.Source)
+		if renames(transform) && s.deny().find(transform.Source, isData) != "" {
+			return t.scope(nil).rules.Refusal(transform.Source)
 		}
 	}
 	return ""
 }
 
-// checkCopy ends the trace of some parts, and returns why the user may not have those copied that a filter selects, or "". hidesNames is
-// set if the copies get other subjects, so that the rules cannot be applied when the copies are read.
-func (t *tracer) checkCopy(parts []part, filter string, hidesNames bool) string {
-	filter = cmp.Or(filter, ">")
-	selected := t.selected(parts, filter)
+// checkCopy ends the trace of some parts, and returns why the user may not have those copied that a filter selects, or "".
+func (t *tracer) checkCopy(parts []part, filter string) string {
+	selected := t.selected(parts, cmp.Or(filter, ">"))
 	scope := t.scope(parts)
+	binding := scope.Rules()
+	if scope.opaque && scope.mentioned {
+		binding = scope.rules
+	}
+
 	for _, p := range selected {
-		var binds bool
 		switch {
-		case p.opaque:
-			// Nothing shows what would arrive, and a consumer that is created before it does would deliver it unchecked.
-			binds = t.subscriber.DeniesData() || hidesNames && !t.subscriber.allowsAll()
-		case scope.opaque:
-			binds = scope.mentioned
-		default:
-			binds = scope.restricted
-		}
-		if !binds || scope.rules.Covers(p.pattern) {
-			continue
-		}
-		if p.opaque {
+		case !p.opaque && binding != nil && !binding.Covers(p.pattern):
+			return binding.Refusal(p.pattern)
+		case p.opaque && t.subscriber.deniesData && !scope.rules.Covers(p.pattern):
+			// Nothing shows what would arrive, and a consumer that is created before it does would deliver it unchecked. An allow list is
+			// no such reason, because most lists mention none of the origin's subjects.
 			return scope.rules.obstacle(p.pattern) + ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
 		}
-		return scope.rules.Refusal(p.pattern)
 	}
 	return ""
 }
 
 // within reports whether r allows nothing that other rules do not allow, and denies all that they deny.
 func (r *Rules) within(other *Rules) bool {
-	return containsAll(other.allow, r.allow) && containsAll(r.deny, other.deny)
+	return other.allow.containEach(r.allow) && r.deny.containEach(other.deny)
 }
 
 // keepsInputs reports whether a configuration still describes all that a stream has stored under an old one.
@@ -115,13 +108,7 @@ func keepsInputs(config, old *jsapi.StreamConfig) bool {
 
 // containsAll reports whether each of the patterns is contained in one of the wider ones.
 func containsAll(wider, patterns []string) bool {
-	// A stream can have many thousands of subjects, and an update leaves most of them as they are.
-	sorted := slices.Sorted(slices.Values(wider))
-	wildcards := slices.DeleteFunc(slices.Clone(wider), func(pattern string) bool { return !subject.HasWildcard(pattern) })
-	return !slices.ContainsFunc(patterns, func(pattern string) bool {
-		_, same := slices.BinarySearch(sorted, pattern)
-		return !same && !slices.ContainsFunc(wildcards, func(other string) bool { return subject.Subset(pattern, other) })
-	})
+	return newPatterns(wider).containEach(newPatterns(patterns))
 }
 
 // hasSource reports whether a stream copies the same messages as source does, under the same subjects.

@@ -3,13 +3,18 @@ package readrules_test
 import (
 	"encoding/json"
 	"fmt"
+	"math"
+	"math/bits"
 	"slices"
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/subject"
+	"weir/model/rules"
 )
 
 func config(t *testing.T, members string) *jsapi.StreamConfig {
@@ -21,27 +26,18 @@ func config(t *testing.T, members string) *jsapi.StreamConfig {
 	return c
 }
 
-// origins knows only the stream ORDERS.
-func origins(source *jsapi.StreamSource) *jsapi.StreamConfig {
-	if source.Name != "ORDERS" {
-		return nil
+// at returns a cluster that knows only the stream ORDERS.
+func at(version rules.Version) readrules.Cluster {
+	origins := func(source *jsapi.StreamSource) *jsapi.StreamConfig {
+		if source.Name != "ORDERS" {
+			return nil
+		}
+		return &jsapi.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}
 	}
-	return &jsapi.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}
+	return readrules.Cluster{Origins: origins, Version: version}
 }
 
-// stored is a sorted list of subjects.
-type stored []string
-
-func (s stored) HasSubject(pattern string, _ int) (found, sure bool) {
-	return slices.ContainsFunc(s, func(have string) bool { return subject.Matches(have, pattern) }), true
-}
-
-func (s stored) SubjectFrom(from string) string {
-	if at, _ := slices.BinarySearch(s, from); at < len(s) {
-		return s[at]
-	}
-	return ""
-}
+var latest = at(rules.Latest)
 
 func numbered(format string, n int) (patterns []string) {
 	for i := range n {
@@ -52,19 +48,41 @@ func numbered(format string, n int) (patterns []string) {
 }
 
 // sent returns rules as the leader gets them.
-func sent(t *testing.T, allow, deny []string) *readrules.Subscriber {
+func sent(t *testing.T, allow, deny []string, grants ...readrules.Grant) *readrules.Subscriber {
 	t.Helper()
-	s, err := readrules.ParseSubscriber(readrules.NewSubscriber(allow, deny).String())
-	if err != nil {
-		t.Fatal(err)
+	return received(t, readrules.NewSubscriber(allow, deny, grants).AppendTo(nil), rules.Latest)[0]
+}
+
+// received returns the rules of each user in a header.
+func received(t rapid.TB, hdr []byte, version rules.Version) (users []*readrules.Subscriber) {
+	t.Helper()
+	for value := range readrules.SubscriberValues(hdr, version) {
+		user, err := readrules.ParseSubscriber(string(value))
+		if err != nil {
+			t.Fatal(err)
+		}
+		users = append(users, user)
 	}
-	return s
+	return users
+}
+
+// surveyed returns the rules for a stream that holds some subjects.
+func surveyed(scope *readrules.Scope, subjects []string) *readrules.Rules {
+	stream := new(stored)
+	for _, text := range subjects {
+		stream.store(text)
+	}
+	rules, _, _ := scope.Survey().Step(stream, math.MaxInt)
+	return rules
 }
 
 const (
 	orders   = `"subjects":["orders.>"]`
 	sessions = `"name":"$MQTT_weir","subjects":["$MQTT.weir.>"]`
 	far      = `"mirror":{"name":"FAR"}`
+	farMoved = `"mirror":{"name":"FAR","subject_transforms":[{"src":">","dest":"copy.>"}]}`
+	bucket   = `"name":"KV_b","subjects":["$KV.b.>"]`
+	merged   = `"name":"KV_c","sources":[{"name":"KV_b","subject_transforms":[{"src":"$KV.b.>","dest":"$KV.c.>"}]}]`
 	renamed  = `"sources":[{"name":"ORDERS","subject_transforms":[{"src":"orders.>","dest":"copy.>"}]}]`
 
 	partitioned = `"subjects":["jobs.*"],"subject_transform":{"src":"jobs.*","dest":"{{partition(3,1)}}.{{wildcard(1)}}"}`
@@ -73,11 +91,15 @@ const (
 
 func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
 	list := strings.Fields
-	devices := numbered("devices.%d.state", 300)
+	devices, rpc := numbered("devices.%d.state", 300), list("*.*.rpc.>")
+	grant := func(stream, pattern string) []readrules.Grant {
+		return []readrules.Grant{{Stream: stream, Pattern: pattern}}
+	}
 	for name, c := range map[string]struct {
 		allow, deny []string
+		grants      []readrules.Grant
 		stream      string
-		holds       stored
+		holds       []string
 		// refusal is part of the reason for refusing the whole stream, or "" if nothing is refused. readable is still covered.
 		refusal, readable string
 	}{
@@ -85,16 +107,16 @@ func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
 		"allowed in two pieces":    {allow: list("orders.* orders.*.>"), stream: orders},
 		"partly allowed":           {allow: list("orders.status"), stream: orders, refusal: `all of "orders.>"`, readable: "orders.status"},
 		"partly denied":            {deny: list("orders.secret.>"), stream: orders, refusal: `"orders.secret.>"`, readable: "orders.open.>"},
-		"a former subject":         {deny: list("old.>"), stream: orders, holds: stored{"old.1"}, refusal: `"old.>"`, readable: "orders.>"},
+		"a former subject":         {deny: list("old.>"), stream: orders, holds: []string{"old.1"}, refusal: `"old.>"`, readable: "orders.>"},
 		"an open mirror":           {deny: list("orders.secret"), stream: `"mirror":{"name":"ORDERS","filter_subject":"orders.new"}`},
 		"a mirror of the rest":     {allow: list("orders.status"), stream: `"mirror":{"name":"ORDERS","filter_subject":"orders.new"}`, refusal: "orders.new"},
 		"denied and renamed":       {deny: list("orders.secret.>"), stream: renamed, refusal: `"copy.secret.>"`, readable: "copy.open.>"},
 		"allowed and renamed":      {allow: list("orders.>"), stream: renamed},
 		"renamed for the user":     {allow: list("copy.>"), deny: list("orders.>"), stream: renamed},
 		"partitioned":              {deny: list("$SYS.>"), stream: partitioned},
-		"partitioned, $SYS stored": {deny: list("$SYS.>"), stream: partitioned, holds: stored{"$SYS.a"}, refusal: `"$SYS.>"`},
-		"partitioned, unmentioned": {allow: list("news.>"), stream: partitioned, holds: stored{"0.a"}},
-		"partitioned, not denied":  {deny: list("admin.>"), stream: partitioned, holds: stored{"0.a"}},
+		"partitioned, $SYS stored": {deny: list("$SYS.>"), stream: partitioned, holds: []string{"$SYS.a"}, refusal: `"$SYS.>"`},
+		"partitioned, unmentioned": {allow: list("news.>"), stream: partitioned, holds: []string{"0.a"}},
+		"partitioned, not denied":  {deny: list("admin.>"), stream: partitioned, holds: []string{"0.a"}},
 		"one partition allowed":    {allow: list("1.>"), stream: partitioned, refusal: `all of "*.*"`, readable: "1.a"},
 		"one partition denied":     {deny: list("1.>"), stream: partitioned, refusal: `"1.>"`, readable: "0.>"},
 		"a key of all partitions":  {allow: list("*.a"), stream: partitioned, refusal: `all of "*.*"`, readable: "0.a"},
@@ -102,18 +124,45 @@ func TestRulesRestrictTheStreamsThatTheyMention(t *testing.T) {
 		"a far filter":             {deny: list("$SYS.>"), stream: `"mirror":{"name":"FAR","filter_subject":"*.orders"}`},
 		"an MQTT topic":            {deny: list("door.>"), stream: sessions, refusal: `"$MQTT.weir.door.>"`, readable: "$MQTT.weir.lamp"},
 		"no MQTT topic":            {deny: list("$SYS.>"), stream: sessions},
-		"a far origin":             {allow: list("events.>"), deny: list("payroll.>"), stream: far, holds: stored{"orders.1"}},
+		"a far origin":             {allow: list("events.>"), deny: list("payroll.>"), stream: far, holds: []string{"orders.1"}},
 		"an allowed far origin":    {allow: list("eu.orders.>"), stream: far, holds: numbered("eu.orders.%d", 5000)},
 		"a mentioned far origin":   {allow: list("a.>"), stream: far, holds: append(numbered("a.%d", 5000), "b.1"), refusal: `">"`, readable: "a.>"},
 		"a far bucket":             {allow: list("$KV.b.own.>"), stream: `"mirror":{"name":"KV_b"}`, refusal: `"$KV.b.>"`, readable: "$KV.b.own.x"},
 		"large and unmentioned":    {allow: devices, stream: `"subjects":["orders.>","devices.*.log"]`},
 		"large and allowed":        {allow: append(list("orders.>"), devices...), stream: orders},
-		"large and mentioned":      {allow: devices, stream: `"subjects":["devices.>"]`, refusal: "too large"},
-		"large and denied":         {deny: devices, stream: `"subjects":["devices.>"]`, refusal: "too large", readable: "devices.1.log"},
+		"large and mentioned":      {allow: devices, stream: `"subjects":["devices.>"]`, refusal: `all of "devices.>"`, readable: "devices.7.state"},
+		"large and denied":         {deny: devices, stream: `"subjects":["devices.>"]`, refusal: `"devices.0.state"`, readable: "devices.300.state"},
 		"large and irregular":      {allow: numbered("devices.%[1]d.%[1]d", 300), stream: orders},
-		"large, nothing in common": {allow: numbered("%[1]d.%[1]d", 300), stream: `"subjects":["7.>"]`, refusal: "too large"},
+		"large, nothing in common": {allow: numbered("%[1]d.%[1]d", 300), stream: `"subjects":["7.>"]`, refusal: `all of "7.>"`, readable: "7.7"},
+		"large beside the stream":  {allow: devices, stream: `"subjects":["devices.other.>"]`},
+
+		"a large allowed mirror":     {allow: list("orders.* *.*.ping"), stream: far, holds: numbered("orders.%d", 5000)},
+		"one more in a large mirror": {allow: list("orders.*"), stream: far, holds: append(numbered("orders.%d", 5000), "orders.z.z"), refusal: `">"`},
+		"a late former subject":      {deny: list("*.*.z"), stream: `"subjects":["a"]`, holds: append(numbered("a.%d.y", 5000), "a.z.z"), refusal: `"*.*.z"`},
+
+		"far, renamed and unmentioned": {allow: list("events.>"), stream: farMoved, holds: list("copy.orders.new copy.orders.status")},
+		"far, renamed and allowed":     {allow: list("orders.*"), stream: farMoved, holds: list("copy.orders.new copy.orders.status")},
+		"far, renamed and mentioned": {
+			allow: list("orders.status"), stream: farMoved, holds: list("copy.orders.new copy.orders.status"), refusal: `">"`, readable: "copy.orders.status",
+		},
+
+		"generic and allowed":         {allow: rpc, stream: bucket, holds: list("$KV.b.colour $KV.b.rpc.timeout")},
+		"generic in a far bucket":     {allow: rpc, stream: far, holds: list("$KV.b.colour $KV.b.rpc.timeout")},
+		"generic outside of buckets":  {allow: rpc, stream: orders, refusal: `all of "orders.>"`, readable: "orders.a.rpc.>"},
+		"generic and denied":          {allow: list("events.>"), deny: rpc, stream: bucket, holds: list("$KV.b.colour")},
+		"generic, denied and stored":  {allow: list("events.>"), deny: rpc, stream: bucket, holds: list("$KV.b.rpc.a"), refusal: "rpc", readable: "$KV.b.colour"},
+		"generic, denied and renamed": {allow: list("events.>"), deny: rpc, stream: merged, holds: list("$KV.c.rpc.a"), refusal: "rpc", readable: "$KV.c.colour"},
+		"a wildcard that names it":    {allow: list("*.b.public.>"), stream: bucket, refusal: `all of "$KV.b.>"`, readable: "$KV.b.public.a"},
+		"all keys denied":             {deny: list("*.*.>"), stream: bucket, refusal: `"*.*.>"`},
+
+		"granted keys":             {allow: list("$KV.b.own.>"), grants: grant("KV_b", "$KV.b.shared.>"), stream: bucket, refusal: "$KV.b.>", readable: "$KV.b.shared.a"},
+		"granted without mention":  {allow: list("events.>"), grants: grant("KV_b", "$KV.b.shared.>"), stream: bucket},
+		"the rest granted":         {allow: list("a"), grants: grant("*", "b"), stream: `"subjects":["a","b"]`},
+		"granted in another":       {allow: list("a"), grants: grant("T", "b"), stream: `"subjects":["a","b"]`, refusal: `all of "b"`},
+		"granted but denied":       {allow: list("a"), deny: list("b"), grants: grant("S", "b"), stream: `"subjects":["a","b"]`, refusal: `"b"`},
+		"a rule for all of bucket": {allow: list("$KV.b.own.>"), grants: grant("KV_b", "$KV.b.>"), stream: bucket, refusal: "$KV.b.>"},
 	} {
-		rules := sent(t, c.allow, c.deny).Scope(config(t, c.stream), origins).Rules(c.holds)
+		rules := surveyed(sent(t, c.allow, c.deny, c.grants...).Scope(config(t, c.stream), latest), c.holds)
 		switch {
 		case (rules == nil) != (c.refusal == ""):
 			t.Errorf("%s: the stream is restricted: %t", name, rules != nil)
@@ -147,7 +196,6 @@ func TestOnlyNewCopiesOfUnreadableSubjectsAreRefused(t *testing.T) {
 		{old: renamed, config: renamed},
 		{config: `"mirror":{"name":"FAR","filter_subject":"news.>"}`},
 		{config: `"mirror":{"name":"FAR","filter_subject":"orders.>"}`, refused: true},
-		{config: `"mirror":{"name":"FAR","subject_transforms":[{"src":">","dest":"copy.>"}]}`, refused: true},
 		{config: republish, refused: true},
 		{old: republish, config: republish},
 		{config: `"subjects":["news.>"],"republish":{"src":">","dest":"out.>"}`},
@@ -159,7 +207,7 @@ func TestOnlyNewCopiesOfUnreadableSubjectsAreRefused(t *testing.T) {
 			old = config(t, c.old)
 		}
 		for _, user := range users {
-			if refusal := user.CheckConfig(config(t, c.config), old, origins); (refusal != "") != c.refused {
+			if refusal := user.CheckConfig(config(t, c.config), old, latest); (refusal != "") != c.refused {
 				t.Errorf("%s changes {%s} into {%s}, and gets %q", user, c.old, c.config, refusal)
 			}
 		}
@@ -181,11 +229,16 @@ func TestAnUpdateOpensNoStoredMessage(t *testing.T) {
 			status, `"subjects":["orders.>","old"]`,
 			orders + `,"sources":[{"name":"ORDERS","subject_transforms":[{"src":"orders.status","dest":"old"}]}]`, "would lift",
 		},
-		"copying a former subject":        {status, "", `"mirror":{"name":"ORDERS","filter_subject":"old"}`, `all of "old"`},
-		"copying an unknown origin":       {secret, "", fromFar, "give the mirror or source a filter"},
-		"renaming an origin in two steps": {status, transform, transform + "," + fromFar, "give the mirror or source a filter"},
+		"copying a former subject":          {status, "", `"mirror":{"name":"ORDERS","filter_subject":"old"}`, `all of "old"`},
+		"copying an unknown origin":         {secret, "", fromFar, "give the mirror or source a filter"},
+		"renaming an origin in two steps":   {secret, transform, transform + "," + fromFar, "give the mirror or source a filter"},
+		"renaming all of an unknown origin": {secret, "", farMoved, "give the mirror or source a filter"},
+		"copying hidden keys":               {sent(t, nil, []string{"*.*.rpc.>"}), "", `"mirror":{"name":"KV_b"}`, "rpc"},
+		"turning a rule for all subjects into a grant": {
+			sent(t, []string{"orders.status"}, nil, readrules.Grant{Stream: "S", Pattern: "orders.>"}), orders, `"subjects":["orders.>","other"]`, "would lift",
+		},
 	} {
-		if refusal := c.user.CheckConfig(config(t, c.config), config(t, c.old), origins); !strings.Contains(refusal, c.want) {
+		if refusal := c.user.CheckConfig(config(t, c.config), config(t, c.old), latest); !strings.Contains(refusal, c.want) {
 			t.Errorf("%s: the refusal is %q", name, refusal)
 		}
 	}
@@ -193,8 +246,50 @@ func TestAnUpdateOpensNoStoredMessage(t *testing.T) {
 
 func TestADeniedSystemSubjectPreventsNoCopyOfData(t *testing.T) {
 	for _, members := range []string{far, renamed, partitioned, `"mirror":{"name":"FAR","filter_subject":"*.orders"}`} {
-		if refusal := sent(t, nil, []string{"$SYS.>"}).CheckConfig(config(t, members), nil, origins); refusal != "" {
+		if refusal := sent(t, nil, []string{"$SYS.>"}).CheckConfig(config(t, members), nil, latest); refusal != "" {
 			t.Errorf("{%s} is refused: %s", members, refusal)
+		}
+	}
+}
+
+func TestAnAllowListPreventsNoCopyOfAnOriginElsewhere(t *testing.T) {
+	user := sent(t, []string{"events.>"}, nil)
+	for _, members := range []string{farMoved, far + `,"republish":{"src":">","dest":"out.>"}`, far + `,"subject_transform":{"src":">","dest":"copy.>"}`} {
+		if refusal := user.CheckConfig(config(t, members), nil, latest); refusal != "" {
+			t.Errorf("{%s} is refused: %s", members, refusal)
+		}
+	}
+}
+
+// A server of the previous version sends only the summary, and withholds deliveries by the old meaning of a generic entry.
+func TestTheOldRulesHoldUntilTheUpgradeIsFinalized(t *testing.T) {
+	before := rules.Version(rules.ReadRulesAreExact) - 1
+	for stream, user := range map[string]*readrules.Subscriber{
+		`"subjects":["devices.7.state"]`: readrules.NewSubscriber(numbered("devices.%d.state", 300), nil, nil),
+		`"subjects":["a","b"]`:           readrules.NewSubscriber([]string{"a"}, nil, []readrules.Grant{{Stream: "S", Pattern: "b"}}),
+		bucket:                           readrules.NewSubscriber([]string{"*.*.rpc.>"}, nil, nil),
+	} {
+		for _, version := range []rules.Version{before, rules.Latest} {
+			scope := received(t, user.AppendTo(nil), version)[0].Scope(config(t, stream), at(version))
+			if restricted := scope.Rules() != nil; restricted != (version == before) {
+				t.Errorf("at version %d, {%s} is restricted: %t", version, stream, restricted)
+			}
+		}
+	}
+}
+
+func TestAStreamWithTooManyPartsCanHoldAnySubject(t *testing.T) {
+	cluster := latest
+	cluster.Scale = consumer.Scale(bits.Len(readrules.PartsMax) - 2)
+	source := func(to string) string {
+		return `{"name":"ORDERS","subject_transforms":[{"src":"orders.>","dest":"` + to + `.>"}]}`
+	}
+	two := source("a") + "," + source("b")
+
+	for sources, restricted := range map[string]bool{two: false, two + "," + source("c"): true} {
+		scope := sent(t, []string{"events.>"}, nil).Scope(config(t, `"sources":[`+sources+`]`), cluster)
+		if (scope.Rules() != nil) != restricted {
+			t.Errorf("with %s, the stream is restricted: %t", sources, !restricted)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s store
 			deny = append(deny, r.pattern)
 		}
 	}
-	s.subscriber = readrules.NewSubscriber(allow, deny)
+	s.subscriber = readrules.NewSubscriber(allow, deny, grantsIn(publishAllow))
 	if s.subscriber == nil {
 		return s
 	}

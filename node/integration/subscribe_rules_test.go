@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
+	"weir/model/consumer"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/engine"
@@ -43,8 +45,12 @@ type reading struct {
 const clerkConn ident.Conn = 2
 
 func newReading(t *testing.T, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
+	return newReadingAt(t, 0, permissions, stream, root, captured)
+}
+
+func newReadingAt(t *testing.T, scale consumer.Scale, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
 	r := &reading{stream: stream, root: root}
-	r.rig = newRig(t, func(config *engine.Config) { config.Auth = usersWith(t, permissions) }).withClient()
+	r.rig = newRig(t, func(config *engine.Config) { config.Auth, config.JetStream.Scale = usersWith(t, permissions), scale }).withClient()
 	r.mustAPI("STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"subjects":[%s],"allow_direct":true}`, stream, captured))
 	for _, tail := range []string{".a.x", ".a.y", ".b.x", ".b.y"} {
 		r.subjects = append(r.subjects, root+tail)
@@ -66,6 +72,13 @@ func (r *reading) ask(call, format string, args ...any) {
 	r.pub(clerkConn, "$JS.API."+call, "_INBOX.clerk.answer", fmt.Sprintf(format, args...))
 }
 
+// finishSearches runs the steps that the reads of these tests take at the smallest scale.
+func (r *reading) finishSearches() {
+	for range 50 {
+		r.wait(int64(time.Millisecond))
+	}
+}
+
 // creationOfC returns the subject and body of a request that creates the consumer c.
 func creationOfC(stream, filter, members string) (call, body string) {
 	return "CONSUMER.CREATE." + stream + ".c", fmt.Sprintf(`{"stream_name":%q,"config":{"name":"c","filter_subject":%q,%s}}`, stream, filter, members)
@@ -74,10 +87,12 @@ func creationOfC(stream, filter, members string) (call, body string) {
 func (r *reading) consume(stream, filter, members string) {
 	call, body := creationOfC(stream, filter, members)
 	r.ask(call, "%s", body)
+	r.finishSearches() // or the next request would overtake this one
 }
 
 // getAll has the clerk ask for each message of a stream by its sequence.
 func (r *reading) getAll(call string) {
+	r.finishSearches()
 	r.pass(2) // for the copies
 	for seq := range r.subjects {
 		r.ask(call, `{"seq":%d}`, seq+1)
@@ -233,8 +248,14 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 	if len(allow) > 0 {
 		rules.Allow = append([]string{"_INBOX.clerk.>"}, allow...)
 	}
-	r := newReading(t, auth.PermissionsConfig{Subscribe: rules}, stream, root, `"`+strings.Join(captured, `","`)+`"`)
+	// Neither entries about other subjects nor the scale may change an answer.
+	if len(allow) > 0 && rapid.Bool().Draw(draws, "long list") {
+		rules.Allow = append(rules.Allow, manyDevices()...)
+	}
+	scale := rapid.SampledFrom([]consumer.Scale{0, smallestScale}).Draw(draws, "scale")
+	r := newReadingAt(t, scale, auth.PermissionsConfig{Subscribe: rules}, stream, root, `"`+strings.Join(captured, `","`)+`"`)
 	read.run(r, filter)
+	r.finishSearches()
 	got, refused := r.received()
 
 	some := func(entries []string, relation func(a, b string) bool, to string) bool {
@@ -261,6 +282,8 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 			draws.Fatalf("the user has received %s", stored)
 		case !received && read.whole && !refused && !narrowed && subject.Matches(stored, filter):
 			draws.Fatalf("the read has left out %s without an error", stored)
+		case refused && read.whole && some(allow, subject.Subset, filter) && !some(deny, subject.Overlaps, filter):
+			draws.Fatalf("the rules allow the filter, but the read is refused")
 		}
 	}
 }

@@ -87,9 +87,22 @@ func (r Reader) SubjectCounts(filter string, offset, limit int) (counts []jsapi.
 	return c.Page, c.Total()
 }
 
-// HasSubject reports whether a message matches a valid pattern. sure is false if it has given up after examining budget subjects.
-func (r Reader) HasSubject(pattern string, budget int) (found, sure bool) {
-	return r.index.Subjects.HasMatch(pattern, budget)
+// HoldsOnly reports whether these are the stream's configured subjects, and every message is known to match them.
+func (r Reader) HoldsOnly(subjects []string) bool { return r.index.Scope.HoldsOnly(subjects) }
+
+// ScanSubjects continues a scan of the subjects that have messages, as subject.Tree.Step does.
+func (r Reader) ScanSubjects(scan *subject.Scan, budget *int, visit func(text string) bool) (done bool) {
+	return r.index.Subjects.Step(scan, budget, func(text string, _ *index.Messages) bool { return visit(text) })
+}
+
+// SubjectAfter returns the subject and the sequence of the first message after seq. Without one it returns "" and the last sequence.
+func (r Reader) SubjectAfter(seq uint64) (text string, at uint64) {
+	if seq < r.index.Last() {
+		if at, ok := r.index.Live().Next(seq + 1); ok {
+			return r.index.Subject(at), at
+		}
+	}
+	return "", r.index.Last()
 }
 
 // SubjectFrom returns the first subject in byte order that has a message and is not less than from, or "".

@@ -15,6 +15,7 @@
 package access
 
 import (
+	"weir/model/consumer"
 	"weir/model/readrules"
 	"weir/model/rules"
 	"weir/node/auth"
@@ -35,6 +36,8 @@ type Host interface {
 	CatalogIndex() uint64
 	// Version returns the cluster version that applies to core NATS.
 	Version() rules.Version
+	// RulesScale returns the argument of readrules.Subscriber.AtScale, which is 0 outside of simulations.
+	RulesScale() consumer.Scale
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
 	CannotCheckReads(account string) string
 }

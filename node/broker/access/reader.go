@@ -26,7 +26,7 @@ const readScopesMax = 1024
 type reader struct {
 	user  *user
 	rules *readrules.Subscriber
-	// header has only the field with the rules. It is immutable, so that all requests without a header can share it.
+	// header has only the fields with the rules. It is immutable, so that all requests without a header can share it.
 	header []byte
 
 	// scopes remembers what the rules mean for the consumers that deliver to the connection, so that a delivery compares no configurations.
@@ -53,7 +53,8 @@ func newReader(u *user) *reader {
 	if subscriber == nil {
 		return nil
 	}
-	return &reader{user: u, rules: subscriber, header: header.Append(nil, readrules.SubscriberField, subscriber.String())}
+	subscriber = subscriber.AtScale(u.conn.Host.RulesScale())
+	return &reader{user: u, rules: subscriber, header: subscriber.AppendTo(nil)}
 }
 
 // inForce reports false for a leaf connection until the upgrade is finalized. A server of the previous release would let the same link read.
@@ -81,7 +82,7 @@ func (r *reader) withRules(call *jsapi.Call, to, hdr, payload []byte) []byte {
 	} else {
 		hdr = header.Without(hdr, readrules.Field, readrules.SubscriberField)
 	}
-	return header.Append(hdr, readrules.SubscriberField, r.rules.String())
+	return r.rules.AppendTo(hdr)
 }
 
 // warnOfUpgrade tells the operator of a consumer, such as that of a mirror, which a link will no longer get once its rules are in force.

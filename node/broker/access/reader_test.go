@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
 	"weir/node/auth"
@@ -15,11 +16,13 @@ type oneStream struct{ Host }
 
 func (oneStream) CatalogIndex() uint64 { return 1 }
 
+func (oneStream) RulesScale() consumer.Scale { return 0 }
+
 func (oneStream) ReadRules(_, stream string, subscriber *readrules.Subscriber) *readrules.Rules {
 	if stream != "S" {
 		return nil
 	}
-	return subscriber.Scope(&jsapi.StreamConfig{Name: "S", Subjects: []string{"s.>"}}, nil).Rules(nil)
+	return subscriber.Scope(&jsapi.StreamConfig{Name: "S", Subjects: []string{"s.>"}}, readrules.Cluster{}).Rules()
 }
 
 func TestTheAllowListHoldsForAnyNumberOfConsumers(t *testing.T) {

@@ -21,9 +21,9 @@ import (
 // A view follows new messages, and searches the history only as far back as it is asked. How far that is differs between replicas, and
 // changes no result.
 type View struct {
-	views   *Views
-	index   *index.Index
-	key     string
+	views *Views
+	index *index.Index
+	key   string
 	// selection is as in jsapi.ConsumerConfig. The view has the messages that match filters and not hidden, which is nil in most views.
 	selection, filters []string
 	hidden             *subject.Patterns

@@ -93,6 +93,11 @@ func (s *Scope) SelectsAll(filter string) bool {
 	return len(s.configured) > 0
 }
 
+// HoldsOnly reports whether these are the configured subjects, and every message of the stream is known to match them.
+func (s *Scope) HoldsOnly(subjects []string) bool {
+	return !s.strays && slices.Equal(subjects, s.configured)
+}
+
 // Digest folds the scope into the hash h.
 func (s *Scope) Digest(h uint64) uint64 {
 	if s.strays {

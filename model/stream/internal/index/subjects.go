@@ -137,15 +137,6 @@ func (t *Subjects) query(pattern string, budget int, visit func(text []byte, id 
 	return complete
 }
 
-// HasMatch reports whether a subject matches a valid pattern. sure is false if it has given up after examining budget subjects.
-func (t *Subjects) HasMatch(pattern string, budget int) (found, sure bool) {
-	complete := t.query(pattern, budget, func(_ []byte, id *uint32) bool {
-		found = !t.ended(*id)
-		return !found
-	})
-	return found, found || complete
-}
-
 // From returns the first subject in byte order that is not less than from, or "".
 func (t *Subjects) From(from string) (first string) {
 	t.index.QueryFrom([]byte(">"), []byte(from), func(_ []byte, id *uint32) bool {

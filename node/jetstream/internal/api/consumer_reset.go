@@ -24,7 +24,9 @@ func (c *call) reset(r *Request) Outcome {
 	if state == nil {
 		return Ignored
 	}
-	c.restrictTo(entry, s)
+	if !c.restrictOrRetry(r, entry, s) {
+		return Handled
+	}
 	if c.hides(state) {
 		refusal := c.notCovered(state.Config().Filters()...)
 		c.reportViolation(refusal.Description)

@@ -154,7 +154,7 @@ func needsPreparation(config *jsapi.ConsumerConfig, state jsapi.StreamState) boo
 
 // scansSubjects reports whether creating a consumer may visit many subjects of its stream.
 func scansSubjects(config *jsapi.ConsumerConfig) bool {
-	filters := config.Filters()
+	filters, _ := jsapi.SplitSelection(config.Selection())
 	return slices.ContainsFunc(filters, subject.HasWildcard[string]) || len(filters) == 0 && config.DeliverPolicy == jsapi.DeliverLastPerSubject
 }
 

@@ -62,13 +62,14 @@ func (c *call) streamInfo(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
-	c.withStream(func(entry *meta.Stream, s Stream) {
-		if filter := request.SubjectsFilter; filter != "" {
-			c.restrictTo(entry, s)
-			if c.reader != nil && !c.reader.Covers(filter) {
-				c.refuse(c.notCovered(filter))
-				return
-			}
+	withStream := c.withStream
+	if request.SubjectsFilter != "" {
+		withStream = c.withReadable
+	}
+	withStream(func(entry *meta.Stream, s Stream) {
+		if filter := request.SubjectsFilter; filter != "" && !c.reader.Covers(filter) {
+			c.refuse(c.notCovered(filter))
+			return
 		}
 		if subject.Valid(request.SubjectsFilter) {
 			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request})

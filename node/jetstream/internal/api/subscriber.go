@@ -2,8 +2,8 @@ package api
 
 import (
 	"fmt"
+	"math"
 	"strings"
-	"time"
 
 	"weir/model/consumer"
 	"weir/model/cost"
@@ -11,132 +11,185 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/readrules"
-	"weir/spec/ident"
+	"weir/node/jetstream/internal/api/msgget"
 )
 
-// The request of a user without check_reads carries the user's subscribe rules too, but they restrict only the streams whose subjects they
-// mention; see readrules.Scope. So each handler that reads a stream first calls restrictTo. The checks of reader.go then apply.
+// The request of a user without check_reads carries the user's subscribe rules too, and those of each leaf link on its way. They restrict
+// only the streams whose subjects they mention; see readrules.Scope. So each handler that reads a stream first calls restrictTo, and waits
+// if that has yet to search the stream. The checks of reader.go then apply.
 
-// scopeCache remembers what the rules of recent requests mean for their streams, so that a pull request compares no subjects.
-type scopeCache struct {
-	// subscribers is keyed by the value of readrules.SubscriberField.
-	subscribers map[string]*readrules.Subscriber
-	// scopes is valid for the state of the catalog at this index.
-	scopes       map[scopeKey]*cachedScope
-	catalogIndex uint64
-}
-
-type scopeKey struct {
+// requester is one of the users whose subscribe rules a request carries.
+type requester struct {
 	subscriber *readrules.Subscriber
-	stream     ident.Group
+	// survey is nil until the request needs it. A waiting request holds on to it, so that its search ends even if the cache starts over.
+	survey *cachedSurvey
 }
 
-type cachedScope struct {
-	scope *readrules.Scope
-	// rules is the result of scope.Rules at the monotonic time searchedAt, when the stream's subjects had this version.
-	rules      *readrules.Rules
-	searchedAt int64
-	version    uint64
-}
+// hiding returns readrules.Scope.Hiding for the stream, once restrictTo has been ready.
+func (u requester) hiding() *readrules.Rules { return u.survey.survey.Scope().Hiding() }
 
-const (
-	// cachedSubscribers and cachedScopes are the sizes at which the cache starts over.
-	cachedSubscribers = 4 << 10
-	cachedScopes      = 16 << 10
-	// pullSearchInterval is how often pull requests search the stored subjects again. They wait for future messages, so a search for each
-	// request would not make them safer.
-	pullSearchInterval = time.Second
-)
+var errTooManyRequesters = fmt.Errorf("it has the rules of more than %d users", readrules.UsersMax)
 
-// parse is readrules.ParseSubscriber.
-func (k *scopeCache) parse(field []byte) (*readrules.Subscriber, error) {
-	if known := k.subscribers[string(field)]; known != nil {
-		return known, nil
-	}
-	subscriber, err := readrules.ParseSubscriber(string(field))
-	if err != nil {
-		return nil, err
-	}
-	if k.subscribers == nil || len(k.subscribers) >= cachedSubscribers {
-		k.subscribers, k.scopes = map[string]*readrules.Subscriber{}, nil
-	}
-	k.subscribers[subscriber.String()] = subscriber
-	return subscriber, nil
-}
-
-// entry returns the place for a scope, which is empty unless the scope is known and current.
-func (k *scopeCache) entry(key scopeKey, catalogIndex uint64) *cachedScope {
-	if k.scopes == nil || k.catalogIndex != catalogIndex || len(k.scopes) >= cachedScopes {
-		k.scopes, k.catalogIndex = map[scopeKey]*cachedScope{}, catalogIndex
-	}
-	cached := k.scopes[key]
-	if cached == nil {
-		cached = new(cachedScope)
-		k.scopes[key] = cached
-	}
-	return cached
-}
-
-// admitSubscriber sets c.subscriber if the request has such rules. It refuses the request, and reports false, if they are invalid.
-func (c *call) admitSubscriber(r *Request) bool {
-	field := header.Get(r.Header, readrules.SubscriberField)
-	if field == nil {
+// admitSubscribers sets c.requesters. It refuses the request, and reports false, if their rules are invalid.
+func (c *call) admitSubscribers(r *Request) bool {
+	if len(r.Header) == 0 || !header.Has(r.Header, readrules.SubscriberField) {
 		return true
 	}
 
-	c.client = r.Client
-	subscriber, err := c.api.scopes.parse(field)
-	if err != nil {
-		c.denyRead(r, fmt.Sprintf("%s: invalid header field %s: %v", readrules.Violation, readrules.SubscriberField, err))
-		return false
+	c.client, c.requesters = r.Client, c.oneRequester[:0]
+	for value := range readrules.SubscriberValues(r.Header, c.backend.Version()) {
+		subscriber, work, err := c.api.readRules.parseSubscriber(value)
+		c.backend.Charge(c.account, work)
+		if err == nil && len(c.requesters) == readrules.UsersMax {
+			err = errTooManyRequesters
+		}
+		if err != nil {
+			c.denyRead(r, fmt.Sprintf("%s: invalid header field %s: %v", readrules.Violation, readrules.SubscriberField, err))
+			return false
+		}
+		c.requesters = append(c.requesters, requester{subscriber: subscriber})
 	}
-	c.subscriber = subscriber
 	return true
 }
 
-// restrictTo sets c.reader to what c.subscriber means for a stream.
-func (c *call) restrictTo(entry *meta.Stream, s Stream) { c.restrictWithin(0, entry, s) }
+// rulesHeader returns a header with the rules of the request, or nil.
+func (c *call) rulesHeader() (hdr []byte) {
+	if c.checked {
+		hdr = header.Append(nil, readrules.Field, c.checkedRules.String())
+	}
+	for _, user := range c.requesters {
+		hdr = user.subscriber.AppendTo(hdr)
+	}
+	return hdr
+}
 
-// restrictWithin is restrictTo, and accepts a search of the stored subjects that is up to a certain age.
-func (c *call) restrictWithin(age time.Duration, entry *meta.Stream, s Stream) {
-	if c.subscriber == nil {
+// restrictTo sets c.reader to what all rules of the request mean for the present state of a stream. It reports false if it has yet to
+// search more of the stream. The caller must then try again in a later turn of the account.
+func (c *call) restrictTo(entry *meta.Stream, s Stream) (ready bool) {
+	if len(c.requesters) == 0 {
+		return true
+	}
+
+	// The search has to gain on the publishers, so each slice is longer by what they have stored since the one before.
+	_, last := s.SubjectAfter(math.MaxUint64)
+	budget := msgget.ScaledBudget(s, scanBudget)
+	if c.searching && last > c.searchedAt {
+		budget += int(min(last-c.searchedAt, math.MaxInt32))
+	}
+
+	ready = c.restrictWithin(budget, entry, s)
+	c.searching, c.searchedAt = !ready, last
+	return ready
+}
+
+// restrictWithin is restrictTo with a budget for readrules.Survey.Step.
+func (c *call) restrictWithin(budget int, entry *meta.Stream, s Stream) (ready bool) {
+	reader := c.checkedRules
+	for i := range c.requesters {
+		cached := c.surveyOf(&c.requesters[i], entry, s)
+		if !cached.complete || cached.applied != s.Applied() {
+			// The requests of a burst must not do one slice each in the same step.
+			mayStall := !cached.complete && cached.applied != 0 && !c.searching && budget < math.MaxInt
+			if mayStall && !c.backend.Turn(c.account) {
+				return false
+			}
+
+			var examined int
+			cached.rules, examined, cached.complete = cached.survey.Step(s, budget)
+			cached.applied = s.Applied()
+			c.backend.Charge(c.account, cost.Of(examined, cost.Visit))
+		}
+		if !cached.complete {
+			return false
+		}
+		reader = readrules.Both(cached.rules, reader)
+	}
+	c.reader = reader
+	return true
+}
+
+// surveyOf returns the survey of a stream for one user, with a scope that is up to date.
+func (c *call) surveyOf(user *requester, entry *meta.Stream, s Stream) *cachedSurvey {
+	if user.survey == nil || user.survey.stream != entry.Group {
+		user.survey = c.api.readRules.survey(surveyKey{user.subscriber, entry.Group})
+	}
+	cached, catalog, version := user.survey, c.backend.Catalog(), c.backend.Version()
+
+	// A rescue or a replica that is built anew can have other messages under the sequences that the survey has read.
+	if epoch := s.Epoch().ID; epoch != cached.epoch || s.Applied() < cached.applied {
+		cached.epoch = epoch
+		if cached.survey != nil {
+			cached.restart(cached.survey.Scope())
+		}
+	}
+	if cached.survey != nil && cached.catalogIndex == catalog.Applied() && cached.version == version {
+		return cached
+	}
+
+	if current := catalog.ByGroup(entry.Group); current != nil {
+		entry = current // the request may have waited since it looked the stream up
+	}
+	c.chargeScope(user.subscriber, entry.Config)
+	scope := user.subscriber.Scope(entry.Config, c.readCluster(s.Scale()))
+	// Most changes of the catalog concern other streams, and must not have this one searched again.
+	if cached.survey == nil || !cached.survey.Scope().Equal(scope) {
+		cached.restart(scope)
+	}
+	cached.catalogIndex, cached.version = catalog.Applied(), version
+	return cached
+}
+
+// withReadable is withStream for a handler that needs c.reader.
+func (c *call) withReadable(then func(*meta.Stream, Stream)) {
+	c.withStream(func(entry *meta.Stream, s Stream) { c.whenRestricted(entry, s, then) })
+}
+
+// whenRestricted calls then once restrictTo is ready, or refuses the request.
+func (c *call) whenRestricted(entry *meta.Stream, s Stream, then func(*meta.Stream, Stream)) {
+	if c.restrictTo(entry, s) {
+		then(entry, s)
 		return
 	}
 
-	catalog, now := c.backend.Catalog(), c.api.step.Mono
-	cached := c.api.scopes.entry(scopeKey{c.subscriber, entry.Group}, catalog.Applied())
-	isNew := cached.scope == nil
-	if isNew {
-		current := catalog.ByGroup(entry.Group) // the request may have waited since it looked the stream up
-		if current == nil {
-			current = entry
+	seen := s.Applied()
+	resume := func() {
+		// The state only gets newer, so the request needs another barrier only if this server has lost the stream meanwhile.
+		if s, held := c.backend.Stream(entry.Group); held && s.Applied() >= seen {
+			c.whenRestricted(entry, s, then)
+		} else {
+			c.withReadable(then)
 		}
-		c.chargeScope(current.Config)
-		cached.scope = c.subscriber.Scope(current.Config, Origins(catalog, c.account, c.api.config.Domain))
 	}
+	if !c.backend.Later(c.account, c.bytes, resume) {
+		c.overloaded()
+	}
+}
 
-	if isNew || now-cached.searchedAt >= int64(age) {
-		state := s.State()
-		version := uint64(state.NumSubjects)
-		if cached.scope.Opaque() {
-			version = state.LastSeq
-		}
-		// One subject may have replaced another, which leaves their number as it was.
-		if isNew || version != cached.version || now-cached.searchedAt >= int64(pullSearchInterval) {
-			cached.rules, cached.searchedAt, cached.version = cached.scope.Rules(s), now, version
-		}
+// restrictOrRetry is restrictTo for an endpoint that handles its requests directly. If it reports false, the request starts over later.
+func (c *call) restrictOrRetry(r *Request, entry *meta.Stream, s Stream) (ready bool) {
+	isCopy := c.searching
+	if c.restrictTo(entry, s) {
+		return true
 	}
-	c.reader = cached.rules
+	if !isCopy {
+		r = r.copied()
+	}
+	c.handleLater(r, 0)
+	return false
 }
 
 // chargeScope charges the account for comparing the rules with the subjects of a stream.
-func (c *call) chargeScope(config *jsapi.StreamConfig) {
-	entries := strings.Count(c.subscriber.String(), " ") + 1
-	c.backend.Charge(c.account, cost.Of(entries*(len(config.Subjects)+len(config.Copied())), cost.Match))
+func (c *call) chargeScope(subscriber *readrules.Subscriber, config *jsapi.StreamConfig) {
+	subjects := len(config.Subjects) + len(config.Copied())
+	c.backend.Charge(c.account, cost.Of(subscriber.Len()+min(subscriber.Len(), readrules.EntriesMax)*subjects, cost.Match))
 }
 
-// Origins finds the streams that the streams of an account copy. domain is that of this server.
-func Origins(catalog *meta.Machine, account, domain string) readrules.Origins {
+func (c *call) readCluster(scale consumer.Scale) readrules.Cluster {
+	return readrules.Cluster{Origins: Origins(c.backend.Catalog(), c.account, c.api.config.Domain), Version: c.backend.Version(), Scale: scale}
+}
+
+// Origins returns readrules.Cluster.Origins for the streams of an account. domain is that of this server.
+func Origins(catalog *meta.Machine, account, domain string) func(*jsapi.StreamSource) *jsapi.StreamConfig {
 	return func(source *jsapi.StreamSource) *jsapi.StreamConfig {
 		if e := source.External; e != nil && strings.TrimSuffix(e.APIPrefix, ".") != "$JS."+domain+".API" {
 			return nil
@@ -148,20 +201,17 @@ func Origins(catalog *meta.Machine, account, domain string) readrules.Origins {
 	}
 }
 
-// restrictConfig refuses a normalized configuration with which a stream would copy what the user may not read.
+// restrictConfig refuses a normalized configuration with which a stream would copy what a user of the request may not read.
 func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
-	if c.subscriber == nil {
-		return nil
-	}
-
-	catalog := c.backend.Catalog()
-	var old *jsapi.StreamConfig
-	if entry := catalog.Stream(c.account, config.Name); entry != nil {
-		old = entry.Config
-	}
-	c.chargeScope(config)
-	if refusal := c.subscriber.CheckConfig(config, old, Origins(catalog, c.account, c.api.config.Domain)); refusal != "" {
-		return readrules.Error(refusal)
+	for _, user := range c.requesters {
+		var old *jsapi.StreamConfig
+		if entry := c.backend.Catalog().Stream(c.account, config.Name); entry != nil {
+			old = entry.Config
+		}
+		c.chargeScope(user.subscriber, config)
+		if refusal := user.subscriber.CheckConfig(config, old, c.readCluster(0)); refusal != "" {
+			return readrules.Error(refusal)
+		}
 	}
 	return nil
 }
@@ -170,15 +220,15 @@ func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 // false, if the user may not read all that the consumer delivers.
 func (a *API) AdmitPullByAck(r *Request, entry *meta.Stream, s Stream, state *consumer.State) bool {
 	c := a.call(&pullByAck, arguments{stream: entry.Name, consumer: state.Name()}, r)
-	return c.admitSubscriber(r) && c.admitPull(r, entry, s, state)
+	// An ack cannot wait, so it pays for all that is left of the search. Its client has usually made a pull request before.
+	return c.admitSubscribers(r) && c.restrictWithin(math.MaxInt, entry, s) && c.admitPull(r, state)
 }
 
 // pullByAck stands for the ack +NXT, which has no endpoint.
 var pullByAck endpoint
 
-// admitPull refuses a pull request, and reports false, if the user may not read all that the consumer delivers.
-func (c *call) admitPull(r *Request, entry *meta.Stream, s Stream, state *consumer.State) bool {
-	c.restrictWithin(pullSearchInterval, entry, s)
+// admitPull refuses a pull request, and reports false, if c.reader does not allow all that the consumer delivers.
+func (c *call) admitPull(r *Request, state *consumer.State) bool {
 	if c.hides(state) {
 		c.denyRead(r, c.reader.Refusal(state.Config().Filters()...))
 		return false

@@ -27,8 +27,8 @@ type permit struct {
 	rules *readrules.Rules
 }
 
-// permitOf returns nil if the request is invalid, or too large to be followed. scopeOf gives the meaning of rules for the request's stream.
-func permitOf(m *bridge.Message, scopeOf func(*readrules.Subscriber) *readrules.Scope) *permit {
+// permitOf returns nil if the request is invalid, or too large to be followed. stream is the one that the request names.
+func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.Cluster) *permit {
 	var request jsapi.ConsumerCreateRequest
 	if len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
 		return nil
@@ -45,21 +45,21 @@ func permitOf(m *bridge.Message, scopeOf func(*readrules.Subscriber) *readrules.
 			return nil
 		}
 		p.rules = checked
-	} else if field := header.Get(m.Header, readrules.SubscriberField); field != nil {
-		subscriber, err := readrules.ParseSubscriber(string(field))
-		if err != nil {
+	}
+	users := 0
+	for value := range readrules.SubscriberValues(m.Header, cluster.Version) {
+		subscriber, err := readrules.ParseSubscriber(string(value))
+		if users++; err != nil || users > readrules.UsersMax {
 			return nil
 		}
-		p.rules = scopeOf(subscriber).Rules(nil)
+		p.rules = readrules.Both(subscriber.Scope(stream, cluster).Rules(), p.rules)
 	}
 	return p
 }
 
-// scopeOf returns the argument of permitOf for a stream that is in the catalog.
-func (rs *Readers) scopeOf(g *multiraft.Group, a *multiraft.Account) func(*readrules.Subscriber) *readrules.Scope {
-	return func(subscriber *readrules.Subscriber) *readrules.Scope {
-		return subscriber.Scope(g.Entry.Config, api.Origins(rs.Groups.Catalog(), a.Name(), rs.Domain))
-	}
+// clusterOf returns the argument of permitOf for the streams of an account.
+func (rs *Readers) clusterOf(a *multiraft.Account) readrules.Cluster {
+	return readrules.Cluster{Origins: api.Origins(rs.Groups.Catalog(), a.Name(), rs.Domain), Version: rs.Groups.Version(), Scale: rs.Groups.Scale()}
 }
 
 // mayBeRefused reports whether the leader may refuse a request for the subscribe rules that it carries, and should then log the client.
@@ -83,7 +83,7 @@ func (p *permit) allows(info *jsapi.ConsumerSummary) bool {
 	if err != nil || config.DeliverSubject != p.deliverSubject || config.DeliverGroup != p.deliverGroup {
 		return false
 	}
-	return p.allowsFilters(config.Filters())
+	return p.allowsFilters(config.Filters()) && p.rules.CoversExcept(config.Filters(), config.Hidden())
 }
 
 // allowsFilters also accepts filters that select less than the request, because the leader narrows the filters of a checked user.
@@ -92,8 +92,5 @@ func (p *permit) allowsFilters(filters []string) bool {
 		filters = []string{">"}
 	}
 	selectsMore := func(filter string) bool { return !subject.Valid(filter) || !subject.Subset(filter, p.filter) }
-	if p.filter != "" && slices.ContainsFunc(filters, selectsMore) {
-		return false
-	}
-	return p.rules == nil || p.rules.CoversAll(filters)
+	return p.filter == "" || !slices.ContainsFunc(filters, selectsMore)
 }

@@ -82,7 +82,7 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) 
 
 		x := start()
 		to := origin{"A", "reply"}
-		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permitOf(&request, nil)}
+		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permitOf(&request, nil, readrules.Cluster{})}
 		x.fw.Readers.noteResponse(to, nil, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered))
 		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("%s: the consumer is followed: %t", name, followed)
@@ -103,6 +103,7 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondTheSubscribeRules(t *testing.
 		{name: "allowed", rules: "+a.own", answered: "a.own", followed: true},
 		{name: "not allowed", rules: "+a.own", answered: "a.other"},
 		{name: "rules that do not mention the stream", rules: "+inbox", answered: "a.other", followed: true},
+		{name: "not allowed to a link", rules: "+a.>\r\n" + readrules.SubscriberField + ": +a.own", answered: "a.other"},
 		{name: "invalid rules", rules: "a.own", answered: "a.own"},
 		{name: "denied in a source", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{{Name: "S"}}},
 		{name: "denied in a source that names this domain", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{throughDomain}},

@@ -218,6 +218,11 @@ func (b *batch) send(at *slot) bool {
 	case at.deleted:
 		return false
 	}
+	if refusal := b.get.Source.Hidden(at.known.Subject); refusal != "" {
+		b.get.deny(refusal)
+		b.broken = true
+		return true
+	}
 	b.sendOne(at)
 	return b.bytesLeft <= 0 || b.countLeft <= 0
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"weir/disk/msgstore"
-	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
@@ -65,22 +64,31 @@ func (g *Get) direct(r *jsapi.MsgGetRequest) {
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
 			err = missing
 		}
-		if err == nil {
-			g.Reader = g.Source.Reader(g.Entry)
-		}
-		switch {
-		case err != nil:
+		if err != nil {
 			g.status("500 " + err.Description)
-		case len(r.MultiLast) > 0:
-			g.enter(func(s Stream) { g.directMulti(s, r) })
-		case r.Batch > 0:
-			g.enter(func(s Stream) { g.directBatch(s, r) })
-		case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
-			g.inTurn(func(s Stream) { g.directOne(s, r) })
-		default:
-			g.directOne(s, r)
+			return
 		}
+		g.directCurrent(s)
 	})
+}
+
+// directCurrent answers a direct get that has passed its barrier.
+func (g *Get) directCurrent(s Stream) {
+	r := g.request
+	reader, ready := g.Source.Reader(g.Entry)
+	g.Reader = reader
+	switch {
+	case !ready:
+		g.later(g.directCurrent)
+	case len(r.MultiLast) > 0:
+		g.enter(func(s Stream) { g.directMulti(s, r) })
+	case r.Batch > 0:
+		g.enter(func(s Stream) { g.directBatch(s, r) })
+	case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
+		g.inTurn(func(s Stream) { g.directOne(s, r) })
+	default:
+		g.directOne(s, r)
+	}
 }
 
 // directOne answers with one message.
@@ -142,7 +150,7 @@ func (g *Get) admitPatterns(patterns ...string) bool {
 	if g.Reader == nil {
 		return true
 	}
-	g.Node.Charge(g.Entry.Account, cost.Of(len(patterns)*g.Reader.Len(), cost.Match))
+	g.Node.Charge(g.Entry.Account, g.Reader.Cost(patterns))
 	if !g.Reader.CoversAll(patterns) {
 		g.deny(g.Reader.Refusal(patterns...))
 		return false

@@ -40,7 +40,10 @@ type Source interface {
 	// ForwardIfDeposed does the same whenever another server leads the stream, even if this server still has a replica.
 	ForwardIfDeposed(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
 	// Reader returns the value for Get.Reader, which can depend on the state of the stream. Stream must have succeeded in this step.
-	Reader(entry *meta.Stream) *readrules.Rules
+	// Unless ready is set, that state has yet to be searched further, and the request must ask again later.
+	Reader(entry *meta.Stream) (_ *readrules.Rules, ready bool)
+	// Hidden returns the refusal of a message that may have been stored after Reader was asked, or "" if the request may have it.
+	Hidden(subject string) (refusal string)
 	// Denied reports that Get.Reader does not allow a direct get.
 	Denied(reason string)
 	// Panicked reports a panic during a read of that state, while its stack is still there.

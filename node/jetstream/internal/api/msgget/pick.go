@@ -105,6 +105,10 @@ func (p *pick) read(known stream.Meta) {
 		p.fail(readrules.Error(p.get.Reader.RefusalOfStored(known.Subject)))
 		return
 	}
+	if refusal := p.get.Source.Hidden(known.Subject); refusal != "" {
+		p.fail(readrules.Error(refusal))
+		return
+	}
 	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m *msgstore.Msg, err error) {
 		switch {
 		case err == nil && m != nil:

@@ -1,0 +1,78 @@
+package readrules
+
+import (
+	"bytes"
+	"iter"
+
+	"weir/model/header"
+	"weir/model/rules"
+)
+
+// SubscriberField is the name of the header fields with the rules of users without check_reads. A request has the fields of each user on
+// its way, the client's first.
+//
+// A user's first field is a summary, which is all that release 0.13.0 reads. If the summary does not say everything, a second field follows
+// with the whole rules, and takes the summary's place. Its value is "=" and a list of entries, of which the grants begin with "&":
+//
+//	Weir-Subscriber: +$KV.cfg.alice.>
+//	Weir-Subscriber: =+$KV.cfg.alice.> &KV_cfg.$KV.cfg.shared.>
+//
+// The second field has the same name because that release removes all fields of this name from a restricted client's request, but would
+// pass on a forged field of any other.
+const SubscriberField = "Weir-Subscriber"
+
+// UsersMax bounds the users whose rules one request may have. They are its client and the logins of the leaf links that it has crossed.
+const UsersMax = 64
+
+// wholeMark begins the value of a field that has the whole rules.
+const wholeMark = "="
+
+// AppendTo returns a copy of a header, which may be empty, with the user's fields at its end.
+func (s *Subscriber) AppendTo(hdr []byte) []byte {
+	hdr = header.Append(hdr, SubscriberField, s.summary)
+	if s.whole != "" {
+		hdr = header.Append(hdr, SubscriberField, s.whole)
+	}
+	return hdr
+}
+
+// SubscriberValues yields, for each user whose rules a header has, the value that counts at a cluster version. The values alias the header.
+func SubscriberValues(hdr []byte, version rules.Version) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		// A client of an older server cannot send its whole rules, and must get the answer that it would get through this one.
+		readsWhole := version.Has(rules.ReadRulesAreExact)
+
+		var last []byte
+		for name, value := range header.Fields(hdr) {
+			if string(name) != SubscriberField {
+				continue
+			}
+			if !isWhole(value) && last != nil && !yield(last) {
+				return
+			}
+			if !isWhole(value) || readsWhole {
+				last = value
+			}
+		}
+		if last != nil {
+			yield(last)
+		}
+	}
+}
+
+func isWhole(value []byte) bool { return bytes.HasPrefix(value, []byte(wholeMark)) }
+
+// OnlySummaries returns a header without the whole rules of its users, for a link that could not carry them. The request may then be
+// refused although the rules allow it. A header without such fields is returned as it is.
+func OnlySummaries(hdr []byte) []byte {
+	if !bytes.Contains(hdr, []byte(SubscriberField+": "+wholeMark)) {
+		return hdr
+	}
+	short := header.Delete(hdr, SubscriberField)
+	for name, value := range header.Fields(hdr) {
+		if string(name) == SubscriberField && !isWhole(value) {
+			short = header.Append(short, SubscriberField, string(value))
+		}
+	}
+	return short
+}
