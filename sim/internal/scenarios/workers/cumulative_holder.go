@@ -55,6 +55,8 @@ func (h *holder) useUpAttempts() {
 		h.noteInfo()
 	}
 
+	// An ack at the very time of the last info would explain its ack floor.
+	h.await(time.Millisecond, func() bool { return false })
 	h.holder = nil
 	if last := uint64(h.stored); h.received[last] {
 		h.respond(last, h.replies[last], "+ACK")
