@@ -321,7 +321,9 @@ func TestALinkAnnouncesOnlyTheStreamsThatItCanBeSentMessagesFor(t *testing.T) {
 	})
 	f := newLinkedSites(t, users, 0)
 	hub := f.hub.rigs[1]
-	f.must(f.addSite(0, users, event.Uplink{User: "link"}), "STREAM.CREATE.COMMANDS", `{"name":"COMMANDS","subjects":["commands.>"]}`)
+	site := f.addSite(0, users, event.Uplink{User: "link"})
+	f.must(site, "STREAM.CREATE.COMMANDS", `{"name":"COMMANDS","subjects":["*.a.>"],"no_ack":true}`)
+	f.must(site, "STREAM.UPDATE.COMMANDS", `{"name":"COMMANDS","subjects":["commands.>"]}`) // both patterns have the same allowed part
 
 	// Further links claim more than they may subscribe to, or have not agreed on announcements.
 	f.hub.rigs[0].openLeaf(7, `"user":"link","pass":"p","weir_guards":true`)
@@ -339,5 +341,12 @@ func TestALinkAnnouncesOnlyTheStreamsThatItCanBeSentMessagesFor(t *testing.T) {
 		if got := hub.read(till); strings.Contains(got, "Permissions Violation") != refused {
 			t.Errorf("with the reply subject %s, the requester gets %q", reply, got)
 		}
+	}
+
+	f.must(site, "STREAM.DELETE.COMMANDS", "")
+	till := f.login(hub, "till")
+	hub.pub(till, "echo", "commands.a.open", "")
+	if got := hub.read(till); got != "" {
+		t.Errorf("without the stream, the requester gets %q", got)
 	}
 }

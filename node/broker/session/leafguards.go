@@ -28,14 +28,43 @@ func (l *leaf) announceStored(pattern string, count uint64) {
 		allowed = theirs.Config().Publish.Allow
 	}
 	if len(allowed) == 0 {
-		allowed = []string{">"}
+		l.sendInterest(subs.StoredPrefix+pattern, "", count)
+		return
 	}
 	for _, entry := range allowed {
 		entry, _, _ = strings.Cut(entry, " ") // a queue group may follow
-		if common, overlaps := subject.Intersection(pattern, entry); overlaps {
+		common, overlaps := subject.Intersection(pattern, entry)
+		if overlaps && l.narrowed.set(common, pattern, count > 0) {
 			l.sendInterest(subs.StoredPrefix+common, "", count)
 		}
 	}
+}
+
+// narrowedPatterns has, for each part of a link's allow list that is announced as stored, the patterns of the streams that take it. There can
+// be several. If the list allows "a.b", and a stream changes from "a.*" to "a.>", the end of the old pattern must not withdraw "a.b".
+//
+// No value is empty. The zero value is ready to use.
+type narrowedPatterns map[string][]string
+
+// set adds or removes a pattern behind a part, and reports whether that part has gained its first pattern or lost its last. It is idempotent.
+func (n *narrowedPatterns) set(part, pattern string, present bool) (changed bool) {
+	before := (*n)[part]
+	if slices.Contains(before, pattern) == present {
+		return false
+	}
+
+	switch {
+	case present && *n == nil:
+		*n = narrowedPatterns{part: {pattern}}
+	case present:
+		(*n)[part] = append(before, pattern)
+	case len(before) == 1:
+		delete(*n, part)
+		return true
+	default:
+		(*n)[part] = slices.DeleteFunc(before, func(other string) bool { return other == pattern })
+	}
+	return len(before) == 0
 }
 
 // acceptsStored reports whether the other server may say that a stream behind it takes a pattern. That makes this cluster refuse requests,

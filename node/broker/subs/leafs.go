@@ -215,7 +215,7 @@ func (li *LeafInterest) change(s *Sub, by int) {
 		li.changeUplink(uplink{s.remote.peer, s.Origin}, by)
 	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
 		li.changeHome(s.Pattern, by)
-		li.changeStored(s.Pattern, by)
+		li.changeStored(s, by)
 	case s.Origin == importedOrigin: // in this account it has come over no link
 		li.count(originKey{interestKey: s.key().interestKey}, by, s.remote == nil)
 	default:

@@ -51,9 +51,10 @@ func CutStored(announced []byte) (pattern []byte, found bool) {
 	return bytes.CutPrefix(announced, []byte(StoredPrefix))
 }
 
-// changeStored counts the announcement for the pattern of a stream or an imported service. Each server of a spoke makes it.
-func (li *LeafInterest) changeStored(pattern string, by int) {
-	if MayBeStored(pattern) && subject.TokenCount(pattern) < subject.TokensMax {
-		li.count(originKey{interestKey: interestKey{pattern: StoredPrefix + pattern}}, by, true)
+// changeStored counts the announcement for a Home subscription. Each server of a spoke makes it.
+func (li *LeafInterest) changeStored(s *Sub, by int) {
+	// A hub's interest in an importing account is a Home subscription too, although only a listener may be behind it.
+	if !s.Upstream && MayBeStored(s.Pattern) && subject.TokenCount(s.Pattern) < subject.TokensMax {
+		li.count(originKey{interestKey: interestKey{pattern: StoredPrefix + s.Pattern}}, by, true)
 	}
 }
