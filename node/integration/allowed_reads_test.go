@@ -30,7 +30,7 @@ func manyDevices() (entries []string) {
 func TestEachReadWaitsForTheSearchOfTheStoredSubjects(t *testing.T) {
 	// The configuration no longer shows the stream's subjects, so only a search of them all can tell whether the rules allow them.
 	prepare := func(permissions auth.PermissionsConfig, last string) *reading {
-		r := newReadingAt(t, smallestScale, permissions, "S", "s", `"s.>"`)
+		r := newReadingAt(t, smallestScale, false, permissions, "S", "s", `"s.>"`)
 		for i := range 40 {
 			r.pub(1, fmt.Sprint("s.c.", i), "", "")
 		}

@@ -147,8 +147,79 @@ func (f *linkedSites) holds(r *rig, stream, subject string) bool {
 	return strings.Contains(f.ask(r, "admin", "$JS.API.STREAM.MSG.GET."+stream, fmt.Sprintf(`{"last_by_subj":%q}`, subject)), `"message"`)
 }
 
+func (f *linkedSites) fillOrders() {
+	f.must(f.hub.rigs[0], "STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.*"],"allow_direct":true}`)
+	for _, kind := range []string{"open", "secret", "private"} {
+		f.ask(f.hub.rigs[0], "admin", "orders."+kind, "<"+kind+">")
+	}
+}
+
 func denying(subjects ...string) auth.PermissionsConfig {
 	return auth.PermissionsConfig{Subscribe: auth.Rules{Deny: subjects}}
+}
+
+func TestARequestIsHeldToTheRulesOfEachUserOnItsWay(t *testing.T) {
+	gate.Only(t, "runs a hub and its sites for each kind of link")
+
+	all := []string{"open", "secret", "private"}
+	for _, c := range []struct {
+		name   string
+		link   auth.PermissionsConfig
+		uplink event.Uplink
+		hold   rules.Version
+		// readable is what an unrestricted user reads through the link. The site's clerk is also denied orders.private.
+		readable []string
+		logs     string
+	}{
+		{name: "a deny rule", link: denying("orders.secret"), readable: []string{"open", "private"}, logs: "orders.secret"},
+		{
+			name: "an allow list", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.open", "orders.private", "_INBOX.>", "$JS.>"}}},
+			readable: []string{"open", "private"}, logs: "orders.*",
+		},
+		{name: "a rule for another stream", link: denying("payroll.>"), readable: all},
+		{name: "a list with the whole stream", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.>", "_INBOX.>", "$JS.>"}}}, readable: all},
+		{name: "a list without any stream", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "$JS.>"}}}, readable: all},
+		{name: "a rule for queue groups", link: denying("> _weir_.>"), readable: all},
+		{name: "a publish rule", link: auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"orders.>"}}}, readable: all},
+		{name: "deny_imports and deny_exports", uplink: event.Uplink{DenyImports: []string{"orders.>"}, DenyExports: []string{"orders.>"}}, readable: all},
+		{
+			name: "a pinned hub", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.open", "_INBOX.>", "$JS.>"}}},
+			hold: rules.Oldest, readable: all, logs: "once the upgrade is finalized",
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newLinkedSites(t, usersNamed(t, map[string]auth.PermissionsConfig{"link": c.link}), c.hold)
+			f.fillOrders()
+			c.uplink.User = "link"
+
+			// One of the servers leads the stream, and the other forwards.
+			for server := range f.hub.rigs {
+				site := f.addSite(server, usersNamed(t, map[string]auth.PermissionsConfig{"clerk": denying("orders.private")}), c.uplink)
+				for _, kind := range all {
+					for _, user := range []string{"admin", "clerk"} {
+						got := f.ask(site, user, "$JS.hub.API.DIRECT.GET.ORDERS.orders."+kind, "")
+						want := slices.Contains(c.readable, kind) && (user == "admin" || kind != "private")
+						if strings.Contains(got, "<"+kind+">") != want || strings.Contains(got, "Permissions Violation") == want {
+							t.Errorf("through server %d, %s asks for orders.%s and gets %q", server, user, kind, got)
+						}
+					}
+				}
+
+				f.must(site, "STREAM.CREATE.WHOLE", `{"name":"WHOLE","mirror":{"name":"ORDERS","external":{"api":"$JS.hub.API"}}}`)
+				f.must(site, "STREAM.CREATE.PART", `{"name":"PART","mirror":{"name":"ORDERS","filter_subject":"orders.open","external":{"api":"$JS.hub.API"}}}`)
+				f.runFor(3 * time.Second)
+				if got, want := f.holds(site, "WHOLE", "orders.secret"), len(c.readable) == len(all); got != want {
+					t.Errorf("through server %d, the whole stream is copied: %t, want %t", server, got, want)
+				}
+				if !f.holds(site, "PART", "orders.open") {
+					t.Errorf("through server %d, an allowed subject is not copied", server)
+				}
+			}
+			if !strings.Contains(f.log.String(), c.logs) {
+				t.Errorf("the log lacks %q:\n%s", c.logs, &f.log)
+			}
+		})
+	}
 }
 
 // A wildcard over all inboxes is withheld from a link that is denied data. The wildcard through which its own imports are answered is not.
@@ -349,4 +420,21 @@ func TestALinkAnnouncesOnlyTheStreamsThatItCanBeSentMessagesFor(t *testing.T) {
 	if got := hub.read(till); got != "" {
 		t.Errorf("without the stream, the requester gets %q", got)
 	}
+}
+
+// asLink translates what a client would send into what a leaf node sends to a hub in the domain "hub".
+var asLink = strings.NewReplacer("HPUB $JS.API.", "HMSG $JS.hub.API.", "PUB $JS.API.", "LMSG $JS.hub.API.", "PUB ", "LMSG ")
+
+var clientSubscription = regexp.MustCompile(`SUB (\S+) \S+\r\n`)
+
+// send is rig.send, but lets a clerk that is a leaf node speak its protocol.
+func (r *reading) send(id ident.Conn, text string) {
+	if id == clerkConn && r.overLink {
+		text = clientSubscription.ReplaceAllString(asLink.Replace(text), "LS+ $1\r\n")
+	}
+	r.rig.send(id, text)
+}
+
+func (r *reading) pub(id ident.Conn, to, reply, body string) {
+	r.send(id, fmt.Sprintf("PUB %s %s %d\r\n%s\r\n", to, reply, len(body), body))
 }

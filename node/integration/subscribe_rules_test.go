@@ -40,23 +40,34 @@ type reading struct {
 	// stream has the subjects, all of which begin with root. The payload of each message is its subject in angle brackets.
 	stream, root string
 	subjects     []string
+	// overLink is set if the clerk has logged in as a leaf node.
+	overLink bool
 }
 
 const clerkConn ident.Conn = 2
 
 func newReading(t *testing.T, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
-	return newReadingAt(t, 0, permissions, stream, root, captured)
+	return newReadingAt(t, 0, false, permissions, stream, root, captured)
 }
 
-func newReadingAt(t *testing.T, scale consumer.Scale, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
-	r := &reading{stream: stream, root: root}
-	r.rig = newRig(t, func(config *engine.Config) { config.Auth, config.JetStream.Scale = usersWith(t, permissions), scale }).withClient()
+func newReadingAt(t *testing.T, scale consumer.Scale, link bool, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
+	r := &reading{stream: stream, root: root, overLink: link}
+	r.rig = newRig(t, func(config *engine.Config) {
+		config.Auth, config.JetStream.Scale = usersWith(t, permissions), scale
+		if link {
+			config.Linked, config.JetStream.Domain = true, "hub"
+		}
+	}).withClient()
 	r.mustAPI("STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"subjects":[%s],"allow_direct":true}`, stream, captured))
 	for _, tail := range []string{".a.x", ".a.y", ".b.x", ".b.y"} {
 		r.subjects = append(r.subjects, root+tail)
 	}
 	r.fill()
-	r.open(clerkConn, `"headers":true,"user":"clerk","pass":"p"`)
+	open := r.open
+	if link {
+		open = r.openLeaf
+	}
+	open(clerkConn, `"headers":true,"user":"clerk","pass":"p"`)
 	r.send(clerkConn, "SUB _INBOX.clerk.answer a\r\nSUB _INBOX.clerk.push p\r\nSUB _INBOX.clerk.archive s\r\nSUB _INBOX.clerk.copy.> c\r\n")
 	return r
 }
@@ -115,7 +126,7 @@ func (r *reading) received() (subjects []string, refused bool) {
 	for _, match := range slices.Concat(plainPayload.FindAllStringSubmatch(text, -1), listedSubject.FindAllStringSubmatch(text, -1)) {
 		subjects = append(subjects, match[1])
 	}
-	if strings.Contains(text, " _INBOX.clerk.archive ") {
+	if strings.Contains(text, "MSG _INBOX.clerk.archive ") {
 		subjects = r.subjects
 	}
 	return slices.Compact(slices.Sorted(slices.Values(subjects))), strings.Contains(text, "Permissions Violation")
@@ -199,6 +210,12 @@ func storedReads() []storedRead {
 			r.mustAPI("STREAM.CREATE.COPY", renamedCopy(r, r.root+".*.*"))
 			r.getAll("STREAM.MSG.GET.COPY")
 		}},
+		{name: "the deliveries of another user's renaming source", overhears: true, run: func(r *reading, _ string) {
+			r.send(clerkConn, "SUB deliveries 2\r\n")
+			r.mustAPI("STREAM.CREATE.COPY", renamedCopy(r, r.root+".*.*"))
+			r.pass(2)
+			r.mustAPI(creationOfC("COPY", "", `"deliver_subject":"deliveries"`))
+		}},
 		{name: "republish", run: func(r *reading, _ string) {
 			r.ask("STREAM.UPDATE."+r.stream, `{"name":%q,"subjects":["%s.>"],"republish":{"src":">","dest":"_INBOX.clerk.copy.>"}}`, r.stream, r.root)
 			r.fill()
@@ -213,11 +230,13 @@ func storedReads() []storedRead {
 func TestNoReadReturnsWhatTheSubscribeRulesMentionAndDeny(t *testing.T) {
 	for _, read := range storedReads() {
 		// Without any restriction, the read works. Otherwise, the property would hold for no reason.
-		free := newReading(t, auth.PermissionsConfig{}, "S", "s", `"s.>"`)
-		read.run(free, "s.>")
-		sent := free.out[clerkConn].String()
-		if got, _ := free.received(); len(got) == 0 {
-			t.Errorf("%s: an unrestricted user receives no message, but %q", read.name, sent)
+		for _, link := range []bool{false, true} {
+			free := newReadingAt(t, 0, link, auth.PermissionsConfig{}, "S", "s", `"s.>"`)
+			read.run(free, "s.>")
+			sent := free.out[clerkConn].String()
+			if got, _ := free.received(); len(got) == 0 {
+				t.Errorf("%s, over a link: %t: an unrestricted user receives no message, but %q", read.name, link, sent)
+			}
 		}
 	}
 
@@ -248,12 +267,13 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 	if len(allow) > 0 {
 		rules.Allow = append([]string{"_INBOX.clerk.>"}, allow...)
 	}
-	// Neither entries about other subjects nor the scale may change an answer.
+	// Neither entries about other subjects nor the scale or the protocol may change an answer.
 	if len(allow) > 0 && rapid.Bool().Draw(draws, "long list") {
 		rules.Allow = append(rules.Allow, manyDevices()...)
 	}
 	scale := rapid.SampledFrom([]consumer.Scale{0, smallestScale}).Draw(draws, "scale")
-	r := newReadingAt(t, scale, auth.PermissionsConfig{Subscribe: rules}, stream, root, `"`+strings.Join(captured, `","`)+`"`)
+	link := rapid.Bool().Draw(draws, "link")
+	r := newReadingAt(t, scale, link, auth.PermissionsConfig{Subscribe: rules}, stream, root, `"`+strings.Join(captured, `","`)+`"`)
 	read.run(r, filter)
 	r.finishSearches()
 	got, refused := r.received()
