@@ -250,6 +250,11 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations: { summary: "Messages pile up for an MQTT session without a client; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMQTTSlow
+        expr: weir_problems{kind="mqtt_slow"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "Messages pile up for a connected MQTT subscriber; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemUnacknowledged
         expr: weir_problems{kind="unacknowledged"} > 0
         labels: { severity: warning }

@@ -240,7 +240,7 @@ func (t *Table) restoreSession(r *fields.Reader) {
 	}
 
 	s := t.addSession(clientID)
-	t.byClientID[clientID] = s
+	t.name(s)
 	s.expiry = uint32(r.Uvarint())
 	s.leftAt = int64(r.Uvarint())
 	latest := t.stream.Now()
@@ -300,7 +300,7 @@ func (t *Table) restoreDelivery(r *fields.Reader, s *Session) {
 	case t.isHeld(d.Seq):
 		size, _ := t.stream.Size(d.Seq)
 		d.size, d.Expires = uint32(size), t.hold(d.Seq).expires()
-		t.beginFlight(s, &d.Queued)
+		t.beginFlight(s, &d)
 	default:
 		return
 	}

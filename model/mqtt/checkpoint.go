@@ -148,8 +148,25 @@ func (s *Session) appendScalars(dst []byte) []byte {
 		uint64(s.queueMax), packWindow(s.window, s.windowBytes), s.lastNumber, s.resumedAt, s.dequeued, uint64(s.advanceAt), uint64(s.offered))
 }
 
+// chargeFollows is set in the encoded backlogFor of a session that has a charge.
+const chargeFollows = 1 << 32
+
 func (u *upkeep) append(dst []byte) []byte {
-	return appendUvarints(dst, uint64(u.backlogFor), uint64(u.leftAt), uint64(u.handOverAt), u.droppedEver, u.swept)
+	charged := u.charge != charge{}
+	dst = appendUvarints(dst, uint64(u.backlogFor)|bit(charged)*chargeFollows, uint64(u.leftAt), uint64(u.handOverAt), u.droppedEver, u.swept)
+	if charged {
+		dst = u.charge.append(dst)
+	}
+	return dst
+}
+
+func readUpkeep(r *fields.Reader) upkeep {
+	first := r.Uvarint()
+	u := upkeep{backlogFor: uint32(first), leftAt: int64(r.Uvarint()), handOverAt: int64(r.Uvarint()), droppedEver: r.Uvarint(), swept: r.Uvarint()}
+	if first&chargeFollows != 0 {
+		u.charge = readCharge(r)
+	}
+	return u
 }
 
 func (t *Table) appendSession(s *Session, dst []byte) []byte {
@@ -220,14 +237,21 @@ func (s *Subscription) append(dst []byte, packed bool) []byte {
 // append encodes the sequence as its distance from a previous one.
 func (m *Queued) append(dst []byte, previous uint64) []byte {
 	dst = appendUvarints(binary.AppendVarint(dst, int64(m.Seq-previous)), uint64(m.Expires), uint64(m.Identifier), uint64(m.shared))
-	return fields.AppendBool(append(dst, m.round, m.QoS), m.Retain)
+	return fields.AppendBool(append(dst, m.encodedRound(), m.QoS), m.Retain)
 }
 
+// initialBit is set in the encoded round of an initial message. Only shared subscriptions have rounds, so earlier releases ignore it.
+const initialBit = 0x80
+
+func (m *Queued) encodedRound() uint8 { return m.round | uint8(bit(m.initial))*initialBit }
+
 func readQueued(r *fields.Reader, previous uint64) Queued {
-	return Queued{
+	m := Queued{
 		Seq: previous + uint64(r.Varint()), Expires: int64(r.Uvarint()), Identifier: uint32(r.Uvarint()), shared: uint32(r.Uvarint()),
 		round: r.Byte(), QoS: readQoS(r), Retain: r.Bool(),
 	}
+	m.round, m.initial = m.round&^initialBit, m.round&initialBit != 0
+	return m
 }
 
 func (m *retained) append(dst []byte) []byte {
@@ -274,7 +298,7 @@ func (t *Table) hashSubscription(sub *Subscription) uint64 {
 }
 
 func (m *Queued) hash() uint64 {
-	return hashOf(m.Seq, uint64(m.Expires), uint64(m.Identifier)<<32|uint64(m.shared), uint64(m.round)<<8|uint64(m.QoS)<<1|bit(m.Retain))
+	return hashOf(m.Seq, uint64(m.Expires), uint64(m.Identifier)<<32|uint64(m.shared), uint64(m.encodedRound())<<8|uint64(m.QoS)<<1|bit(m.Retain))
 }
 
 // The flags of a delivery.

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"weir/model/fields"
+	"weir/model/rules"
 )
 
 // Whoever gets a session can drop its messages. So a user gets the session of a client id only if it has made the session's subscriptions,
@@ -13,14 +14,18 @@ import (
 //
 // The table knows who has made a subscription, but only the gateway knows what its user may do. The table therefore answers a Connect that
 // meets the subscriptions of another user with Contested. The gateway checks those subscriptions, and repeats the Connect with their
-// checksum, which fits only as long as they are the same.
+// checksum, which fits only as long as they are the same. If its user may not have them, it asks for a session of its own; see users.go.
 
 // Claim is what a Login says about its user.
 type Claim struct {
 	Reader Reader
-	// Approved is the Checksum of the foreign subscriptions that the gateway has found permitted, or 0.
+	// Approved is the Checksum of the foreign subscriptions that the gateway has found permitted, or Unapproved, or 0.
 	Approved uint64
 }
+
+// Unapproved says that the user may not have the subscriptions that it has met, and asks for a session of its own. No Checksum is even. It
+// needs rules.MQTTSessionPerUser.
+const Unapproved = 2
 
 func (c *Claim) append(dst []byte) []byte {
 	return binary.AppendUvarint(c.Reader.Append(dst), c.Approved)
@@ -48,10 +53,53 @@ func Checksum(filters iter.Seq[Filter]) (sum uint64) {
 	return sum
 }
 
+// login applies a Connect or TryConnect. full is as in Batch.
+func (t *Table) login(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
+	l := op.Login
+	sessionID := t.chooseSession(l)
+
+	// Another user's connection is ended only by those who could have its session.
+	other := t.predecessor(sessionID)
+	if other != nil && other.gateway != nil {
+		if outcome, token := t.resists(other, op); outcome != Done {
+			return outcome, token
+		}
+		// A claim approves the subscriptions of one session at a time, so this cannot wait until the chosen session has been checked too.
+		t.vacate(other, false)
+	}
+
+	if s := t.byClientID[sessionID]; s != nil {
+		if outcome, token := t.resists(s, op); outcome != Done {
+			return outcome, token
+		}
+	}
+
+	if other != nil && other.will != nil { // after its delay, it would follow the messages of the next user
+		t.publishWill(other)
+		t.schedule(other)
+	}
+	l.ClientID = sessionID
+	return t.connect(g, op.Conn, l, full), 0
+}
+
+// resists returns Done if a Connect or TryConnect may take a session, and otherwise its outcome.
+func (t *Table) resists(s *Session, op *Op) (_ Outcome, token uint64) {
+	switch {
+	case t.contests(s, op.Login.Claim):
+		return Contested, s.token()
+	case op.Kind == TryConnect && s.gateway != nil && s.will != nil:
+		return Occupied, 0
+	}
+	return Done, 0
+}
+
 // contests reports whether a claim, which may be nil, has to be checked against the subscriptions of a session first.
 func (t *Table) contests(s *Session, c *Claim) bool {
 	expired := s.endAt != 0 && s.endAt <= t.stream.Now() // its Tick may not have come yet
 	if c == nil || expired {
+		return false
+	}
+	if unrestricted := c.Reader.Digests.User != 0 && c.Reader.Digests.Permissions == 0; unrestricted && t.has(rules.MQTTSessionPerUser) {
 		return false
 	}
 

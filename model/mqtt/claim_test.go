@@ -1,6 +1,11 @@
 package mqtt
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"weir/model/rules"
+)
 
 func TestClaimHoldsOnlyForTheSubscriptionsThatWereChecked(t *testing.T) {
 	owner, other := Reader{User: 1, Permissions: 1}, Reader{User: 3, Permissions: 2}
@@ -52,5 +57,37 @@ func TestWithdrawalSparesTheWillOfALaterConnection(t *testing.T) {
 	}
 	if withdrawn, _, ok := f.Control(f.Session("device").WithdrawWill()); withdrawn != 1 || !ok || f.Session("device").Will() != nil {
 		t.Fatalf("%d wills are withdrawn for the present connection", withdrawn)
+	}
+}
+
+func TestAnotherUserGetsASessionOfItsOwnFromVersion17(t *testing.T) {
+	bob := Reader{User: 3, Permissions: 2, Digests: Digests{User: 0xb0b, Permissions: 2}}
+	for version, want := range map[rules.Version]Outcome{16: Contested, 17: Done} { // order-free: independent cases
+		f := fixtureAt(version)
+		f.away("tablet", Filter{Pattern: "alice"})
+		login := connectOp(2, "tablet")
+		login.Login.Claim = &Claim{Reader: bob, Approved: Unapproved}
+		expect(t, "outcome", f.do(login), want)
+		expect(t, "a derived session", f.Session("tablet@user-0000000000000b0b") != nil, want == Done)
+		expect(t, "the first session is connected", f.Session("tablet").Connected(), false)
+	}
+}
+
+func TestTheLongestDerivedIDFitsAnArchive(t *testing.T) {
+	for extra, want := range []bool{true, false} {
+		f := newFixture()
+		f.away(DeriveID(strings.Repeat("x", OwnerClientIDBytesMax+extra), Reader{}), Filter{Pattern: "t"})
+		capture, _ := f.Capture()
+		_, accepted := f.restored(t, capture.Archive())
+		expect(t, "restored", accepted, want)
+	}
+}
+
+func TestOnlyDerivedIDsAreCut(t *testing.T) {
+	clientID, derived := CutDerivedID(DeriveID("a@user-b", Reader{Digests: Digests{User: 1}}))
+	expect(t, "a derived id", []any{clientID, derived}, []any{"a@user-b", true})
+	for _, id := range []string{"", "a", "a@user-1", "a@user-0000000g00000001", "a-user-0000000000000001", "a@user-00000000000000001"} {
+		clientID, derived := CutDerivedID(id)
+		expect(t, id, []any{clientID, derived}, []any{id, false})
 	}
 }

@@ -116,8 +116,13 @@ func (s *Session) planEnd() {
 // EndSession returns the control that ends the session of a client id, and its connection.
 func EndSession(clientID string) []byte { return append([]byte{controlEndSession}, clientID...) }
 
-// ByOperator is the Token of a TakenOver notice if the session was ended by EndSession.
-const ByOperator = 1
+// The Token of a TakenOver notice is one of these if no connection has taken the session.
+const (
+	// ByOperator means that the session was ended by EndSession.
+	ByOperator = iota + 1
+	// AsSlowConsumer means that a clean session was ended because its queue was full. It needs rules.MQTTQueuesLeaveRoom.
+	AsSlowConsumer
+)
 
 func (t *Table) endByRequest(clientID string) (ended int) {
 	s := t.byClientID[clientID]

@@ -22,6 +22,7 @@ const (
 	StorageShort DropReason = "storage"
 	MemoryShort  DropReason = "memory"
 	NotPermitted DropReason = "permissions"
+	SlowConsumer DropReason = "slow_consumer"
 )
 
 func (t *Table) noteDrop(s *Session, reason DropReason) {

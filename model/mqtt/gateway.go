@@ -7,6 +7,7 @@ import (
 
 	"weir/model/cost"
 	"weir/model/fields"
+	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/spec/splitmix"
@@ -47,7 +48,8 @@ const (
 	NotFound
 	// Fenced means that the connection owns no session, so the operation has had no effect.
 	Fenced
-	// TakenOver belongs to no operation: after the operation Op, another connection has taken the session of Conn.
+	// TakenOver belongs to no operation: after the operation Op, another connection has taken the session of Conn. With the Token
+	// ByOperator or AsSlowConsumer, the session has been ended instead.
 	TakenOver
 	// Occupied means that a TryConnect has had no effect.
 	Occupied
@@ -117,12 +119,15 @@ func (t *Table) Apply(header, ops []byte) cost.Work {
 	assert.True(ok, "the header of MQTT operations in the log is well-formed", uint64(len(header)))
 	t.stream.Changed(headSection) // the first command makes it exist
 	t.memory = b.Memory
+	if t.has(rules.MQTTQueuesLeaveRoom) {
+		t.room = b.Room
+	}
 	if !b.Expel {
 		t.applyOps(t.gatewayFor(&b), &b, ops)
 	} else if g := t.Gateway(b.Server); g != nil && g.Epoch == b.Epoch {
 		t.expel(g)
 	}
-	t.memory = MemoryBound{} // no checkpoint has it, so a later Tick must not see it
+	t.memory, t.room = MemoryBound{}, Room{} // no checkpoint has them, so a later Tick must not see them
 	return t.endCommand()
 }
 
@@ -198,14 +203,7 @@ func (t *Table) applyOps(g *Gateway, b *Batch, ops []byte) {
 // applyOp applies the next operation of a gateway.
 func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 	if op.Kind.Connects() {
-		switch s := t.byClientID[op.Login.ClientID]; {
-		case s == nil:
-		case t.contests(s, op.Login.Claim):
-			return Contested, s.token()
-		case op.Kind == TryConnect && s.gateway != nil && s.will != nil:
-			return Occupied, 0
-		}
-		return t.connect(g, op.Conn, op.Login, full), 0
+		return t.login(g, op, full)
 	}
 	if op.Kind == Import {
 		return t.importMessage(op, full), 0

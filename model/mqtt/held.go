@@ -110,7 +110,8 @@ func (t *Table) removeExpired() {
 }
 
 // beginFlight accounts for a delivery that holds a message.
-func (t *Table) beginFlight(s *Session, m *Queued) {
+func (t *Table) beginFlight(s *Session, m *Delivery) {
+	s.flightCharge += m.charge()
 	s.flightBytes += int64(t.held[m.Seq].size)
 	if m.Expires != 0 {
 		t.held[m.Seq].life.inFlight++
@@ -118,7 +119,8 @@ func (t *Table) beginFlight(s *Session, m *Queued) {
 }
 
 // endFlight undoes beginFlight, and releases the message.
-func (t *Table) endFlight(s *Session, m *Queued) {
+func (t *Table) endFlight(s *Session, m *Delivery) {
+	s.flightCharge -= m.charge()
 	s.flightBytes -= int64(t.held[m.Seq].size)
 	if m.Expires != 0 {
 		l := t.held[m.Seq].life

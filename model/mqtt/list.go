@@ -23,6 +23,9 @@ type SessionInfo struct {
 	Queued      int
 	QueuedBytes int64
 	InFlight    int
+	// Backlog and BacklogBytes leave out the retained messages of new subscriptions. BacklogBytes includes the messages in flight.
+	Backlog      int
+	BacklogBytes int64
 	// Dropped counts the messages that it has lost to a limit.
 	Dropped uint64
 }
@@ -32,6 +35,7 @@ func (t *Table) describe(s *Session) SessionInfo {
 		Number: s.serial, ClientID: s.clientID, Shared: t.SharedFilter(&Queued{shared: s.backlogFor}), Connected: !t.absent(s),
 		LeftAt: s.leftAt, EndAt: s.endAt, Subscriptions: s.subscriptions,
 		Queued: s.queue.length, QueuedBytes: s.queuedBytes, InFlight: len(s.flight), Dropped: s.droppedEver,
+		Backlog: s.backlog(), BacklogBytes: s.charged(),
 	}
 }
 
@@ -81,6 +85,12 @@ func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, b
 		}
 	}
 	return largest
+}
+
+// LargestConnected is LargestAbsent for the sessions and backlogs that have a connection. wanted gets their Backlog and BacklogBytes.
+func (t *Table) LargestConnected(limit int, wanted func(backlog int, bytes int64) bool) []SessionInfo {
+	byCharge := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.charged(), a.charged()), byAge(a, b)) }
+	return t.firstOf(limit, byCharge, func(s *Session) bool { return wanted(s.backlog(), s.charged()) && !t.absent(s) })
 }
 
 // leftAt returns when the last connection of a session, or of the members of a backlog, has ended, or 0.

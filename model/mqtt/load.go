@@ -115,9 +115,7 @@ func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 	}
 	t.readOutbox(r, s, offered)
 	if t.loading.packed {
-		s.upkeep = upkeep{
-			backlogFor: uint32(r.Uvarint()), leftAt: int64(r.Uvarint()), handOverAt: int64(r.Uvarint()), droppedEver: r.Uvarint(), swept: r.Uvarint(),
-		}
+		s.upkeep = readUpkeep(r)
 		t.anyDropped = t.anyDropped || s.droppedEver > 0
 	}
 	return s
@@ -189,7 +187,7 @@ func (t *Table) Restored() bool {
 			return false
 		}
 		if named {
-			t.byClientID[s.clientID] = s
+			t.name(s)
 		}
 		if s.ended && s.will != nil {
 			t.unrouted.add(s)
@@ -244,7 +242,7 @@ func (t *Table) restoreQueue(s *Session) bool {
 func (t *Table) restoreHolders(sessions []*Session) {
 	for _, r := range t.retained.items {
 		if r != nil {
-			t.hold(r.seq)
+			t.retainedStorage += int64(t.hold(r.seq).size)
 			t.setLifetime(r.seq, r.expiry.at)
 		}
 	}
@@ -254,7 +252,7 @@ func (t *Table) restoreHolders(sessions []*Session) {
 			if !d.Received {
 				t.hold(d.Seq)
 				t.setLifetime(d.Seq, d.Expires)
-				t.beginFlight(s, &d.Queued)
+				t.beginFlight(s, &d)
 			}
 		}
 	}

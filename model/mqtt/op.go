@@ -26,6 +26,8 @@ type Batch struct {
 	Expel bool
 	// Memory is set by a leader with a memory limit. It needs rules.MQTTKeepsAcknowledged.
 	Memory MemoryBound
+	// Room is set by the leader if queues may run short of memory or storage. It needs rules.MQTTQueuesLeaveRoom.
+	Room Room
 }
 
 // Append appends the encoding of the batch.
@@ -34,8 +36,11 @@ func (b *Batch) Append(dst []byte) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, b.Epoch)
 	dst = appendUvarints(dst, b.First, b.Noticed)
 	dst = fields.AppendBool(fields.AppendBool(dst, b.Full), b.Expel)
-	if b.Memory != (MemoryBound{}) {
+	if b.Memory != (MemoryBound{}) || b.Room != (Room{}) {
 		dst = appendUvarints(dst, uint64(b.Memory.Bytes), uint64(b.Memory.Spared))
+	}
+	if b.Room != (Room{}) {
+		dst = b.Room.append(dst)
 	}
 	return dst
 }
@@ -46,6 +51,9 @@ func ReadBatch(data []byte) (Batch, bool) {
 	b := Batch{Server: ident.Server(r.Fixed64()), Epoch: r.Fixed64(), First: r.Uvarint(), Noticed: r.Uvarint(), Full: r.Bool(), Expel: r.Bool()}
 	if r.Len() > 0 {
 		b.Memory = MemoryBound{Bytes: int64(r.Uvarint()), Spared: int(min(r.Uvarint(), QueuedMax))}
+	}
+	if r.Len() > 0 {
+		b.Room = readRoom(&r)
 	}
 	return b, r.Done()
 }
@@ -139,8 +147,8 @@ type Login struct {
 	// Will is nil without one. It is published WillDelay seconds after the connection has ended, or when the session ends.
 	Will      *Message
 	WillDelay uint32
-	// WillAuthor is an opaque description of the user, or empty if the will is never checked again. Claim is nil if the user may have any
-	// session. Both need rules.MQTTChecksUsers.
+	// WillAuthor is an opaque description of the user, or empty if the will is never checked again. Without a Claim, the connection gets the
+	// session with the very id. Both need rules.MQTTChecksUsers.
 	WillAuthor string
 	Claim      *Claim
 }

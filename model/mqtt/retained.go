@@ -43,7 +43,7 @@ func (t *Table) retain(subject string, m Queued) {
 	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS}
 	r.slot = t.retained.add(r)
 	t.indexRetained(r, m.Expires)
-	t.hold(r.seq)
+	t.retainedStorage += int64(t.hold(r.seq).size)
 	t.stream.Changed(retainedSection(r.slot))
 }
 
@@ -73,6 +73,7 @@ func (t *Table) supersede(m *Message) {
 func (t *Table) dropRetained(r *retained) {
 	t.sum -= r.hash()
 	t.bytes -= retainedBytes + 2*len(r.subject)
+	t.retainedStorage -= int64(t.held[r.seq].size)
 	t.release(r.seq)
 	t.retainedTimers.set(r, 0, 0)
 	t.byTopic.Delete([]byte(r.subject))
@@ -90,7 +91,7 @@ func (t *Table) sendRetained(sub *Subscription) {
 			if t.held[r.seq].holders == 1 { // one from before rules.MQTTKeyedOrder would hold up all that follows it
 				t.setKeys(r.seq, to, formerPublisher)
 			}
-			t.enqueue(sub, Queued{Seq: r.seq, Expires: r.expiry.at, QoS: r.qos, Retain: true})
+			t.enqueue(sub, Queued{Seq: r.seq, Expires: r.expiry.at, QoS: r.qos, Retain: true, initial: t.has(rules.MQTTQueuesLeaveRoom)})
 		}
 		return true
 	}

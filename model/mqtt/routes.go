@@ -252,7 +252,7 @@ func (t *Table) distribute(from *Session, m *Message, matches []*route, will boo
 
 	publisher := ForeignPublisher
 	if from != nil {
-		publisher = ClientKey(from.clientID)
+		publisher = ClientKey(t.clientOf(from.clientID))
 	}
 	t.setKeys(stored.Seq, m.Subject, publisher)
 
@@ -267,7 +267,7 @@ func (t *Table) distribute(from *Session, m *Message, matches []*route, will boo
 			continue
 		}
 		for _, sub := range r.members {
-			if (!sub.Options.NoLocal || sub.session != from) && (!will || !t.omitsWill(sub.session, m.QoS, sub)) {
+			if sub.gets(from) && (!will || !t.omitsWill(sub.session, m.QoS, sub)) {
 				t.forward(sub, stored)
 			}
 		}

@@ -62,6 +62,8 @@ type upkeep struct {
 	droppedEver uint64
 	// swept is the value of enqueued after the last sweep.
 	swept uint64
+	// charge is zero before version 17.
+	charge charge
 }
 
 // addSession returns a new session, which cannot be found by its client id yet.
@@ -106,12 +108,12 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	if s != nil {
 		t.vacate(s, l.Clean)
 	}
-	t.outdateUnrouted(l.ClientID)
+	t.outdateUnrouted(t.clientOf(l.ClientID))
 	outcome := Resumed
 	if s == nil || s.ended {
 		outcome = Done
 		s = t.addSession(l.ClientID)
-		t.byClientID[s.clientID] = s
+		t.name(s)
 	}
 	t.touch(s)
 	s.gateway, s.conn = g, conn
@@ -221,7 +223,7 @@ func (t *Table) end(s *Session) {
 	if s.will != nil {
 		t.publishWill(s)
 	}
-	delete(t.byClientID, s.clientID)
+	t.unname(s)
 	t.retire(s)
 }
 
@@ -279,7 +281,7 @@ func (t *Table) publishWill(s *Session) {
 	}
 	e := t.stream.Emit(effect.MQTTWill)
 	if t.has(rules.MQTTKeepsUnroutedWills) {
-		e.Seq = t.keepUnrouted(s.clientID, will)
+		e.Seq = t.keepUnrouted(t.clientOf(s.clientID), will)
 	}
 	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload
 	e.Changed = will.Retain && t.stream.Rules().Has(rules.MQTTImports)
@@ -311,8 +313,11 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 	if original, repeated := s.repeats(op); repeated {
 		return Repeated, original
 	}
-	matches := t.routes.match(m.Subject)
-	if !t.takes(m, matches, full) || t.meetsFullQueue(s, m, matches) || m.QoS == 2 && !t.fits(packetIDBytes) {
+	matches, admitted := t.admit(s, m, full)
+	if s.gateway == nil { // it was the slow consumer of its own message
+		return Fenced, 0
+	}
+	if !admitted {
 		t.supersede(m)
 		if op.CloseIfRefused {
 			t.disconnect(s)

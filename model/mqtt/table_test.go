@@ -27,11 +27,14 @@ type fixture struct {
 	now      int64
 	last     uint64
 	sizes    map[uint64]int
+	stored   int64
 	effects  effect.List
 	changed  map[uint64]bool
 	sections map[uint64][]byte
 	// applied is the number of the last operation of do.
 	applied uint64
+	// bound, unless nil, completes the batches of do, as a leader would.
+	bound func(*Batch)
 }
 
 func newFixture() *fixture {
@@ -49,14 +52,21 @@ func (f *fixture) Footprint(seq uint64) int             { return f.sizes[seq] }
 func (f *fixture) Subject(seq uint64) string            { return f.subjects[seq] }
 func (f *fixture) Writable() bool                       { return true }
 func (f *fixture) HasRoom(*Message) bool                { return true }
-func (f *fixture) Remove(seq uint64)                    { delete(f.sizes, seq) }
 func (f *fixture) Changed(section uint64)               { f.changed[section] = true }
 
 func (f *fixture) Store(m *Message) uint64 {
 	f.last++
 	f.subjects[f.last] = string(m.Subject)
 	f.sizes[f.last] = len(m.Payload)
+	f.stored += int64(len(m.Payload))
 	return f.last
+}
+
+func (f *fixture) Bytes() int64 { return f.stored }
+
+func (f *fixture) Remove(seq uint64) {
+	f.stored -= int64(f.sizes[seq])
+	delete(f.sizes, seq)
 }
 
 func (f *fixture) Size(seq uint64) (int, bool) {
@@ -105,7 +115,11 @@ func (f *fixture) do(ops ...Op) Outcome {
 		encoded = ops[i].Append(encoded)
 	}
 	f.effects.Reset()
-	f.Apply((&Batch{Server: 1, Epoch: 1, First: f.applied + 1, Noticed: 1 << 60}).Append(nil), encoded)
+	b := Batch{Server: 1, Epoch: 1, First: f.applied + 1, Noticed: 1 << 60}
+	if f.bound != nil {
+		f.bound(&b)
+	}
+	f.Apply(b.Append(nil), encoded)
 	f.applied += uint64(len(ops))
 	if notices := f.Gateway(1).Notices; len(notices) > 0 && notices[len(notices)-1].Op == f.applied {
 		return notices[len(notices)-1].Outcome
@@ -149,6 +163,8 @@ func drawOp(t *rapid.T) Op {
 		}
 		if rapid.IntRange(0, 7).Draw(t, "claim") == 0 {
 			op.Login.Claim = &Claim{Reader: Reader{User: 1, Permissions: 1}}
+		} else if user := rapid.Uint64Range(0, 5).Draw(t, "user"); user > 3 {
+			op.Login.Claim = &Claim{Reader: Reader{User: 3, Permissions: 3, Digests: Digests{User: user, Permissions: 3}}, Approved: Unapproved}
 		}
 	case Disconnect:
 		op.SessionExpiry, op.DiscardWill = expiries.Draw(t, "expiry"), rapid.Bool().Draw(t, "discard")
@@ -206,7 +222,11 @@ func TestReplicasAgree(t *testing.T) {
 			if round >= upgradeAt && rapid.IntRange(0, 3).Draw(t, "memory") == 3 {
 				b.Memory = MemoryBound{Bytes: 2 * BytesPerMessage, Spared: 1}
 			}
-			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, time.Second}).Draw(t, "elapsed")
+			b.Room = Room{}
+			if round >= upgradeAt && rapid.IntRange(0, 2).Draw(t, "storage") == 2 {
+				b.Room.Storage = StorageBound{Pool: Pool{End: 4, Size: 3}, Ceiling: 5, Offline: 1, Connected: deliveryOverhead + 2}
+			}
+			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, SlowConsumerPatience}).Draw(t, "elapsed")
 			ticks := rapid.Bool().Draw(t, "tick")
 			control := drawControl(t, plain)
 			for _, f := range both {
@@ -259,7 +279,15 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 	if stored := slices.Sorted(maps.Keys(a.sizes)); !slices.Equal(needed, stored) {
 		t.Fatalf("the messages %v are held, and %v stored", needed, stored)
 	}
+	a.Audit()
+	b.Audit()
+	connected := map[string]bool{}
 	for _, s := range a.byClientID {
+		if client := a.clientOf(s.clientID); s.gateway != nil && connected[client] {
+			t.Fatalf("the client %q has two connections", client)
+		} else if s.gateway != nil {
+			connected[client] = true
+		}
 		if s.unacked > int(s.window) && !slices.ContainsFunc(s.flight, func(d Delivery) bool { return d.Received }) || s.gateway == nil && s.offered > 0 {
 			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.clientID, s.unacked, s.window)
 		}

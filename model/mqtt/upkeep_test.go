@@ -18,6 +18,7 @@ func (f *fixture) upgrade() {
 	f.version = rules.Latest
 	f.Upgrade()
 	f.LiftDefaultBound()
+	f.ChargeQueues()
 }
 
 func (f *fixture) pass(t *testing.T, d time.Duration) {

@@ -117,6 +117,8 @@ func (s *sessionStore) Size(seq uint64) (int, bool) {
 	return meta.Size, stored
 }
 
+func (s *sessionStore) Bytes() int64 { return int64(s.machine.Bytes()) }
+
 func (s *sessionStore) Footprint(seq uint64) int {
 	meta, stored := s.machine.Get(seq)
 	if !stored {

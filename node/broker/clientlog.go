@@ -17,6 +17,9 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 		text = "authentication error - " + refusedUser(s)
 	case wire.SlowConsumerPendingBytes:
 		level, text = event.Info, fmt.Sprintf("Slow Consumer Detected: MaxPending of %d Exceeded", pendingBytesMax)
+		if s.Refusal() != nil { // an MQTT client with a full queue
+			text = "Slow Consumer Detected"
+		}
 	case wire.SlowConsumerWriteDeadline:
 		level, text = event.Info, "Slow Consumer Detected: WriteDeadline Exceeded"
 	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded, wire.MaxPayloadExceeded, wire.MaxControlLineExceeded,

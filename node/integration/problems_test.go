@@ -164,12 +164,30 @@ func TestProblemsNameALargeMQTTQueueLongBeforeTheStoreIsFull(t *testing.T) {
 		})
 		c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte(filter), QoS: 1}}})
 		c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.DISCONNECT})
-		publish := mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("news"), Payload: make([]byte, 1500)}
+		publish := mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("news"), Payload: make([]byte, 750)}
 		c.visitByMQTT("sender", publish)
 		c.expectProblems()
 
 		c.visitByMQTT("sender", publish)
 		c.expectProblems("mqtt_abandoned $G > " + map[bool]string{true: "laptop", false: filter}[filter == "news"])
+	}
+}
+
+func TestProblemsNameASlowMQTTSubscriberBeforeAnythingIsRefused(t *testing.T) {
+	for _, filter := range []string{"news", "$share/readers/news"} {
+		c := newClusterOf(t, 1, func(config *engine.Config) {
+			config.Limits.Connections, config.JetStream.Limits.ServerMaxStore, config.MQTT.MaxAckPending = 1000, 10_000, 1
+		})
+		publish := mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("news"), Payload: make([]byte, 2000), Retain: true}
+		c.visitByMQTT("sender", publish)
+		c.visitByMQTT("logger", mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte(filter), QoS: 1}}})
+		publish.Payload, publish.Retain = make([]byte, 600), false
+		c.visitByMQTT("sender", publish)
+		c.expectProblems() // the retained message is no backlog
+
+		c.visitByMQTT("sender", publish)
+		c.visitByMQTT("sender", publish)
+		c.expectProblems("mqtt_slow $G > " + map[bool]string{true: "logger", false: filter}[filter == "news"])
 	}
 }
 
@@ -186,10 +204,10 @@ func TestProblemsNameTheLargestOfManyMQTTQueuesThatFillTheStoreTogether(t *testi
 	}
 	queue("a", 10, "a", "all")
 	queue("b", 10, "b", "all")
-	queue("c", 1000, "all")
+	queue("c", 500, "all")
 	c.expectProblems() // the three queues share that message
 
-	queue("d", 1500, "d")
+	queue("d", 750, "d")
 	c.expectProblems("mqtt_abandoned $G > d")
 }
 

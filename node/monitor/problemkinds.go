@@ -46,6 +46,7 @@ const (
 	ProblemConsumerFilter      ProblemKind = "consumer_filter"
 	ProblemMQTTDrops           ProblemKind = "mqtt_drops"
 	ProblemMQTTAbandoned       ProblemKind = "mqtt_abandoned"
+	ProblemMQTTSlow            ProblemKind = "mqtt_slow"
 	ProblemConnectionsFull     ProblemKind = "connections_full"
 	ProblemLoginUndecided      ProblemKind = "login_undecided"
 	ProblemHandshakeFailed     ProblemKind = "handshake_failed"
@@ -73,7 +74,8 @@ var (
 		ProblemMemoryShort, ProblemZoneShared, ProblemMoveAbandoned,
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
-		ProblemConsumersGone, ProblemUnacknowledged, ProblemDeadLetters, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
+		ProblemConsumersGone, ProblemUnacknowledged, ProblemDeadLetters, ProblemMQTTAbandoned, ProblemMQTTSlow, ProblemHandshakeFailed,
+		ProblemImportUnfinished,
 	}
 )
 

@@ -138,3 +138,40 @@ func (s *server) sessionTables() (tables []*mqtt.Table) {
 	})
 	return tables
 }
+
+// Each account has a session that never returns. Together they must leave room for a third party, and so must messages that cannot be refused.
+func TestTheQueuesOfAllAccountsLeaveStorageFree(t *testing.T) {
+	const limit = 200_000
+	s := importing(t, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = limit })
+	stored := func() (bytes int64) {
+		for _, table := range s.servers[0].sessionTables() {
+			bytes += table.QueueStorage()
+		}
+		return bytes
+	}
+
+	s.play("laptop connect keep user=a", "laptop sub t qos=1", "laptop drop", "q connect v5 user=a")
+	s.play(slices.Repeat([]string{"p pub t x1000 qos=1"}, 110)...)
+	s.play(slices.Repeat([]string{"q pub t x1000 qos=1"}, 60)...)
+	if got := stored(); got < limit/2 || got > limit*2/3 {
+		t.Errorf("two abandoned sessions hold %d of %d bytes, want about five eighths", got, limit)
+	}
+
+	s.play(slices.Repeat([]string{"far pub feed/x x2000 qos=1"}, 60)...)
+	if got := stored(); got < limit*3/4 || got > limit*7/8+2100 {
+		t.Errorf("with imports the sessions hold %d of %d bytes, want about seven eighths", got, limit)
+	}
+}
+
+// Another stream leaves so little storage that a queue is above its ceiling. Imports that only pass through must not wear that queue down.
+func TestImportsTakeNothingFromAQueueThatDoesNotGrow(t *testing.T) {
+	s := importing(t, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 200_000 })
+	s.play("collector connect user=b", "collector sub a/feed/#")
+	s.play(slices.Repeat([]string{"p pub t x1000 qos=1"}, 90)...)
+	s.play("n nats user=a", `n send PUB $JS.API.STREAM.CREATE.D _INBOX.1|{"name":"D"}`, "n send PUB D|"+strings.Repeat("y", 100_000))
+
+	got := s.play(slices.Repeat([]string{"far pub feed/x x1000 qos=1", "wait 200ms"}, 20)...)
+	if arrived, lost := strings.Count(got, "collector < PUBLISH"), s.session("large").Dropped; arrived != 20 || lost > 2 {
+		t.Errorf("%d of 20 imports arrive, and the offline session loses %d messages", arrived, lost)
+	}
+}

@@ -11,7 +11,7 @@ type MQTTDroppedEvent struct {
 	Event
 	ClientID string `json:"client_id,omitempty"`
 	Shared   string `json:"shared,omitempty"`
-	// Messages counts those since its last advisory. Reason is "storage", "memory", "max_queued" or "permissions".
+	// Messages counts those since its last advisory. Reason is "storage", "memory", "max_queued", "slow_consumer" or "permissions".
 	Messages uint64 `json:"messages"`
 	Reason   string `json:"reason"`
 }

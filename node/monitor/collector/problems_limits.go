@@ -95,7 +95,7 @@ func (d *diagnosis) checkEpisodes() {
 			d.addEpisode(episode, monitor.Problem{
 				Kind: monitor.ProblemMQTTDrops, Account: episode.Where[0], Session: episode.Where[1],
 				What:    "messages for MQTT sessions are dropped because too many wait or storage is short",
-				Remedy:  "Reconnect the device, or raise the limits for sessions (see weir help mqtt). " + endSession,
+				Remedy:  "Reconnect the device or let it read faster, or raise the limits for sessions (see weir help mqtt). " + endSession,
 				Command: "weir mqtt sessions",
 			})
 		default:

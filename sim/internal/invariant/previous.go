@@ -73,6 +73,9 @@ func tooNewCommand(c *command.Command) string {
 		return fmt.Sprintf("the MQTT control %d", args.Control[0])
 	}
 	if c.Kind == command.MQTT {
+		if batch, _ := mqtt.ReadBatch(c.Header); batch.Room != (mqtt.Room{}) {
+			return "MQTT operations with bounds on the room for queues"
+		}
 		return tooNewOperation(c.Payload)
 	}
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {

@@ -1,63 +1,26 @@
 package leader
 
 import (
-	"time"
-
 	"weir/model/mqtt"
 	"weir/node/internal/budget"
 )
 
 // Each queued message takes memory, so under a memory limit a queue is full long before its fixed bound. The queues of all accounts share
-// a part of the limit. The leader writes into each batch what is left of that part for its account, and the table refuses publishes for
-// long queues beyond it. Only the table can decide that, because many operations are proposed before the first is applied.
+// a part of the limit. The leader writes into each batch what is left of that part for its account, and long queues are full beyond it.
 //
 // Imports cannot be refused, and may take the queues further. From a second mark on, the longest queue loses one message for each. Nothing
 // is dropped for the size alone, so a restart with a lower limit costs no message.
 
-// censusInterval is the least time between two counts.
-const censusInterval = 20 * time.Millisecond
-
-// memoryCensus is what the queues of all replicas on this server took when they were last counted.
-type memoryCensus struct {
-	// memory has the QueueMemory of each table, and total their sum.
-	memory   map[*mqtt.Table]int64
-	total    int64
-	sessions int
-	// nextAt is the monotonic time before which they are not counted again.
-	nextAt int64
-}
-
-// count brings the census up to date, if that is due.
-func (l *Leader) count() *memoryCensus {
-	c := &l.census
-	if l.Step.Mono < c.nextAt {
-		return c
-	}
-
-	groups := l.Groups.All()
-	*c = memoryCensus{memory: map[*mqtt.Table]int64{}, nextAt: l.Step.Mono + int64(censusInterval) + int64(len(groups))*int64(pausePerStep)}
-	for _, g := range groups {
-		if g.Stream == nil || g.Stream.MQTT() == nil {
-			continue
-		}
-		table := g.Stream.MQTT()
-		c.memory[table] = table.QueueMemory()
-		c.total += table.QueueMemory()
-		c.sessions += table.Stats().Sessions
-	}
-	return c
-}
-
-// memoryBounds returns the bound from which the table refuses publishes, and the QueueMemory from which it pays for imports.
-func (h *hub) memoryBounds() (refusing mqtt.MemoryBound, most int64) {
-	l := h.leader
-	c := l.count()
-	others := c.total - c.memory[h.group.Stream.MQTT()]
+// memoryBounds returns the bounds from which queues are full, and the QueueMemory from which the table pays for imports.
+func (h *hub) memoryBounds() (refusing mqtt.MemoryBound, pool mqtt.Pool, most int64) {
+	l, others := h.leader, h.others()
 	share, atMost := l.Step.Budget.Part(budget.MQTTQueues), l.Step.Budget.Part(budget.MQTTQueuesAtMost)
 
-	// Even if all spared queues fill up, they take only half of the room between the two marks.
-	spared := (atMost - share) / 2 / mqtt.BytesPerMessage / int64(max(c.sessions, 1))
-	return mqtt.MemoryBound{Bytes: max(share-others, 1), Spared: int(min(spared, mqtt.FullQueue))}, atMost - others
+	// Even if all spared queues fill up, they take only half of the room between the two marks. The pool ends there too.
+	half := (atMost - share) / 2
+	spared := half / mqtt.BytesPerMessage / int64(max(others.sessions+h.group.Stream.MQTT().Stats().Sessions, 1))
+	refusing = mqtt.MemoryBound{Bytes: max(share-others.memory, 1), Spared: int(min(spared, mqtt.FullQueue))}
+	return refusing, mqtt.Pool{End: max(share+half-others.memory, 0), Size: half}, atMost - others.memory
 }
 
 // arrears is the memory that the longest queues have to give up for imports.
@@ -76,7 +39,10 @@ func (h *hub) boundMemory(b *mqtt.Batch, stores bool, imports int) {
 		return
 	}
 
-	refusing, most := h.memoryBounds()
+	refusing, pool, most := h.memoryBounds()
+	if table.LeavesRoom() {
+		b.Memory, b.Room.Memory, b.Room.LongestElsewhere = refusing, pool, int64(h.others().queued)
+	}
 	switch {
 	case !table.KeepsAcknowledged(): // until the upgrade is finalized, a batch can only refuse all publishes
 		b.Full = b.Full || stores && imports == 0 && table.QueueMemory() >= most
@@ -96,7 +62,7 @@ func (h *hub) shorten() {
 	}
 
 	table := h.group.Stream.MQTT()
-	refusing, most := h.memoryBounds()
+	refusing, _, most := h.memoryBounds()
 	a.bytes = max(min(a.bytes, table.QueueMemory()-most), 0) // a session may have ended meanwhile
 	plan := table.PlanShortening(a.bytes, refusing.Spared)
 	if plan.Control == nil {

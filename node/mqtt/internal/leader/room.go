@@ -5,11 +5,13 @@ import (
 	"time"
 
 	"weir/model/effect"
+	"weir/model/mqtt"
 	"weir/node/multiraft"
 )
 
-// By default, sessions keep their messages, and publishes are refused when storage is full. An import cannot be refused, because it has been
-// acknowledged elsewhere. So the leader evicts from absent sessions just what an import lacks.
+// By default, sessions keep their messages, and the table refuses publishes for the queues that exceed their share of the storage. An import
+// cannot be refused, because it has been acknowledged elsewhere. So the leader evicts from absent sessions just what an import lacks, either
+// within a limit or below mqtt.StorageBound.Ceiling.
 //
 // With max_queued, the leader keeps a little of each storage limit free at the cost of absent sessions. It acts before the limit is reached,
 // so that neither devices nor other streams are refused while the eviction commits. In both cases, growth.go bounds what the sessions pay.
@@ -39,6 +41,8 @@ type room struct {
 	freeing   int64
 	// Monotonic times: before planAt no eviction is planned, and the disk has been full since diskFullAt, unless that is 0.
 	planAt, diskFullAt int64
+	// level is the QueueStorage that imports must not raise, or 0 while the queues are below their ceiling.
+	level int64
 }
 
 // expect notes a command that may store so many bytes, and returns the function for its result.
@@ -92,6 +96,50 @@ func (h *hub) full(bytes uint64, imported bool) bool {
 	return groups.CheckStorageLimits(h.group, bytes) != nil
 }
 
+// storageBound returns what the limits of this server, of the account and of the stream leave for the queues.
+func (h *hub) storageBound() mqtt.StorageBound {
+	table, others := h.group.Stream.MQTT(), h.others()
+	stats := table.Stats()
+	limit := func(r multiraft.Room, others holding) mqtt.StorageLimit {
+		return mqtt.StorageLimit{
+			Limit: r.Limit, Free: r.Free, Others: *others.storage(h.group),
+			Sessions: stats.Sessions + others.sessions, Connected: stats.Connected + others.connected,
+		}
+	}
+
+	server, account := h.leader.Groups.Room(h.group)
+	_, own := multiraft.StreamRoom(h.group.Stream)
+	return table.StorageBound(limit(server, others), limit(account, holding{}), limit(own, holding{}))
+}
+
+// boundStorage applies the storage limits to a batch that may store so many bytes, unless no queue can be full by then.
+func (h *hub) boundStorage(b *mqtt.Batch, bytes int64) {
+	stream := h.group.Stream
+	if stream.MQTT() == nil || !stream.MQTT().LeavesRoom() || h.group.Account == nil {
+		return
+	}
+	if bound := h.storageBound(); bound.Reached(int64(stream.Bytes()) + h.room.storing + bytes) {
+		b.Room.Storage = bound
+	}
+}
+
+// aboveCeiling returns how many of the coming bytes would take the queues beyond their ceiling. Other streams can lower the ceiling below
+// what the queues hold already. The queues then keep that much, and only stop growing.
+func (h *hub) aboveCeiling(coming int64) int64 {
+	stream, r := h.group.Stream, &h.room
+	bound := h.storageBound()
+	held, excess := stream.MQTT().QueueStorage(), int64(stream.Bytes())+coming-bound.Ceiling
+	if bound == (mqtt.StorageBound{}) || excess <= 0 || !stream.MQTT().LeavesRoom() {
+		r.level = 0
+		return math.MinInt64
+	}
+
+	if r.level == 0 {
+		r.level = held
+	}
+	return min(excess, held+coming-r.level, coming)
+}
+
 // admits reports whether so many more bytes are within the limits of this server and of the account.
 func (h *hub) admits(bytes int64) bool {
 	server, account := h.leader.Groups.Room(h.group)
@@ -116,6 +164,9 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 
 	short := l.shortage(h.group, coming, drops)
 	short.bytes = min(short.bytes, grown.excess(coming))
+	if !drops {
+		short.bytes = max(short.bytes, h.aboveCeiling(coming))
+	}
 	if diskFull {
 		short.headroom = min(short.headroom, diskHeadroomBytes) // a limit may be far above the size of the disk
 		short.bytes = max(short.bytes, min(short.headroom, grown.lead()))
