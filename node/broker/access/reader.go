@@ -53,7 +53,9 @@ func newReader(u *user) *reader {
 	if subscriber == nil {
 		return nil
 	}
-	subscriber = subscriber.AtScale(u.conn.Host.RulesScale())
+	if host := u.conn.Host; host != nil { // the author of a will has no connection, and reads nothing
+		subscriber = subscriber.AtScale(host.RulesScale())
+	}
 	return &reader{user: u, rules: subscriber, header: subscriber.AppendTo(nil)}
 }
 
