@@ -14,6 +14,7 @@ import (
 	"weir/model/readrules"
 	"weir/model/rules"
 	"weir/model/subject"
+	"weir/spec/splitmix"
 )
 
 // stored is a stream that keeps the last message of each subject.
@@ -119,7 +120,7 @@ func (u naiveUser) unreadable(capturable, held []string) []string {
 
 // Earlier releases gave up beyond 256 entries, 8 KiB of rules and 1,024 stored subjects, so the cases go beyond all three.
 func TestASurveyAgreesWithANaiveModelAtAnySize(t *testing.T) {
-	entry := rapid.StringMatching(`(a|b|\*|\$KV)\.([ab*]\.){0,2}[ab*>]`)
+	entry := rapid.OneOf(rapid.StringMatching(`(a|b|\*|\$KV)\.([ab*]\.){0,2}[ab*>]`), rapid.StringMatching(`\*\.\*\.[ab]\.>`))
 	everySubject := universe("a", "b", "$KV")
 
 	rapid.Check(t, func(t *rapid.T) {
@@ -140,10 +141,15 @@ func TestASurveyAgreesWithANaiveModelAtAnySize(t *testing.T) {
 			config.Mirror = &jsapi.StreamSource{Name: "FAR"}
 		}
 		capturable := slices.DeleteFunc(slices.Clone(everySubject), func(text string) bool { return !matchesOne(text, captured) })
-		texts := rapid.SampledFrom(everySubject)
-		if isBucket := slices.Contains(captured, "$KV.b.>"); isBucket {
-			texts = rapid.SampledFrom(capturable)
+		storable := everySubject
+		switch {
+		case slices.Contains(captured, "$KV.b.>"), captured != nil && rapid.Bool().Draw(t, "no former subjects"):
+			storable = capturable
+		case captured == nil && rapid.Bool().Draw(t, "mirror of a bucket"):
+			storable = universe("$KV.b")
 		}
+		// The draws of rapid favour small numbers, and so the short subjects, which no generic entry matches.
+		texts := rapid.Map(rapid.Uint64(), func(n uint64) string { return storable[splitmix.Mix(n)%uint64(len(storable))] })
 		if family := texts.Draw(t, "family"); family != "$KV" && rapid.IntRange(0, 3).Draw(t, "large") == 0 {
 			for i := range 1100 {
 				stream.store(fmt.Sprintf("%s.%d", family, i))

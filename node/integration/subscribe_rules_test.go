@@ -104,7 +104,8 @@ func (r *reading) consume(stream, filter, members string) {
 // getAll has the clerk ask for each message of a stream by its sequence.
 func (r *reading) getAll(call string) {
 	r.finishSearches()
-	r.pass(2) // for the copies
+	r.wait(int64(time.Second)) // for the copies
+	r.wait(int64(time.Second))
 	for seq := range r.subjects {
 		r.ask(call, `{"seq":%d}`, seq+1)
 	}
