@@ -81,6 +81,9 @@ func tooNewCommand(c *command.Command) string {
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
 		return fmt.Sprintf("the action %v for a consumer", args.Action)
 	}
+	if args, ok := c.Args.(command.PutConsumerArgs); ok && strings.Contains(string(args.Config), `"weir.hidden_subjects":`) {
+		return "a consumer with hidden subjects"
+	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}

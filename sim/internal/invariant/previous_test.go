@@ -56,3 +56,14 @@ func TestPreviousReleaseKnowsNoNewFrames(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviousReleaseKnowsNoHiddenSubjects(t *testing.T) {
+	var config jsapi.ConsumerConfig
+	for _, hidden := range [][]string{nil, {"*.*.rpc.>"}} {
+		config.Hide(hidden)
+		put := command.PutConsumerArgs{Name: "c", Config: jsapi.AppendJSON(nil, &config)}.Command()
+		if what := tooNewCommand(&put); (what != "") != (hidden != nil) {
+			t.Errorf("with the hidden subjects %v, what is too new is %q", hidden, what)
+		}
+	}
+}
