@@ -2,6 +2,7 @@ package access
 
 import (
 	"bytes"
+	"slices"
 
 	"weir/model/header"
 	"weir/model/rules"
@@ -22,7 +23,10 @@ import (
 // replyGuard applies those rules on one connection. It has no state of its own.
 type replyGuard struct{ user *user }
 
-func (g replyGuard) inForce() bool { return g.user.conn.Host.Version().Has(rules.LinksGuardReplies) }
+// inForce reports false until the upgrade is finalized, because a server of the previous release would admit the same request.
+func (g replyGuard) inForce() bool {
+	return g.user.conn.Host.Version().Has(rules.LinksGuardReplies)
+}
 
 // guards reports whether a subject that the user names for a response must not lead into a stream.
 func (g replyGuard) guards(reply []byte) bool {
@@ -37,21 +41,12 @@ func (g replyGuard) storedBeyondLink(reply []byte) bool {
 
 	// A leaf node answers itself for the streams on its own side.
 	table := g.user.conn.Table
-	stored := func(to []byte) bool { return g.guards(to) && table.StoredBeyondLink(to, g.user.origin) }
-	mapped := table.Guard.Destinations(reply)
-	if len(mapped) == 0 {
-		return stored(reply)
+	stored := func(to []byte) bool { return table.StoredBeyondLink(to, g.user.origin) && g.inForce() }
+	destinations := table.Guard.Destinations(reply)
+	if len(destinations) == 0 {
+		return !g.user.MayPublish(reply) && stored(reply)
 	}
-	// The permissions of a leaf node apply to the subject before the mapping.
-	if g.user.conn.Protocol == LeafNode && g.user.MayPublish(reply) {
-		return false
-	}
-	for _, to := range mapped {
-		if stored(to) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(destinations, func(mapped []byte) bool { return !g.user.mayPublishMapped(reply, mapped) && stored(mapped) })
 }
 
 // withGuard returns the header of a message with header.MQTTGuarded, if it has a guarded response topic and may cross a link. The mark is in

@@ -8,6 +8,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rights"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/broker/subs"
@@ -159,11 +160,16 @@ func (u *user) guardsReply(to, reply []byte) bool {
 // mapsIntoForbiddenStream reports whether a mapping would take a response to a stream or an imported service, on a subject that the
 // requester may not publish to.
 func (u *user) mapsIntoForbiddenStream(reply []byte) bool {
-	// The permissions of a leaf node apply to the subject before the mapping.
-	if subject.IsInbox(reply) || u.conn.Protocol == LeafNode && u.MayPublish(reply) {
-		return false
+	return !subject.IsInbox(reply) && u.conn.Table.MapsIntoStream(reply, func(mapped []byte) bool { return u.mayPublishMapped(reply, mapped) })
+}
+
+// mayPublishMapped reports whether the user may publish to a subject that a mapping turns into another.
+func (u *user) mayPublishMapped(sent, mapped []byte) bool {
+	// A leaf node knows no mappings of this server. So its allow list applies before the mapping, and only its deny rules after it.
+	if u.conn.Protocol == LeafNode && u.MayPublish(sent) {
+		return !u.Denies(mapped) || !u.conn.Host.Version().Has(rules.LinksGuardReplies)
 	}
-	return u.conn.Table.MapsIntoStream(reply, u.MayPublish)
+	return u.MayPublish(mapped)
 }
 
 // isMapped reports whether a mapping of the account matches a subject.

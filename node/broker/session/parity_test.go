@@ -246,11 +246,14 @@ func (s *parityServer) publish(a attempt) string {
 	}
 
 	var hdr []byte
-	verb := map[auth.ConnType]string{auth.Standard: "PUB", auth.LeafNode: "LMSG"}[s.way]
+	verb, verbWithHeader := "PUB", "HPUB"
+	if s.way == auth.LeafNode {
+		verb, verbWithHeader = "LMSG", "HMSG"
+	}
 	sizes := fmt.Sprint(len(a.payload))
 	if a.field != "" {
 		hdr = []byte("NATS/1.0\r\n" + a.field + "\r\n\r\n")
-		verb, sizes = "H"+verb[len(verb)-3:], fmt.Sprint(len(hdr), len(hdr)+len(a.payload))
+		verb, sizes = verbWithHeader, fmt.Sprint(len(hdr), len(hdr)+len(a.payload))
 	}
 	if s.way != auth.MQTT {
 		s.send(s.conn, fmt.Appendf(nil, "%s %s %s %s\r\n%s%s\r\n", verb, a.to, a.reply, sizes, hdr, a.payload))
