@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"weir/model/consumer"
 	"weir/node/auth"
 	"weir/node/broker/bridge"
 	"weir/node/broker/session"
@@ -31,6 +32,7 @@ func (h *host) Table(string) *subs.Table              { return h.table }
 func (h *host) Members(string, bool, int) int         { return 0 }
 func (h *host) Traffic(string, bool) *session.Traffic { return &h.traffic }
 func (h *host) Outbox() *session.Outbox               { return &h.outbox }
+func (h *host) RulesScale() consumer.Scale            { return 0 }
 
 var limits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 4096}
 
