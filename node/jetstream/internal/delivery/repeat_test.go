@@ -174,11 +174,23 @@ func TestTimeoutsWaitUntilThePendingMessagesAreQueued(t *testing.T) {
 	}
 
 	w.failOver()
-	w.refuses = true
-	w.dispatcher.Flush(w.now)
 	w.now += int64(timeToQueue)
 	if stopped(w) {
-		t.Error("an Expedite that is always refused stops the timeouts of the stream for good")
+		t.Error("a consumer that makes no progress stops the timeouts of the stream for good")
+	}
+
+	// A stream on a full disk takes neither Expedites nor timeouts. When it has room again, either can be the first to try.
+	w = pendingWorld(pushAll())
+	w.refuses = true
+	w.failOver()
+	for range 60 {
+		w.now += int64(time.Second)
+		w.dispatcher.Tick(w.now)
+		w.dispatcher.Flush(w.now)
+	}
+	w.refuses = false
+	if !stopped(w) {
+		t.Error("the timeouts precede the Expedite after a minute on a full disk")
 	}
 }
 
