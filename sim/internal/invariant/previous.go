@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/event"
@@ -83,6 +84,12 @@ func tooNewCommand(c *command.Command) string {
 	}
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && strings.Contains(string(args.Config), `"weir.hidden_subjects":`) {
 		return "a consumer with hidden subjects"
+	}
+	if args, ok := c.Args.(command.RestoreConsumerArgs); ok {
+		progress, _ := consumer.ParseProgress(args.Progress)
+		if slices.ContainsFunc(progress.Pending, func(o consumer.Outstanding) bool { return o.Interrupted > 0 }) {
+			return "a restored consumer with interrupted deliveries"
+		}
 	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)

@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -64,6 +65,19 @@ func TestPreviousReleaseKnowsNoHiddenSubjects(t *testing.T) {
 		put := command.PutConsumerArgs{Name: "c", Config: jsapi.AppendJSON(nil, &config)}.Command()
 		if what := tooNewCommand(&put); (what != "") != (hidden != nil) {
 			t.Errorf("with the hidden subjects %v, what is too new is %q", hidden, what)
+		}
+	}
+}
+
+func TestPreviousReleaseRestoresNoInterruptedDeliveries(t *testing.T) {
+	for interrupted := range uint64(2) {
+		progress := consumer.Progress{
+			Pending:    []consumer.Outstanding{{Seq: 1, ConsumerSeq: 1, Due: 1, Deliveries: 2, Interrupted: interrupted}},
+			Terminated: []uint64{1}, Reasons: map[uint64]string{1: "invalid"},
+		}
+		restore := command.RestoreConsumerArgs{Name: "c", Progress: progress.AppendBinary(nil)}.Command()
+		if what := tooNewCommand(&restore); (what != "") != (interrupted > 0) {
+			t.Errorf("with %d interrupted deliveries, too new is %q", interrupted, what)
 		}
 	}
 }
