@@ -38,6 +38,16 @@ type pendingDocument struct {
 	Timestamp int64  // of the last one, unix nanoseconds
 }
 
+// avoidInferredDelays keeps consumer.Progress.InferDelays from taking a fresh delivery for one that was put off, which a restore would not
+// repeat under the ack policy "all". The clock of a stream can be ahead of takenAt, the time of the archive.
+func avoidInferredDelays(p *consumer.Progress, takenAt int64) {
+	for i := range p.Pending {
+		if o := &p.Pending[i]; o.Due == 0 {
+			o.Time = min(o.Time, takenAt)
+		}
+	}
+}
+
 func encodeProgress(p *consumer.Progress) *progressDocument {
 	d := &progressDocument{
 		Delivered: pair{p.Delivered.Consumer, p.Delivered.Stream}, AckFloor: pair{p.AckFloor.Consumer, p.AckFloor.Stream},

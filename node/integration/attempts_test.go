@@ -92,7 +92,7 @@ func TestBackupKeepsTheAttemptsOfRepeatedMessages(t *testing.T) {
 		version rules.Version
 		want    []uint64
 	}{
-		{version: rules.Latest, want: []uint64{1, 2, 3, 4, 5}},
+		{version: rules.Latest, want: []uint64{1, 2, 3, 4, 5, 6}},
 		// The old rules count every delivery, so they get the message without its repeats.
 		{version: rules.Previous, want: []uint64{1, 2, 3, 2, 3}},
 	} {
@@ -105,6 +105,37 @@ func TestBackupKeepsTheAttemptsOfRepeatedMessages(t *testing.T) {
 		a.rig = newRig(t, func(config *engine.Config) { config.HoldVersion = c.version })
 		a.connect()
 		a.mustRestore(config, data)
+		a.fetch() // the restore is one more repetition
 		a.expectCounts(c.want...)
+	}
+}
+
+// The reader may never have got a message that was pending at the backup, and its ack of a newer message would cover that one too.
+func TestRestoreRepeatsPendingMessagesUnderAckAll(t *testing.T) {
+	for ackPolicy, want := range map[string][]uint64{"all": {1, 2}, "explicit": {2}} {
+		for _, version := range []rules.Version{rules.Previous, rules.Latest} {
+			a := newArchiver(t, ackPolicy, 3)
+			a.publish("s", "b")
+			a.now.Wall -= int64(time.Millisecond) // a delivery that seems to lie ahead of the backup must not pass for a delayed NAK
+			config := a.config("S")
+			data, _ := a.backup("S", nil)
+
+			a.rig = newRig(t, func(config *engine.Config) { config.HoldVersion = version })
+			a.connect()
+			a.mustRestore(config, data)
+			var got []uint64
+			for _, m := range a.pull() {
+				ack, _ := jsapi.ParseAckReply(m.reply)
+				got = append(got, ack.StreamSeq)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("%s, version %v: the messages %v come after the restore, want %v", ackPolicy, version, got, want)
+			}
+
+			a.stream("UPDATE", "S", `"subjects":["s","t"]`)
+			if a.fetch() {
+				t.Errorf("%s, version %v: an update of the stream repeats messages", ackPolicy, version)
+			}
+		}
 	}
 }

@@ -58,8 +58,11 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 			o.ingest.sendFlowAck(g, batch, f)
 		}
 	case effect.StreamUpdated:
-		if g.Serving() { // the end of a restore arrives as an update
-			o.dispatcher.StreamLed(o.step.Mono, g.ID)
+		if g.Serving() {
+			if !o.dispatcher.Serves(g.ID) { // the end of a restore arrives as an update
+				o.dispatcher.StreamLed(o.step.Mono, g.ID)
+				o.dispatcher.RepeatPending(g.ID) // a backup does not say which deliveries have arrived
+			}
 			o.dispatcher.StreamUpdated(g.ID)
 		}
 		o.copies.mirrors.Configure(g.ID)
