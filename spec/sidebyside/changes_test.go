@@ -32,6 +32,7 @@ var changingKinds = []kind{
 func (s *sequence) restoreStream() {
 	s.api("CONSUMER.LIST."+s.stream(), "")
 	s.beforeRestore = consumersIn(s.answers)
+	s.repeatedByRestore = s.repeatedByRestore || awaitsCumulativeAck(s.answers)
 	s.take(step{text: s.stream(), restore: true, crosswise: pick(s, false, true)})
 	s.api("CONSUMER.LIST."+s.stream(), "")
 	s.api("STREAM.INFO."+s.stream(), `{"subjects_filter":">","deleted_details":true}`)
@@ -110,6 +111,19 @@ func consumersIn(answer []delivery) (all string) {
 	return all
 }
 
+// awaitsCumulativeAck reports whether an answer to CONSUMER.LIST has a consumer with the ack policy "all" and pending messages.
+func awaitsCumulativeAck(answer []delivery) (awaits bool) {
+	for _, d := range answer {
+		body, _ := decoded(d.body).(object)
+		consumers, _ := body["consumers"].(list)
+		for _, c := range consumers {
+			c := c.(object)
+			awaits = awaits || c["config"].(object)["ack_policy"] == "all" && c["num_ack_pending"] != 0.0
+		}
+	}
+	return awaits
+}
+
 // timeOf returns the time of an info.
 func timeOf(d delivery) time.Time {
 	body, _ := decoded(d.body).(object)
@@ -162,5 +176,18 @@ var restoreDifferences = []difference{
 			sameProgress := consumersIn(want) == consumersIn(got)
 			return justRestored && s.retention == "interest" && sameProgress && redelivered(want) < redelivered(got)
 		},
+	},
+	{
+		what: "a restore repeats the pending messages under the ack policy all",
+		why:  "The reader may never have got them. The reference server goes on with newer messages, whose ack then covers the pending ones.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"all"}}
+			pub s.a x
+			pub s.a y
+			next S.c {"no_wait":true}
+			restore S
+			next S.c {"no_wait":true}`,
+		weir: "$JS.ACK.S.c.2.1.", racy: true,
+		explains: func(s *sequence, _, _ []delivery) bool { return s.repeatedByRestore },
 	},
 }

@@ -127,6 +127,8 @@ type sequence struct {
 	// answers are the reference server's to the last step. beforeRestore is consumersIn of those just before the last restore.
 	answers       []delivery
 	beforeRestore string
+	// repeatedByRestore says that a consumer with the ack policy "all" had pending messages at a restore.
+	repeatedByRestore bool
 	leniency
 }
 
