@@ -332,3 +332,20 @@ func (parityGuard) Unmet(c subs.Claim) *rights.Need {
 	}
 	return nil
 }
+
+// Equal results could be equally wrong, so this pins them for a subject that a source has renamed.
+func TestADeniedSubjectIsNotDeliveredUnderItsNewName(t *testing.T) {
+	for _, rules := range []auth.Rules{
+		{Deny: []string{"stored.secret"}},
+		{Allow: []string{"deliveries", "stored.>"}, Deny: []string{"stored.secret"}},
+	} {
+		for _, way := range protocols {
+			for shown, want := range map[string]string{"copy.secret": refused, "copy.open": "delivered"} {
+				a := attempt{to: "deliveries", pattern: "deliveries", shown: shown, reply: "$JS.ACK.COPY.C.1.1.1.1.0"}
+				if got := newParityServer(t, way, auth.PermissionsConfig{Subscribe: rules}).deliver(a); got != want {
+					t.Errorf("%+v, as %v: %s is %s", rules, way, shown, got)
+				}
+			}
+		}
+	}
+}
