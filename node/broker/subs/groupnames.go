@@ -52,6 +52,15 @@ func Unmarked[T string | []byte](queue T) T {
 	return queue
 }
 
+// Unmarked returns the interest under the unmarked name of its group. The marks move to the origin, so that the result does not replace the
+// interest of another account's members.
+func (i *Interest) Unmarked() Interest {
+	unmarked := *i
+	unmarked.Queue = Unmarked(i.Queue)
+	unmarked.Origin += i.Queue[len(unmarked.Queue):]
+	return unmarked
+}
+
 // isDelivery reports whether a consumer has sent the message. Clients cannot give their messages such a reply subject.
 func (m *Message) isDelivery() bool { return jsapi.IsAck(m.Reply) }
 
