@@ -172,6 +172,11 @@ func (p *Permissions) MaySubscribe(pattern, queue []byte) bool {
 	return !plain && !(len(queue) > 0 && group)
 }
 
+// AllowsGroupsByName reports whether an allow entry names a queue group, and so closes its subjects to other groups.
+func (p *Permissions) AllowsGroupsByName() bool {
+	return slices.ContainsFunc(p.subscribeAllow, func(r rule) bool { return r.queue != "" })
+}
+
 // cover looks for rules whose pattern covers the whole given pattern: one without a group (plain), any that name a
 // group (named), one whose group is the given one (group).
 func cover(rules []rule, pattern, queue []byte) (plain, named, group bool) {

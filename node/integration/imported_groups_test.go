@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/transport/mqttwire"
 )
 
 // usersOf gives each account a user of the same name.
@@ -178,6 +180,63 @@ func TestConsumerOfNatsServerReachesImportersOnce(t *testing.T) {
 	site.publish(100, "orders.new", names...)
 	if billing, audit := received(members[0]), received(members[1]); billing != 100 || audit != 100 {
 		t.Errorf("the importers get %d and %d of 100 ordinary messages", billing, audit)
+	}
+}
+
+// The previous release checks the whole name of a group against the permissions of a link, and so never chooses a marked one.
+func TestImporterGetsMessagesOfAHubThatAllowsItsGroupByName(t *testing.T) {
+	for _, hub := range []struct {
+		info  string
+		names int
+	}{
+		{info: `"import":{"allow":["orders.* workers"]}`, names: 1},
+		{info: `"import":{"allow":["orders.* workers"]}` + knowsMarks, names: 3},
+		{info: `"import":{"allow":["orders.*"],"deny":["> _weir_.>"]}`, names: 3},
+	} {
+		c := newShop(t, 1, nil)
+		members := slices.Concat(c.workersOf("shop", plainClient, 0), c.workersOf("billing", plainClient, 0), c.workersOf("audit", plainClient, 0))
+		link := party{c: c, r: c.rigs[0], id: 2000, role: higherHub}
+		link.dial(&event.Uplink{Account: "shop"}, `"cluster":"hub",`+hub.info)
+		names := groupsAnnouncedTo(link)
+		if len(names) != hub.names {
+			t.Errorf("a hub with %s knows of the groups %q", hub.info, names)
+		}
+
+		link.publish(100, "orders.new", names...)
+		for i, member := range members {
+			if got := received(member); got != 100 {
+				t.Errorf("of 100 messages of a hub with %s, %s gets %d", hub.info, shopAccounts[i], got)
+			}
+		}
+	}
+}
+
+func TestImportersSharedSubscriptionGetsMessagesOfAnOlderHub(t *testing.T) {
+	const device = 2001
+	for _, allowed := range []string{`"orders.*"`, `"orders.*","jobs workers"`} {
+		// Only a single server passes a message at QoS 0 through the sessions of importers.
+		c := newShop(t, 1, func(c *engine.Config) { c.Cluster, c.Accounts[1].JetStream = engine.Cluster{}, new(jsapi.Unlimited()) })
+		r := c.rigs[0]
+		r.out[device] = &strings.Builder{}
+		r.node.Step(event.Input{Kind: event.Opened, Conn: device, Text: "127.0.0.1:5000", ConnType: auth.MQTT})
+		login := &mqttwire.Connect{Version: mqttwire.V311, ClientID: []byte("printer"), Username: []byte("billing"), Password: []byte("p")}
+		for _, p := range []mqttwire.Packet{
+			{Type: mqttwire.CONNECT, Connect: login},
+			{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("$share/workers/orders/new")}}},
+		} {
+			r.node.Step(event.Input{Kind: event.Packets, Conn: device, Packets: []mqttwire.Packet{p}})
+			c.runFor(time.Second)
+		}
+
+		link := party{c: c, r: r, id: 2000, role: higherHub}
+		link.dial(&event.Uplink{Account: "shop"}, `"headers":true,"import":{"allow":[`+allowed+`]}`)
+		names := strings.Join(groupsAnnouncedTo(link), " ")
+		const atQoS0 = header.MQTTStart + "0\r\n\r\n"
+		r.send(link.id, fmt.Sprintf("HMSG orders.new | %s %d %d\r\n%sjob\r\n", names, len(atQoS0), len(atQoS0)+len("job"), atQoS0))
+		c.runFor(time.Second)
+		if got := strings.Count(r.read(device), "job"); got != 1 {
+			t.Errorf("a hub that allows %s sends a message for the groups %q, and the importer gets it %d times", allowed, names, got)
+		}
 	}
 }
 

@@ -47,15 +47,20 @@ func (c *cluster) join(server int, as role, login string) party {
 	case plainClient:
 		r.open(p.id, `"headers":true`+login)
 	case dialedLeafNode, higherHub:
-		r.parsers[p.id], r.out[p.id] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
-		uplink := &event.Uplink{Account: "$G", Hub: as == dialedLeafNode}
-		r.node.Step(event.Input{Kind: event.Opened, Conn: p.id, Text: "127.0.0.1:5000", ConnType: auth.LeafNode, Uplink: uplink})
-		r.send(p.id, "INFO {"+name+"}\r\n")
+		p.dial(&event.Uplink{Account: "$G", Hub: as == dialedLeafNode}, name)
 	default:
 		r.openLeaf(p.id, fmt.Sprintf(`%s,"isolate":%t,"is_hub":%t%s`, name, as == askingLeafNode, as == posingLeafNode, login))
 	}
 	c.settle()
 	return p
+}
+
+// dial makes the server open a link to the party, which answers with these fields of INFO.
+func (p party) dial(uplink *event.Uplink, info string) {
+	r := p.r
+	r.parsers[p.id], r.out[p.id] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20}), &strings.Builder{}
+	r.node.Step(event.Input{Kind: event.Opened, Conn: p.id, Text: "127.0.0.1:5000", ConnType: auth.LeafNode, Uplink: uplink})
+	r.send(p.id, "INFO {"+info+"}\r\n")
 }
 
 // subscribe subscribes, in a queue group unless group is empty.
