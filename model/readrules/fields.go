@@ -6,6 +6,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/rules"
+	"weir/model/subject"
 )
 
 // SubscriberField is the name of the header fields with the rules of users without check_reads. A request has the fields of each user on
@@ -34,6 +35,20 @@ func (s *Subscriber) AppendTo(hdr []byte) []byte {
 		hdr = header.Append(hdr, SubscriberField, s.whole)
 	}
 	return hdr
+}
+
+// unrestricting are whole rules that allow everything.
+const unrestricting = wholeMark + "+>"
+
+// AllowsAnywhere reports whether the rules are longer than their summary, and let the user read all that a pattern selects in any stream.
+// That takes an allowed entry for the pattern, and no denied entry at all, because a transform can give a denied subject any name.
+func (s *Subscriber) AllowsAnywhere(pattern []byte) bool {
+	return s.whole != "" && len(s.namedDeny)+len(s.genericDeny) == 0 && subject.Valid(pattern) && s.namedAllow.contain(string(pattern))
+}
+
+// AppendAllowingTo is AppendTo for a request that reads only what AllowsAnywhere accepts. It leaves out the whole rules, which can be large.
+func (s *Subscriber) AppendAllowingTo(hdr []byte) []byte {
+	return header.Append(header.Append(hdr, SubscriberField, s.summary), SubscriberField, unrestricting)
 }
 
 // SubscriberValues yields, for each user whose rules a header has, the value that counts at a cluster version. The values alias the header.

@@ -97,6 +97,12 @@ func (p patterns) overlapping(pattern string) iter.Seq[string] {
 	}
 }
 
+// overlappingAny returns the entries that overlap one of some valid patterns.
+func (p patterns) overlappingAny(others []string) []string {
+	selected := newPatterns(others)
+	return slices.DeleteFunc(slices.Collect(p.all()), func(entry string) bool { return !selected.overlap(entry) })
+}
+
 // find returns the first entry that overlaps a valid pattern and meets a condition, or "". A nil condition is always met.
 func (p patterns) find(pattern string, meets func(entry string) bool) string {
 	for entry := range p.overlapping(pattern) {

@@ -173,14 +173,19 @@ func (r *Rules) Narrow(filters []string, limit int) (narrowed, hidden []string) 
 		filters, deny = widest(r.allowedParts(filters, limit)), union(deny, r.deny)
 	}
 	narrowed = slices.DeleteFunc(filters, deny.contain)
+	return narrowed, deny.overlappingAny(narrowed)
+}
 
-	selected := newPatterns(narrowed)
-	for entry := range deny.all() {
-		if selected.overlap(entry) {
-			hidden = append(hidden, entry)
-		}
+// DeniedIn returns the denied entries that overlap one of the valid filters. An empty list selects all subjects.
+func (r *Rules) DeniedIn(filters []string) (denied []string) {
+	if len(filters) == 0 {
+		filters = []string{">"}
 	}
-	return narrowed, hidden
+	for ; r != nil; r = r.also {
+		valid := slices.DeleteFunc(slices.Clone(filters), func(filter string) bool { return !subject.Valid(filter) })
+		denied = append(denied, r.deny.overlappingAny(valid)...)
+	}
+	return denied
 }
 
 // allowedParts returns what valid filters have in common with each allowed entry, or nil if that is more than limit patterns.

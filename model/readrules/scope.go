@@ -109,6 +109,14 @@ func (c *Scope) Hiding() *Rules {
 	return nil
 }
 
+// Denying returns rules for Denies that hold whatever the stream stores later, or nil if they deny nothing.
+func (c *Scope) Denying() *Rules {
+	if len(c.rules.deny) == 0 {
+		return nil
+	}
+	return c.rules
+}
+
 // Equal reports whether two scopes of one Subscriber mean the same, so that a Survey of one holds for the other.
 func (c *Scope) Equal(other *Scope) bool {
 	return c.verdicts == other.verdicts && slices.Equal(c.captured, other.captured) &&

@@ -28,6 +28,8 @@ type reader struct {
 	rules *readrules.Subscriber
 	// header has only the fields with the rules. It is immutable, so that all requests without a header can share it.
 	header []byte
+	// allowingHeader is the same for readrules.Subscriber.AppendAllowingTo. It is nil until a request needs it.
+	allowingHeader []byte
 
 	// scopes remembers what the rules mean for the consumers that deliver to the connection, so that a delivery compares no configurations.
 	// It is keyed by jsapi.AckPrefix.
@@ -74,6 +76,12 @@ func (r *reader) withRules(call *jsapi.Call, to, hdr, payload []byte) []byte {
 	case !r.inForce():
 		r.warnOfUpgrade(call)
 		return hdr
+	case len(hdr) == 0 && call.Kind == jsapi.CallDirectGet && r.rules.AllowsAnywhere(call.Tail):
+		// Libraries get each key with such a request, and each request that is under way between servers holds a copy of its header.
+		if r.allowingHeader == nil {
+			r.allowingHeader = r.rules.AppendAllowingTo(nil)
+		}
+		return r.allowingHeader
 	case len(hdr) == 0:
 		return r.header
 	}

@@ -17,6 +17,7 @@ type Census struct {
 
 	index         *Index // nil once the census has ended
 	filter        string
+	except        *subject.Patterns // nil unless LeaveOut has set it
 	offset, limit int
 	matches       int // so far
 	known         int // number of all matches, if it is known without counting; otherwise 0
@@ -40,6 +41,13 @@ func (x *Index) BeginCensus(filter string, offset, limit int) *Census {
 	}
 	x.censuses = append(x.censuses, c)
 	return c
+}
+
+// LeaveOut has the census skip the subjects that match one of some patterns. It must be called before the index changes or a step is done.
+func (c *Census) LeaveOut(patterns []string) {
+	if len(patterns) > 0 {
+		c.except, c.known = subject.NewPatterns(patterns), 0
+	}
 }
 
 // Total returns the number of matching subjects of a complete census.
@@ -90,6 +98,9 @@ func (c *Census) countChanged() {
 }
 
 func (c *Census) count(text string, msgs uint64) {
+	if excepts(c.except, text) {
+		return
+	}
 	if c.matches >= c.offset && c.matches-c.offset < c.limit {
 		c.Page = append(c.Page, jsapi.SubjectCount{Subject: text, Msgs: msgs})
 	}

@@ -83,6 +83,8 @@ type subjectsInfo struct {
 	entry   *meta.Stream
 	stream  Stream
 	request *jsapi.StreamInfoRequest
+	// hidden has the patterns of the subjects to leave out.
+	hidden []string
 
 	response jsapi.StreamInfoResponse
 	census   *stream.Census
@@ -132,6 +134,7 @@ func (s *subjectsInfo) count() (done bool) {
 	if s.census == nil {
 		s.response = s.call.streamInfoResponse(s.entry, s.stream, s.request)
 		s.census = s.stream.BeginCensus(s.request.SubjectsFilter, max(s.request.Offset, 0), jsapi.SubjectsPageMax)
+		s.census.LeaveOut(s.hidden)
 		s.members = []byte(`,"subjects":{`)
 	}
 	done = s.census.Step(msgget.ScaledBudget(s.stream, scanBudget))

@@ -67,12 +67,15 @@ func (c *call) streamInfo(body []byte) {
 		withStream = c.withReadable
 	}
 	withStream(func(entry *meta.Stream, s Stream) {
-		if filter := request.SubjectsFilter; filter != "" && !c.reader.Covers(filter) {
-			c.refuse(c.notCovered(filter))
-			return
+		var hidden []string
+		if filters := []string{request.SubjectsFilter}; request.SubjectsFilter != "" {
+			if hidden = c.hiddenIn(filters); !c.reader.CoversExcept(filters, hidden) {
+				c.refuse(c.notCovered(filters...))
+				return
+			}
 		}
 		if subject.Valid(request.SubjectsFilter) {
-			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request})
+			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request, hidden: hidden})
 			return
 		}
 		c.answer(func() (any, *jsapi.Error) { return c.streamInfoResponse(entry, s, &request), nil })

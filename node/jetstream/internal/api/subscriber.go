@@ -28,6 +28,23 @@ type requester struct {
 // hiding returns readrules.Scope.Hiding for the stream, once restrictTo has been ready.
 func (u requester) hiding() *readrules.Rules { return u.survey.survey.Scope().Hiding() }
 
+// denying returns rules with all that is denied to the requesters in the stream, or nil, once restrictTo has been ready. Unlike c.reader,
+// they do not depend on which subjects are stored now.
+func (c *call) denying() (all *readrules.Rules) {
+	for _, user := range c.requesters {
+		all = readrules.Both(user.survey.survey.Scope().Denying(), all)
+	}
+	return all
+}
+
+// hiddenIn returns the generic entries of the requesters that deny keys which some filters select, once restrictTo has been ready.
+func (c *call) hiddenIn(filters []string) (hidden []string) {
+	for _, user := range c.requesters {
+		hidden = append(hidden, user.hiding().DeniedIn(filters)...)
+	}
+	return hidden
+}
+
 var errTooManyRequesters = fmt.Errorf("it has the rules of more than %d users", readrules.UsersMax)
 
 // admitSubscribers sets c.requesters. It refuses the request, and reports false, if their rules are invalid.
@@ -89,7 +106,7 @@ func (c *call) restrictWithin(budget int, entry *meta.Stream, s Stream) (ready b
 		cached := c.surveyOf(&c.requesters[i], entry, s)
 		if !cached.complete || cached.applied != s.Applied() {
 			// The requests of a burst must not do one slice each in the same step.
-			mayStall := !cached.complete && cached.applied != 0 && !c.searching && budget < math.MaxInt
+			mayStall := !cached.complete && cached.applied != 0 && !c.searching
 			if mayStall && !c.backend.Turn(c.account) {
 				return false
 			}
@@ -216,12 +233,11 @@ func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 	return nil
 }
 
-// AdmitPullByAck holds the ack +NXT to the rules in its header, as if it were a pull request for a consumer. It refuses the ack, and reports
-// false, if the user may not read all that the consumer delivers.
+// AdmitPullByAck refuses the ack +NXT, and reports false, if the rules in its header are known to forbid a pull request for the consumer.
+// An ack cannot wait for a search of the stream, so the caller must still pass the ack's pull request to Handle.
 func (a *API) AdmitPullByAck(r *Request, entry *meta.Stream, s Stream, state *consumer.State) bool {
 	c := a.call(&pullByAck, arguments{stream: entry.Name, consumer: state.Name()}, r)
-	// An ack cannot wait, so it pays for all that is left of the search. Its client has usually made a pull request before.
-	return c.admitSubscribers(r) && c.restrictWithin(math.MaxInt, entry, s) && c.admitPull(r, state)
+	return c.admitSubscribers(r) && (!c.restrictTo(entry, s) || c.admitPull(r, state))
 }
 
 // pullByAck stands for the ack +NXT, which has no endpoint.
