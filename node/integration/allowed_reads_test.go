@@ -135,6 +135,14 @@ func TestAGenericDenyEntryHidesOnlyTheKeysThatItMatches(t *testing.T) {
 	}
 }
 
+func TestAListOfFiltersThatIsNarrowedToOneStaysAList(t *testing.T) {
+	r := newBucket(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"$KV.b.b.>"}}})
+	r.ask("CONSUMER.CREATE.KV_b.c", `{"stream_name":"KV_b","config":{"filter_subjects":["$KV.b.a.x","$KV.b.b.x"],%s}}`, keyWatcher)
+	if got := r.read(clerkConn); !strings.Contains(got, `"filter_subjects":["$KV.b.a.x"]`) {
+		t.Errorf("the watcher gets %q", got)
+	}
+}
+
 func TestAGenericDenyEntryThatMatchesNoKeyRefusesNoRead(t *testing.T) {
 	for _, read := range storedReads()[:17] {
 		free := newBucket(t, auth.PermissionsConfig{})
