@@ -58,10 +58,15 @@ func (t *Table) login(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 	l := op.Login
 	sessionID := t.chooseSession(l)
 
-	// Another user's connection is ended only by those who could have its session.
+	// Another user's connection is ended only by those who could have its session, and by the owner of the first session. Otherwise any
+	// user could lock a device out by borrowing its client id while it is offline.
 	other := t.predecessor(sessionID)
 	if other != nil && other.gateway != nil {
-		if outcome, token := t.resists(other, op); outcome != Done {
+		claim := l.Claim
+		if first := t.byClientID[l.ClientID]; sessionID == l.ClientID && claim.owns(first) {
+			claim = nil
+		}
+		if outcome, token := t.resists(other, op.Kind, claim); outcome != Done {
 			return outcome, token
 		}
 		// A claim approves the subscriptions of one session at a time, so this cannot wait until the chosen session has been checked too.
@@ -69,7 +74,7 @@ func (t *Table) login(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 	}
 
 	if s := t.byClientID[sessionID]; s != nil {
-		if outcome, token := t.resists(s, op); outcome != Done {
+		if outcome, token := t.resists(s, op.Kind, l.Claim); outcome != Done {
 			return outcome, token
 		}
 	}
@@ -82,12 +87,17 @@ func (t *Table) login(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 	return t.connect(g, op.Conn, l, full), 0
 }
 
+// owns reports whether a session has subscriptions, and none of them is foreign to the user of a claim. Either may be nil.
+func (c *Claim) owns(s *Session) bool {
+	return c != nil && s != nil && len(s.subscriptions) > 0 && Checksum(c.Reader.Foreign(s.subscriptions)) == 0
+}
+
 // resists returns Done if a Connect or TryConnect may take a session, and otherwise its outcome.
-func (t *Table) resists(s *Session, op *Op) (_ Outcome, token uint64) {
+func (t *Table) resists(s *Session, kind OpKind, c *Claim) (_ Outcome, token uint64) {
 	switch {
-	case t.contests(s, op.Login.Claim):
+	case t.contests(s, c):
 		return Contested, s.token()
-	case op.Kind == TryConnect && s.gateway != nil && s.will != nil:
+	case kind == TryConnect && s.gateway != nil && s.will != nil:
 		return Occupied, 0
 	}
 	return Done, 0

@@ -1,10 +1,12 @@
 package mqtt
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"weir/model/rules"
+	"weir/spec/ident"
 )
 
 func TestClaimHoldsOnlyForTheSubscriptionsThatWereChecked(t *testing.T) {
@@ -71,6 +73,27 @@ func TestAnotherUserGetsASessionOfItsOwnFromVersion17(t *testing.T) {
 		expect(t, "a derived session", f.Session("tablet@user-0000000000000b0b") != nil, want == Done)
 		expect(t, "the first session is connected", f.Session("tablet").Connected(), false)
 	}
+}
+
+func TestAFurtherUserCannotKeepTheFirstFromItsSession(t *testing.T) {
+	f := newFixture()
+	login := func(conn ident.Conn, user uint32, approved uint64) Outcome {
+		reader := Reader{User: user, Permissions: user, Digests: Digests{User: uint64(user), Permissions: uint64(user)}}
+		connect, subscribe := connectOp(conn, "tablet"), subscribeOp(conn, fmt.Sprint(user))
+		connect.Login.Claim, subscribe.Reader = &Claim{Reader: reader, Approved: approved}, reader
+		outcome := f.do(connect)
+		f.do(subscribe)
+		return outcome
+	}
+	const alice, bob, carol = 1, 2, 3
+
+	login(1, alice, 0)
+	f.do(Op{Kind: Disconnect, Conn: 1, SessionExpiry: NeverExpires})
+	expect(t, "the second user", login(2, bob, Unapproved), Done)
+	expect(t, "a third user meanwhile", []Outcome{login(3, carol, 0), login(3, carol, Unapproved)}, []Outcome{Contested, Contested})
+	expect(t, "the first user", login(4, alice, 0), Resumed)
+	expect(t, "the second user is connected", f.isConnected(2), false)
+	expect(t, "the second user meanwhile", login(5, bob, Unapproved), Contested)
 }
 
 func TestTheLongestDerivedIDFitsAnArchive(t *testing.T) {
