@@ -14,8 +14,8 @@ import (
 //
 //   - At QoS 0, the subscriber misses the message.
 //   - At QoS 1 and 2, and for a shared subscription, the publish is refused.
-//   - A clean session is closed instead, if its queue is the longest at the bound of length or memory, or if it has had publishes refused
-//     for SlowConsumerPatience. A shorter queue is not what has used up the memory, and a pause must not cost a collector its messages.
+//   - A clean session is closed instead, if its queue is the longest and has exhausted the bound of length or memory, or if it has had
+//     publishes refused for SlowConsumerPatience. A collector must not lose its messages to a pause, or to the queues of others.
 //
 // Wills, imports, the retained messages of a new subscription and the messages that a member of a group hands over cannot be refused. They
 // use the room between FullQueue and QueuedMax. Beyond that, a will is left out of the queue, and the others displace the oldest message.
@@ -74,9 +74,12 @@ func (s *Subscription) keepsAt(qos uint8) bool {
 	return s.keeps() && (s.present() || min(qos, s.Options.QoS) > 0)
 }
 
+// loneFullLength is FullQueue, except in tests and simulations.
+func (t *Table) loneFullLength() int { return int(int64(t.queuedMax) * FullQueue / QueuedMax) }
+
 // fullLength returns the length from which a queue is full, whatever the memory and the storage.
 func (t *Table) fullLength() int {
-	length := int(int64(t.queuedMax) * FullQueue / QueuedMax)
+	length := t.loneFullLength()
 	if ofAccount := length * (PackedQueuedMax / QueuedMax); t.queued >= ofAccount {
 		length = min(length, ofAccount/len(t.byClientID))
 	}
@@ -250,13 +253,9 @@ func (t *Table) groupFull(r *route, bytes int64) DropReason {
 
 // closeSlowConsumers ends those blockers that are slow consumers, and reports whether there were any.
 func (t *Table) closeSlowConsumers(blockers []blocker) (closed bool) {
-	// Storage is no reason to close at once, because other streams may leave so little that a short pause fills a queue.
 	longest := 0
-	isLong := func(b blocker) bool {
-		return b.bound == QueueFull || b.bound == MemoryShort && int64(b.backlog()) >= t.room.LongestElsewhere
-	}
 	for _, b := range blockers {
-		if b.clean() && isLong(b) {
+		if b.clean() && t.exhausts(b) {
 			longest = max(longest, b.backlog())
 		}
 	}
@@ -266,12 +265,22 @@ func (t *Table) closeSlowConsumers(blockers []blocker) (closed bool) {
 		if !b.clean() { // or it has been closed already
 			continue
 		}
-		if refusing := t.noteRefusal(b.Session); refusing >= SlowConsumerPatience || noneLonger && isLong(b) && b.backlog() >= longest {
+		if refusing := t.noteRefusal(b.Session); refusing >= SlowConsumerPatience || noneLonger && t.exhausts(b) && b.backlog() >= longest {
 			t.closeSlowConsumer(b.Session)
 			closed = true
 		}
 	}
 	return closed
+}
+
+// exhausts reports whether the queue of a session is itself a main reason why a bound is reached. Beside thousands of offline sessions, the
+// longest queue may have only a few messages, and a burst fills it. Storage never counts, because other streams may leave just as little.
+func (t *Table) exhausts(b blocker) bool {
+	if b.bound == MemoryShort {
+		backlog := int64(b.backlog())
+		return backlog*BytesPerMessage >= t.room.Memory.Size && backlog >= t.room.LongestElsewhere
+	}
+	return b.queue.length >= t.loneFullLength()
 }
 
 // hasBacklogBeyond reports whether any backlog is longer than a length. That of a session which has ended counts until its memory is free.

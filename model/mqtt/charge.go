@@ -19,7 +19,7 @@ type charge struct {
 	// Invariant: queued >= 0, and queued == 0 if the backlog is empty.
 	queued int64
 	// refusingSince is when the session first had a publish refused, and refusingBytes what it was charged then. Both return to 0 once it
-	// has worked off half of that.
+	// has recovered; see noteRecovery.
 	refusingSince, refusingBytes int64
 }
 
@@ -75,10 +75,17 @@ func (t *Table) noteRefusal(s *Session) time.Duration {
 	return time.Duration(now - c.refusingSince)
 }
 
-// noteRecovery forgets the refusals of a session that has caught up. Taking another message is not enough, because a subscriber that stays
-// too slow does that between any two refusals.
+// noteRecovery forgets the refusals of a session that has worked off half of its queue, or that has room and has had no publish refused for
+// SlowConsumerPatience. Room alone is not enough, because a subscriber that stays too slow has some between any two refusals.
 func (t *Table) noteRecovery(s *Session) {
-	if c := &s.charge; c.refusingSince != 0 && s.charged() <= c.refusingBytes/2 {
+	c := &s.charge
+	if c.refusingSince == 0 {
+		return
+	}
+
+	// Any refusal in the second of these two periods would have closed the session.
+	calm := time.Duration(t.stream.Now()-c.refusingSince) >= 2*SlowConsumerPatience
+	if s.charged() <= c.refusingBytes/2 || calm && t.full(s, 0) == "" {
 		t.touch(s)
 		c.refusingSince, c.refusingBytes = 0, 0
 	}
@@ -86,8 +93,9 @@ func (t *Table) noteRecovery(s *Session) {
 
 // ChargeQueues charges the sessions for their queues, in the command that puts rules.MQTTQueuesLeaveRoom in force. It returns the work done.
 func (t *Table) ChargeQueues() cost.Work {
-	// Weighing millions of messages would stall the replica, so a long queue is estimated from its beginning.
-	const sample = 1024
+	// Weighing millions of messages would stall the replica, so a queue is estimated from its beginning. The queues share the effort.
+	const weighedInAll, weighedAtLeast = 1 << 16, 4
+	sample := int64(max(weighedInAll/max(len(t.byClientID), 1), weighedAtLeast))
 	for _, s := range t.sessionsByAge() {
 		var weighed, bytes int64
 		for queue := s.queue.queueCursor; queue.length > 0 && weighed < sample; {

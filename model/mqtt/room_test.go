@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/cost"
 	"weir/model/rules"
 	"weir/spec/ident"
 )
@@ -176,6 +177,57 @@ func TestAnyOtherCleanSessionIsClosedAfterAMinuteOfRefusals(t *testing.T) {
 		}
 		expect(t, name+": connected after a minute", f.isConnected(1), false)
 	}
+}
+
+// Closing the collector would free next to nothing, although its queue is the longest.
+func TestACollectorOutlastsABurstBesideManyShortQueues(t *testing.T) {
+	for name, c := range map[string]struct{ sessions, messages int }{ // order-free: independent cases
+		"memory": {sessions: 60, messages: 2},
+		"length": {sessions: 638, messages: 10},
+	} {
+		f := bounded[name]()
+		for i := range c.sessions {
+			f.away(fmt.Sprint(i), Filter{Pattern: fmt.Sprint(i)})
+			f.offer(c.messages, fmt.Sprint(i))
+		}
+		f.stall(1, Filter{Pattern: "t"}, 1, 0)
+
+		expect(t, name+": refused", f.offer(30, "t") < 30, true)
+		expect(t, name+": connected", f.isConnected(1), true)
+		expect(t, name+": dropped", f.dropped(), 0)
+	}
+}
+
+func TestARefusalOfLongAgoDoesNotCloseACollector(t *testing.T) {
+	for _, hadRoom := range []bool{true, false} {
+		f := bounded["storage"]()
+		f.stall(1, Filter{Pattern: "t"}, 1, 0)
+		f.offer(300, "t")
+
+		// With a few messages gone, it keeps pace with its publisher. Otherwise it only misses messages at QoS 0.
+		f.now += int64(time.Hour)
+		if hadRoom {
+			f.take(1, 10)
+		}
+		f.do(publishOp(publisher, "t", uint8(bit(hadRoom)), 1000))
+
+		f.offer(300, "t")
+		expect(t, fmt.Sprint("connected, having had room: ", hadRoom), f.isConnected(1), hadRoom)
+	}
+}
+
+func TestTheUpgradeWeighsABoundedNumberOfMessages(t *testing.T) {
+	const sessions, messages = 512, 1024
+	f := fixtureAt(rules.V16)
+	for i := range sessions {
+		f.away(fmt.Sprint(i), Filter{Pattern: "t"})
+	}
+	f.do(connectOp(publisher, "p"))
+	f.offer(messages, "t")
+
+	f.version = rules.Latest
+	expect(t, "little work", f.ChargeQueues() < cost.Of(sessions*messages/2, cost.Visit), true)
+	expect(t, "charged", f.Session("0").charged(), messages*1000)
 }
 
 func TestAnyNumberOfQueuesLeavesStorageFree(t *testing.T) {
