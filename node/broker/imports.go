@@ -94,6 +94,7 @@ func (b *Broker) setShared(shared []exports.Account) (outdated []*Account) {
 
 func (a *Account) setMappings(list []exports.Mapping) {
 	b := a.broker
+	var aliases subs.Aliases
 	if a.mappings != nil {
 		a.mappings = nil
 		b.renaming--
@@ -101,10 +102,11 @@ func (a *Account) setMappings(list []exports.Mapping) {
 	if len(list) > 0 {
 		mappings, err := exports.NewMappings(list, b.config.Sessions.Info.Cluster)
 		assert.True(err == nil, "mappings of accounts have been checked", a.number)
-		a.mappings = mappings
+		a.mappings, aliases = mappings, mappings.Aliases
 		b.renaming++
 	}
 	a.mapped = a.readvertise(a.mapped, a.mappings.Sources())
+	a.routes.Leafs.SetAliases(aliases)
 }
 
 // unimport ends the account's imports, and returns the subscriptions that listened to streams.

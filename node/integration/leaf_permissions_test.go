@@ -10,6 +10,7 @@ import (
 
 	"weir/model/rules"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/gate"
@@ -51,9 +52,14 @@ func usersNamed(t *testing.T, restricted map[string]auth.PermissionsConfig) *aut
 	return users
 }
 
-func newLinkedSites(t *testing.T, users *auth.Authenticator, hold rules.Version) *linkedSites {
+func newLinkedSites(t *testing.T, users *auth.Authenticator, hold rules.Version, hubOptions ...func(*engine.Config)) *linkedSites {
 	f := &linkedSites{t: t}
-	f.hub = newClusterOf(t, 2, func(c *engine.Config) { c.Auth, c.Linked, c.JetStream.Domain, c.HoldVersion = users, true, "hub", hold })
+	f.hub = newClusterOf(t, 2, func(c *engine.Config) {
+		c.Auth, c.Linked, c.JetStream.Domain, c.HoldVersion = users, true, "hub", hold
+		for _, option := range hubOptions {
+			option(c)
+		}
+	})
 	for _, r := range f.hub.rigs {
 		r.logged = func(line event.LogLine) { f.log.WriteString(line.Text + "\n") }
 	}
@@ -251,9 +257,9 @@ type echoingSites struct {
 	services []ident.Conn
 }
 
-func newEchoingSites(t *testing.T, hold rules.Version, uplink event.Uplink) *echoingSites {
+func newEchoingSites(t *testing.T, hold rules.Version, uplink event.Uplink, hubOptions ...func(*engine.Config)) *echoingSites {
 	users := usersNamed(t, map[string]auth.PermissionsConfig{"till": {Publish: auth.Rules{Allow: []string{"echo.*", "refunds.allowed.>"}}}})
-	f := &echoingSites{linkedSites: newLinkedSites(t, users, hold)}
+	f := &echoingSites{linkedSites: newLinkedSites(t, users, hold, hubOptions...)}
 	uplink.User = "admin"
 	f.servers = append(slices.Clone(f.hub.rigs), f.addSite(0, users, uplink), f.addSite(0, users, uplink))
 	for i, r := range f.servers {
@@ -342,6 +348,42 @@ func TestAResponseIsNotStoredWhereItsRequesterMayNotPublish(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestAResponseIsNotStoredThroughAMappingOfTheHub(t *testing.T) {
+	mappings := func(c *engine.Config) {
+		c.Shared = []exports.Account{{Name: "$G", Mappings: []exports.Mapping{
+			{Subject: "till.*.>", Destinations: []exports.Destination{{Subject: "books.{{wildcard(1)}}.>", Weight: 100}}},
+			{Subject: "books.refunds.sampled.>", Destinations: []exports.Destination{{Subject: "samples.>", Weight: 1}}},
+		}}}
+	}
+	for _, storing := range []int{0, 2} {
+		t.Run(fmt.Sprint("stream on server ", storing), func(t *testing.T) {
+			f := newEchoingSites(t, 0, event.Uplink{}, mappings)
+			f.must(f.servers[storing], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["books.refunds.>"]}`)
+			for from, r := range f.servers {
+				for service := range f.servers {
+					for _, prefix := range []string{"till.refunds", "books.refunds.sampled"} {
+						namingsOfReplies[0](f, r, fmt.Sprint("echo.", service), fmt.Sprintf("%s.forged.%d.%d", prefix, from, service))
+						f.answer()
+					}
+				}
+			}
+			stored := f.must(f.servers[storing], "STREAM.INFO.REFUNDS", `{"subjects_filter":">"}`)
+			if forged := regexp.MustCompile(`books[.\w]+forged[.\d]+`).FindAllString(stored, -1); len(forged) > 0 {
+				t.Errorf("the stream has %v, which end in the servers of the requester and the service", forged)
+			}
+
+			// The same mapping takes this subject to no stream.
+			site := f.servers[3]
+			till := f.login(site, "till", "till.replies.1")
+			site.pub(till, "echo.3", "till.replies.1", "")
+			f.answer()
+			if got := site.read(till); !strings.Contains(got, "<response>") {
+				t.Errorf("the requester gets %q", got)
+			}
+		})
 	}
 }
 

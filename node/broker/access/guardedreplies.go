@@ -42,11 +42,9 @@ func (g replyGuard) storedBeyondLink(reply []byte) bool {
 	// A leaf node answers itself for the streams on its own side.
 	table := g.user.conn.Table
 	stored := func(to []byte) bool { return table.StoredBeyondLink(to, g.user.origin) && g.inForce() }
-	destinations := table.Guard.Destinations(reply)
-	if len(destinations) == 0 {
-		return !g.user.MayPublish(reply) && stored(reply)
-	}
-	return slices.ContainsFunc(destinations, func(mapped []byte) bool { return !g.user.mayPublishMapped(reply, mapped) && stored(mapped) })
+	forbiddenMapped := func(mapped []byte) bool { return !g.user.mayPublishMapped(reply, mapped) && stored(mapped) }
+	// A mapping with weights leaves some messages their subject.
+	return !g.user.MayPublish(reply) && stored(reply) || slices.ContainsFunc(table.Guard.Destinations(reply), forbiddenMapped)
 }
 
 // withGuard returns the header of a message with header.MQTTGuarded, if it has a guarded response topic and may cross a link. The mark is in
@@ -71,8 +69,11 @@ func (g replyGuard) enter(m *subs.Message) {
 	}
 
 	table := g.user.conn.Table
+	// The requester's side has checked its own streams, but not under the names that the mappings of this server give to a response.
+	beyondAnyLink := func(mapped []byte) bool { return table.StoredBeyondLink(mapped, "") }
 	stored := func(reply []byte) bool {
-		found := subs.MayBeStored(reply) && (table.LeadsIntoStream(reply) || table.StoredBeyondLink(reply, g.user.origin))
+		found := subs.MayBeStored(reply) && (table.LeadsIntoStream(reply) || table.StoredBeyondLink(reply, g.user.origin) ||
+			slices.ContainsFunc(table.Guard.Destinations(reply), beyondAnyLink))
 		if found {
 			table.Guard.Withheld(violations.ReplyIsStoredBeyondLink, reply)
 		}

@@ -1,6 +1,8 @@
 package exports
 
 import (
+	"strings"
+
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/subs"
@@ -77,4 +79,37 @@ func (m *Mappings) Destinations(literal []byte) (all [][]byte) {
 		break
 	}
 	return all
+}
+
+// Aliases implements subs.Aliases. The result may match too much where a token is computed, as by partition, or where a more specific
+// mapping takes some of the subjects.
+func (m *Mappings) Aliases(pattern string) (all []string) {
+	for i := range m.list {
+		for _, s := range m.list[i].destinations {
+			if s.to == nil {
+				continue
+			}
+			if produced, overlaps := subject.Intersection(s.pattern, pattern); overlaps {
+				all = append(all, s.narrowSource(m.list[i].pattern, produced))
+			}
+		}
+	}
+	return all
+}
+
+// narrowSource returns the part of a mapping's source that can be turned into produced, which is a subset of s.pattern. For the mapping of
+// "a.*.*" to "b.$2.$1", "b.x.*" narrows the source to "a.*.x".
+func (s share) narrowSource(source, produced string) string {
+	guess := func(mapped string) []string { return strings.Split(string(s.to.GuessSource([]byte(mapped))), ".") }
+	tokens, copied, narrow := strings.Split(source, "."), guess(s.pattern), guess(produced)
+	for i, token := range tokens {
+		switch {
+		case copied[i] != token: // only a wildcard that the mapping copies unchanged survives the way back
+		case token == ">":
+			tokens[i] = strings.Join(narrow[i:], ".")
+		default:
+			tokens[i] = narrow[i]
+		}
+	}
+	return strings.Join(tokens, ".")
 }

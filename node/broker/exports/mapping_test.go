@@ -2,6 +2,7 @@ package exports
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 )
 
@@ -50,6 +51,29 @@ func TestAPatternHasASourceOnlyIfAMappingProducesAllOfIt(t *testing.T) {
 		}
 		if got := bytes.Join(m.sourcesOf([]byte(c.pattern)), []byte(" ")); string(got) != c.want {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestAliasesAreTheSubjectsThatAMappingTakesIntoAPattern(t *testing.T) {
+	for _, c := range []struct{ from, to, pattern, want string }{
+		{from: "a", to: "b", pattern: ">", want: "a"},
+		{from: "a.>", to: "b.>", pattern: "c.>"},
+		{from: "a.>", to: "b.>", pattern: "*.x.*", want: "a.x.*"},
+		{from: "a.*.*", to: "b.$2.$1", pattern: "b.x.>", want: "a.*.x"},
+		{from: "a.*.*", to: "b.$2", pattern: "b.x", want: "a.*.x"},
+		{from: "a.*", to: "b.$0", pattern: "b.a", want: "a.*"},
+		{from: "a.*", to: "b.{{partition(3,1)}}.{{wildcard(1)}}", pattern: "b.0.>", want: "a.*"},
+		{from: "a.*", to: "b.{{left(1,2)}}", pattern: "b.xy", want: "a.*"},
+		{from: "a.*.*.>", to: "b.{{split(1,-)}}.$2.>", pattern: "b.x.y.z.w", want: "a.*.*.>"},
+		{from: ">", to: "b.>", pattern: "b.x.>", want: "x.>"},
+	} {
+		mappings, err := NewMappings([]Mapping{{Subject: c.from, Destinations: []Destination{{Subject: c.to, Weight: 50}}}}, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(mappings.Aliases(c.pattern), " "); got != c.want {
+			t.Errorf("with %s mapped to %s, %s has the aliases %q, want %q", c.from, c.to, c.pattern, got, c.want)
 		}
 	}
 }

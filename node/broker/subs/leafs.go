@@ -76,6 +76,8 @@ type LeafInterest struct {
 	links   []*Link
 	// advertised counts the patterns given to Advertise. It is always maintained.
 	advertised map[string]int
+	// aliases is nil without mappings.
+	aliases Aliases
 	// loopToken is empty until LoopSubject is called.
 	loopToken string
 }
@@ -207,21 +209,33 @@ func (l *Link) sees(k *patternCount, theirs uint64) uint64 {
 
 // change adds to the count of a subscription, and announces the effect.
 func (li *LeafInterest) change(s *Sub, by int) {
+	if !li.started || s.Unannounced {
+		return
+	}
+
+	li.changeAliases(li.aliases, s, by)
 	switch {
-	case !li.started || s.Unannounced:
 	case s.Origin == "" && strings.HasPrefix(s.Pattern, LoopPrefix): // a client or a stream must not fake a loop
 	case s.Origin == "" && strings.HasPrefix(s.Pattern, StoredPrefix): // a client must not pass for a stream
 	case s.Queue == HubGroup:
 		li.changeUplink(uplink{s.remote.peer, s.Origin}, by)
-	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
+	case s.announcedAsHome():
 		li.changeHome(s.Pattern, by)
 		li.changeStored(s, by)
 	case s.Origin == importedOrigin: // in this account it has come over no link
 		li.count(originKey{interestKey: s.key().interestKey}, by, s.remote == nil)
 	default:
-		li.count(s.key(), by, s.remote == nil && !(s.Link && s.Upstream))
+		li.count(s.key(), by, s.concernsHubs())
 	}
 }
+
+// announcedAsHome reports whether the subscription exists on every server with JetStream, as those of streams do; see Link.
+func (s *Sub) announcedAsHome() bool {
+	return s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == ""
+}
+
+// concernsHubs reports whether this server tells its hubs of any other subscription; see Link.
+func (s *Sub) concernsHubs() bool { return s.remote == nil && !(s.Link && s.Upstream) }
 
 func (li *LeafInterest) changeHome(pattern string, by int) {
 	// Each server of a spoke has to see the session copies, to know which ordinary messages its MQTT clients get from their sessions.

@@ -15,6 +15,8 @@ import (
 //
 // So Weir servers tell each other. Beside its interest in "refunds.>", a server with such a stream announces "$STORED.refunds.>". That is
 // ordinary interest, which spreads over routes and further links, and ends with its link. Nothing is ever published to it.
+//
+// The other server does not know the mappings of this one. So if "till.>" is mapped to "refunds.>", "$STORED.till.>" is announced as well.
 
 // StoredPrefix precedes a pattern that a stream or an imported service beyond a leaf connection takes.
 const StoredPrefix = "$STORED."
@@ -41,9 +43,14 @@ func MayBeStored[T subject.Text](s T) bool {
 func (x *index) StoredBeyondLink(to []byte, exceptOrigin string) bool {
 	x.mark = append(append(x.mark[:0], StoredPrefix...), to...)
 	return slices.ContainsFunc(x.matchSome(x.mark, math.MaxInt), func(s *Sub) bool {
-		// A client can subscribe to the same pattern, but has no origin.
-		return !s.gone() && s.Origin != "" && s.Origin != exceptOrigin && strings.HasPrefix(s.Pattern, StoredPrefix)
+		return !s.gone() && s.AnnouncesStream() && s.Origin != exceptOrigin
 	})
+}
+
+// AnnouncesStream reports whether the subscription is a link's announcement with StoredPrefix. A client can subscribe to the same pattern,
+// but has no origin.
+func (s *Sub) AnnouncesStream() bool {
+	return s.Origin != "" && strings.HasPrefix(s.Pattern, StoredPrefix)
 }
 
 // CutStored returns the pattern that an announcement with StoredPrefix is about.
@@ -51,10 +58,55 @@ func CutStored(announced []byte) (pattern []byte, found bool) {
 	return bytes.CutPrefix(announced, []byte(StoredPrefix))
 }
 
+// Aliases returns the patterns of the subjects that the mappings of an account can turn into those of a pattern. Its result depends on
+// nothing but that pattern.
+type Aliases func(pattern string) []string
+
+// SetAliases replaces the aliases under which streams are announced too, without a gap for those that stay. nil stands for no mappings.
+// Once Start has been called, its cost is proportional to the size of the table.
+func (li *LeafInterest) SetAliases(next Aliases) {
+	former := li.aliases
+	li.aliases = next
+	if !li.started || former == nil && next == nil {
+		return
+	}
+
+	for _, s := range li.index.subs.All() {
+		li.changeAliases(next, s, s.weight())
+	}
+	for _, s := range li.index.subs.All() {
+		li.changeAliases(former, s, -s.weight())
+	}
+}
+
 // changeStored counts the announcement for a Home subscription. Each server of a spoke makes it.
 func (li *LeafInterest) changeStored(s *Sub, by int) {
 	// A hub's interest in an importing account is a Home subscription too, although only a listener may be behind it.
-	if !s.Upstream && MayBeStored(s.Pattern) && subject.TokenCount(s.Pattern) < subject.TokensMax {
-		li.count(originKey{interestKey: interestKey{pattern: StoredPrefix + s.Pattern}}, by, true)
+	if !s.Upstream {
+		li.countStored(s.Pattern, "", by, true)
+	}
+}
+
+// changeAliases counts the announcements for the aliases of a subscription, if that stands for a stream here or beyond a link.
+func (li *LeafInterest) changeAliases(aliases Aliases, s *Sub, by int) {
+	if aliases == nil || s.Unannounced || s.Queue == HubGroup {
+		return
+	}
+
+	switch {
+	case s.AnnouncesStream():
+		for _, alias := range aliases(strings.TrimPrefix(s.Pattern, StoredPrefix)) {
+			li.countStored(alias, s.Origin, by, s.concernsHubs())
+		}
+	case s.announcedAsHome() && !s.Upstream:
+		for _, alias := range aliases(s.Pattern) {
+			li.countStored(alias, "", by, true)
+		}
+	}
+}
+
+func (li *LeafInterest) countStored(pattern, origin string, by int, own bool) {
+	if MayBeStored(pattern) && subject.TokenCount(pattern) < subject.TokensMax {
+		li.count(originKey{interestKey{pattern: StoredPrefix + pattern}, origin}, by, own)
 	}
 }

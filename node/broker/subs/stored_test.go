@@ -36,3 +36,47 @@ func TestOnlyStreamsAndImportedServicesAreAnnouncedAsStored(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAliasesOfStreamsFollowTheMappings(t *testing.T) {
+	prefixed := func(prefix string) Aliases {
+		return func(pattern string) []string { return []string{prefix + pattern} }
+	}
+	table := newTable(1)
+	table.Leafs.SetAliases(prefixed("old."))
+	all := []*Sub{
+		{Pattern: "here", Home: true},
+		{Pattern: StoredPrefix + "beyond", Conn: 1, Link: true, Origin: "site"},
+		{Pattern: StoredPrefix + "own", Conn: 9, Link: true, Origin: "9"},
+		{Pattern: "listener", Conn: 2},
+	}
+	for _, s := range all {
+		s.Receiver = &inbox{}
+		table.Subscribe(s)
+	}
+	link := newRecorder(9, false)
+	table.Leafs.Link(&link.link)
+	table.Leafs.AnnounceInitial(&link.link, 100)
+	check := func(current string) {
+		t.Helper()
+		for _, prefix := range []string{"old.", "new."} {
+			for pattern, stored := range map[string]bool{"here": true, "beyond": true, "own": false, "listener": false} {
+				if got := link.known[StoredPrefix+prefix+pattern+" "] > 0; got != (stored && prefix == current) {
+					t.Errorf("with the alias %q, %s is announced: %t", current, prefix+pattern, got)
+				}
+			}
+		}
+	}
+
+	check("old.")
+	table.Leafs.SetAliases(nil)
+	check("")
+	table.Leafs.SetAliases(prefixed("old."))
+	table.Leafs.SetAliases(prefixed("new."))
+	check("new.")
+	for _, s := range all {
+		table.Unsubscribe(s)
+	}
+	if len(link.known) > 0 {
+		t.Errorf("without subscriptions, the link knows %v", link.known)
+	}
+}
