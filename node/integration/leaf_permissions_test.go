@@ -387,6 +387,29 @@ func TestAResponseIsNotStoredThroughAMappingOfTheHub(t *testing.T) {
 	}
 }
 
+func TestAnnouncedStreamsDoNotUseUpTheSubscriptionsOfALink(t *testing.T) {
+	const limit = 20
+	r := newRig(t, func(c *engine.Config) { c.Linked, c.Limits.Subscriptions = true, limit }).withClient()
+	const link = 7
+	r.openLeaf(link, `"weir_guards":true`)
+	refused := func(line string) bool {
+		r.send(link, line+"\r\n")
+		return strings.Contains(r.read(link), "maximum subscriptions exceeded")
+	}
+
+	for i := range limit {
+		if refused(fmt.Sprint("LS+ $STORED.orders.", i)) || refused(fmt.Sprint("LS+ orders.", i)) {
+			t.Fatalf("stream %d of %d is refused", i+1, limit)
+		}
+	}
+	if !refused("LS+ $STORED.more") || !refused("LS+ more") {
+		t.Error("the link exceeds its limit")
+	}
+	if refused("LS- $STORED.orders.0") || !refused("LS+ more") || refused("LS+ $STORED.more") {
+		t.Error("the end of an announcement does not make room for exactly another announcement")
+	}
+}
+
 func TestRequestsWithAnInboxAreAnsweredThroughAnyServer(t *testing.T) {
 	f := newEchoingSites(t, 0, event.Uplink{})
 	f.must(f.servers[0], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["refunds.>"]}`)
