@@ -3,7 +3,8 @@
 // A message can do more than reach the subscribers of its subject. Its reply subject, its header and the body of an API request can each
 // make the server publish, read or remove something. [Policy.Admit] is the one list of the rules for a publish, and [Policy.Shows] is the
 // one list of the rules for a delivery. A new rule belongs in one of them, and then holds for every protocol. Where a protocol differs, a
-// branch on [Protocol] gives the reason. Package session only words the refusals.
+// branch on [Protocol] gives the reason. Package session only words the refusals. Messages between local clients can bypass both lists, so
+// [Policy.AdmitsUnchanged] and [Policy.ShowsAll] must report false wherever a new rule could apply.
 //
 // A Policy is made of five parts, each in a file of its own:
 //
