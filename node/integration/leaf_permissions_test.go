@@ -387,6 +387,26 @@ func TestAResponseIsNotStoredThroughAMappingOfTheHub(t *testing.T) {
 	}
 }
 
+func TestASiteAnswersOnSubjectsThatCannotReachTheStreamOfItsHub(t *testing.T) {
+	replies := []string{"devices.*.reply"}
+	users := usersNamed(t, map[string]auth.PermissionsConfig{
+		"till": {Publish: auth.Rules{Allow: []string{"echo"}}},
+		"link": {Publish: auth.Rules{Deny: replies}},
+	})
+	f := newLinkedSites(t, users, 0)
+	f.must(f.hub.rigs[0], "STREAM.CREATE.DEVICES", `{"name":"DEVICES","subjects":["devices.>"]}`)
+	for _, uplink := range []event.Uplink{{User: "admin", DenyExports: replies}, {User: "link"}} {
+		site := f.addSite(0, users, uplink)
+		service := f.login(site, "admin", "echo")
+		for reply, passes := range map[string]bool{"devices.1.reply": true, "devices.1.state": false} {
+			site.pub(f.login(site, "till", reply), "echo", reply, "")
+			if got := site.read(service); strings.Contains(got, reply) != passes {
+				t.Errorf("with the link's user %s and the reply subject %s, the service gets %q", uplink.User, reply, got)
+			}
+		}
+	}
+}
+
 func TestAnnouncedStreamsDoNotUseUpTheSubscriptionsOfALink(t *testing.T) {
 	const limit = 20
 	r := newRig(t, func(c *engine.Config) { c.Linked, c.Limits.Subscriptions = true, limit }).withClient()

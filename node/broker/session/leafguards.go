@@ -67,6 +67,9 @@ func (n *narrowedPatterns) set(part, pattern string, present bool) (changed bool
 	return len(before) == 0
 }
 
+// Carries implements subs.Carrier.
+func (l *leaf) Carries(to []byte) bool { return l.mayExport(to) }
+
 // acceptsStored reports whether the other server may say that a stream behind it takes a pattern. That makes this cluster refuse requests,
 // so it may say so only for subjects that it can be sent.
 func (l *leaf) acceptsStored(pattern []byte) bool {

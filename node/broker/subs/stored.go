@@ -42,9 +42,25 @@ func MayBeStored[T subject.Text](s T) bool {
 // with the given origin do not count.
 func (x *index) StoredBeyondLink(to []byte, exceptOrigin string) bool {
 	x.mark = append(append(x.mark[:0], StoredPrefix...), to...)
-	return slices.ContainsFunc(x.matchSome(x.mark, math.MaxInt), func(s *Sub) bool {
-		return !s.gone() && s.AnnouncesStream() && s.Origin != exceptOrigin
+	matched := x.matchSome(x.mark, math.MaxInt)
+
+	// Deny rules can keep a part of a stream's subjects from a hub. Each server of a spoke has its own link, whose rules stand for those of
+	// the others. The servers of a hub have no such link, and must not answer differently.
+	keptFrom := func(hub string) bool {
+		return slices.ContainsFunc(matched, func(s *Sub) bool {
+			link, isLink := s.Receiver.(Carrier)
+			return isLink && s.Upstream && !s.gone() && s.Origin == hub && !link.Carries(to)
+		})
+	}
+	return slices.ContainsFunc(matched, func(s *Sub) bool {
+		return !s.gone() && s.AnnouncesStream() && s.Origin != exceptOrigin && !keptFrom(s.Origin)
 	})
+}
+
+// Carrier is implemented by the receivers of the subscriptions of leaf connections.
+type Carrier interface {
+	// Carries reports whether the link's deny list, and the permissions that the other server has granted, let a subject be sent to it.
+	Carries(to []byte) bool
 }
 
 // AnnouncesStream reports whether the subscription is a link's announcement with StoredPrefix. A client can subscribe to the same pattern,
