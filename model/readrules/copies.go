@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/subject"
 )
 
 // A user who may configure streams could have the server copy messages to subjects that the user may read. So what a configuration newly
@@ -49,8 +50,29 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, cluster Cluste
 		return fmt.Sprintf("%s: a user with subscribe rules may not republish to the request %.256q", Violation, republish.Destination)
 	}
 	t := s.tracer(cluster)
-	return cmp.Or(refusal, t.checkCopy(t.stored(config), republish.Source))
+	parts := t.stored(config)
+	return cmp.Or(refusal, t.checkCopy(parts, republish.Source), t.checkOverheard(parts, republish))
 }
+
+// checkOverheard returns why the user may not have an origin that is elsewhere republished to subjects that the user may subscribe to, or
+// "". Unlike a stored copy, a republished message is never held to the allow list.
+func (t *tracer) checkOverheard(parts []part, republish *jsapi.Republish) string {
+	s := t.subscriber
+	if s.allowsAll || !s.namesData || !s.allow().overlap(subject.DestinationPattern(republish.Destination)) {
+		return ""
+	}
+
+	allowed := t.scope(parts).rules
+	for _, p := range t.selected(parts, cmp.Or(republish.Source, ">")) {
+		if p.opaque && !allowed.Covers(p.pattern) {
+			return allowed.obstacle(p.pattern) + unseenOrigin
+		}
+	}
+	return ""
+}
+
+// unseenOrigin ends the refusal of a copy whose origin is in another domain or account.
+const unseenOrigin = ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
 
 // checkSource is CheckConfig for a new mirror or source.
 func (s *Subscriber) checkSource(source *jsapi.StreamSource, cluster Cluster) string {
@@ -88,7 +110,7 @@ func (t *tracer) checkCopy(parts []part, filter string) string {
 		case p.opaque && t.subscriber.deniesData && !scope.rules.Covers(p.pattern):
 			// Nothing shows what would arrive, and a consumer that is created before it does would deliver it unchecked. An allow list is
 			// no such reason, because most lists mention none of the origin's subjects.
-			return scope.rules.obstacle(p.pattern) + ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
+			return scope.rules.obstacle(p.pattern) + unseenOrigin
 		}
 	}
 	return ""

@@ -261,6 +261,25 @@ func TestAnAllowListPreventsNoCopyOfAnOriginElsewhere(t *testing.T) {
 	}
 }
 
+func TestAUserCannotHaveAnOriginElsewhereRepublishedToItself(t *testing.T) {
+	user := sent(t, []string{"_INBOX.>", "events.>"}, nil)
+	const filtered = `"sources":[{"name":"FAR","filter_subject":"events.>","external":{"api":"$JS.hub.API"}}]`
+	for _, c := range []struct {
+		origin, destination string
+		refused             bool
+	}{
+		{origin: far, destination: "_INBOX.x.>", refused: true},
+		{origin: far, destination: "events.copy.>", refused: true},
+		{origin: far, destination: "out.>"},
+		{origin: filtered, destination: "_INBOX.x.>"},
+	} {
+		members := fmt.Sprintf(`%s,"republish":{"src":">","dest":%q}`, c.origin, c.destination)
+		if refusal := user.CheckConfig(config(t, members), nil, latest); strings.HasSuffix(refusal, "a filter") != c.refused {
+			t.Errorf("{%s}: the refusal is %q", members, refusal)
+		}
+	}
+}
+
 // A server of the previous version sends only the summary, and withholds deliveries by the old meaning of a generic entry.
 func TestTheOldRulesHoldUntilTheUpgradeIsFinalized(t *testing.T) {
 	before := rules.Version(rules.ReadRulesAreExact) - 1

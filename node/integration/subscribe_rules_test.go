@@ -428,7 +428,7 @@ func TestAnObserverSeesNoFieldThatASessionHasAdded(t *testing.T) {
 	if !strings.Contains("\n"+got, "\nMSG $JS.API.DIRECT.GET.S.s.b.x") || !strings.Contains(got, hdr) || strings.Contains(got, "Weir-") {
 		t.Errorf("the observer gets %q", got)
 	}
-	if got := r.read(clerkConn); !strings.Contains(got, "widen the user's subscribe permissions") {
+	if got := r.read(clerkConn); !strings.Contains(got, "widen the subscribe permissions of the user or of its leaf connection") {
 		t.Errorf("the refusal has no remedy: %q", got)
 	}
 }
