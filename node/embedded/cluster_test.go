@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"weir/node/config"
+	"weir/node/embedded/translate"
 )
 
 // TestRouteToTheServerItselfIsNotExpected counts the servers that found a catalog together.
@@ -81,7 +82,7 @@ func TestAdvertisedAddressesGetTheListeningPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		urls, leaf := clusterConfig(&c), leafEngineConfig(&c)
+		urls, leaf := clusterConfig(&c), translate.LeafNodes(&c)
 		for i, got := range []string{routes.Advertise, urls.ClientURLs[0], urls.WebURLs[0], net.JoinHostPort(leaf.Host, strconv.Itoa(leaf.Port))} {
 			if got != want {
 				t.Errorf("listener %d advertises %q as %q, want %q", i, address, got, want)

@@ -13,7 +13,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/config"
-	"weir/node/event"
+	"weir/node/embedded/translate"
 	"weir/node/host"
 	"weir/node/host/remotes"
 	"weir/node/monitor"
@@ -23,58 +23,6 @@ import (
 // leafEnabled reports whether the server accepts or dials leaf connections.
 func leafEnabled(c *config.Config) bool { return c.LeafNodes.Port != 0 || len(c.LeafNodes.Remotes) > 0 }
 
-// leafListenHost returns the host of the leaf node port.
-func leafListenHost(c *config.Config) string { return cmp.Or(c.LeafNodes.Host, config.DefaultHost) }
-
-// leafEngineConfig returns the settings of leaf sessions.
-func leafEngineConfig(c *config.Config) event.LeafNodes {
-	l := &c.LeafNodes
-	e := event.LeafNodes{Compression: l.Compression, MinVersion: l.MinVersion, Isolate: l.Isolate, Limits: map[string]int64{}}
-	name, port := config.SplitAdvertised(l.Advertise)
-	e.Host, e.Port, e.AuthTimeoutNanos = cmp.Or(name, leafListenHost(c)), cmp.Or(port, max(l.Port, 0)), l.AuthTimeoutNanos
-	e.Protected, e.Verify = l.TLS != nil, l.TLS != nil && l.TLS.Verify
-	e.PingIntervalNanos, e.PingsOut = l.PingIntervalNanos, l.PingMax
-	for _, a := range c.Accounts {
-		if a.Limits != nil && a.Limits.MaxLeafNodes >= 0 {
-			e.Limits[a.Name] = a.Limits.MaxLeafNodes
-		}
-	}
-	e.SharedAPI, e.MigrateAfterNanos = map[string]bool{}, map[string]int64{}
-	for _, r := range l.Remotes {
-		if r.Migrate {
-			e.MigrateAfterNanos[localAccount(c, &r)] = r.MigrateDelayNanos
-		}
-	}
-	for account, domain := range c.JetStream.DefaultDomains {
-		e.SharedAPI[account] = domain == ""
-	}
-	return e
-}
-
-// leafUsers returns the credentials of leaf nodes, or nil if those of clients apply.
-func leafUsers(c *config.Config) *auth.LeafNodes {
-	l := &c.LeafNodes
-	// The limit on subscriptions is left out, because a link carries those of many clients. Links have their own limit on connections.
-	limits := map[string]*auth.Limits{}
-	for _, a := range c.Accounts {
-		if a.Limits != nil {
-			limits[a.Name] = &auth.Limits{PayloadBytes: a.Limits.MaxPayloadBytes, Subscriptions: -1, Connections: -1}
-		}
-	}
-
-	users := &auth.LeafNodes{Account: l.Account, Limits: limits[l.Account]}
-	if name := cmp.Or(l.User, l.Nkey); name != "" {
-		users.Users = []auth.User{{Name: name, Password: l.Password, Account: l.Account, Nkey: l.Nkey != "", Limits: users.Limits}}
-	}
-	for _, u := range l.Users {
-		users.Users = append(users.Users, auth.User{Name: u.Name, Password: u.Password, Account: u.Account, Limits: limits[u.Account]})
-	}
-	if len(users.Users) == 0 && l.Account == "" {
-		return nil
-	}
-	return users
-}
-
 // loadLeafNodes sets the host's settings of the port and the remotes. What a remote needs and may come later gives a notice.
 func (s *settings) loadLeafNodes() (err error) {
 	l := &s.LeafNodes
@@ -83,7 +31,7 @@ func (s *settings) loadLeafNodes() (err error) {
 		WritePolicy: tcp.WritePolicy(cmp.Or(l.WriteTimeout, config.WriteTimeoutRetry)),
 	}
 	if l.Port != 0 {
-		h.Listen = net.JoinHostPort(leafListenHost(&s.Config), strconv.Itoa(max(l.Port, 0)))
+		h.Listen = net.JoinHostPort(translate.LeafListenHost(&s.Config), strconv.Itoa(max(l.Port, 0)))
 	}
 	if h.Guard, err = listenerTLS(l.TLS); err != nil {
 		return err
@@ -155,7 +103,7 @@ func expandPath(name string) string {
 }
 
 func remote(c *config.Config, entry config.LeafRemote) (r remotes.Remote, err error) {
-	entry.Account = localAccount(c, &entry)
+	entry.Account = translate.LocalAccount(c, &entry)
 	entry.DialTimeoutNanos = cmp.Or(entry.DialTimeoutNanos, c.LeafNodes.DialTimeoutNanos)
 	entry.Credentials = expandPath(entry.Credentials)
 	r = remotes.Remote{Config: entry, Reconnect: time.Duration(c.LeafNodes.ReconnectNanos)}
@@ -171,24 +119,17 @@ func remote(c *config.Config, entry config.LeafRemote) (r remotes.Remote, err er
 	return r, err
 }
 
-func localAccount(c *config.Config, r *config.LeafRemote) string {
-	if r.Account == "" && c.NoAuthUser != "" {
-		return c.AccountOf(c.NoAuthUser)
-	}
-	return cmp.Or(r.Account, config.GlobalAccount)
-}
-
 // leafMonitorConfig returns the leaf section of /varz. h is nil while the server starts.
 func leafMonitorConfig(c *config.Config, h *host.Host) (o monitor.LeafOptions) {
 	l := &c.LeafNodes
 	if h != nil && h.LeafAddr() != nil {
-		o.Host, o.Port = leafListenHost(c), h.LeafAddr().(*net.TCPAddr).Port
+		o.Host, o.Port = translate.LeafListenHost(c), h.LeafAddr().(*net.TCPAddr).Port
 		o.AuthTimeout = monitor.Seconds(cmp.Or(l.AuthTimeoutNanos, c.Authorization.TimeoutNanos))
 		o.TLSTimeout = monitor.Seconds(cmp.Or(l.TLS, config.NewTLS()).TimeoutNanos)
 		o.TLSRequired, o.TLSVerify, o.WriteDeadline = l.TLS != nil, l.TLS != nil && l.TLS.Verify, l.WriteDeadlineNanos
 	}
 	for _, r := range l.Remotes {
-		shown := monitor.LeafRemote{Account: localAccount(c, &r)}
+		shown := monitor.LeafRemote{Account: translate.LocalAccount(c, &r)}
 		for _, u := range r.URLs {
 			shown.URLs = append(shown.URLs, u.Address)
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/config"
@@ -145,28 +144,15 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		Fences: next.fences.ofHost(), Trace: traceOptions(&next.Log),
 		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
 	}
-	limits := translate.ClientLimits(&next.Config)
-	c.Clients = event.Reload{
-		ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
-		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, SubTokens: limits.SubTokens,
-		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
-	}
-	c.Clients.ConnectLineBytes = limits.ConnectLineBytes
 	c.Accounts, c.Shared = accounts(next), next.shared()
-	c.Clients.Storage = map[string]*jsapi.AccountLimits{}
-	for _, a := range accounts(next) {
-		if a.JetStream != nil {
-			c.Clients.Storage[a.Name] = a.JetStream
-		}
-	}
+	c.Clients = translate.Reload(&next.Config, c.Accounts)
+	c.Clients.TLSPolicy, c.Clients.WebSockets = protection(&next.Config), webSocketEndpoint(&next.Config)
 	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = config.SplitAdvertised(next.ClientAdvertise)
-	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
+	c.Clients.Tags, c.Clients.Metadata = next.ServerTags, next.ServerMetadata
 	c.Clients.HoldVersion = rules.Version(next.HoldVersion)
 	if next.JetStream.Enabled {
 		c.JetStream = new(jetStream(&next.JetStream, next.dataDir))
 	}
-	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
-	c.Clients.MQTT = translate.MQTT(&next.Config)
 	if !users {
 		return c, nil
 	}

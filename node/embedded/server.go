@@ -29,6 +29,7 @@ import (
 	"sync/atomic"
 
 	"weir/node/config"
+	"weir/node/embedded/translate"
 	"weir/node/host/logqueue"
 )
 
@@ -214,7 +215,7 @@ func (s *Server) WebSocketURL() string {
 // LeafNodeURL returns the URL that leaf nodes dial, or "" without a port for them.
 func (s *Server) LeafNodeURL() string {
 	p := s.process.Load()
-	return dialableURL(scheme(p.current.Load().LeafNodes.TLS != nil), leafListenHost(&p.Config), p.host.LeafAddr())
+	return dialableURL(scheme(p.current.Load().LeafNodes.TLS != nil), translate.LeafListenHost(&p.Config), p.host.LeafAddr())
 }
 
 // ClusterURL returns the URL for the routes of other servers, without credentials, or "" without a cluster.

@@ -54,7 +54,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Protection:    protection(&s.Config),
 		WebSockets:    webSocketEndpoint(&s.Config),
 		MQTT:          translate.MQTT(&s.Config),
-		LeafNodes:     leafEngineConfig(&s.Config),
+		LeafNodes:     translate.LeafNodes(&s.Config),
 		Linked:        leafEnabled(&s.Config),
 		Claims:        resolves(&s.Config),
 		SystemAccount: s.SystemAccount,
@@ -129,7 +129,7 @@ func authConfig(s *settings) auth.Config {
 	}
 	a := translate.Users(c)
 	a.SystemLogin = systemLogin(c)
-	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.Port != 0 && c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
+	a.LeafNodes, a.MapLeafNodes = translate.LeafUsers(c), c.LeafNodes.Port != 0 && c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.VerifyMQTT, a.VerifyLeafNodes = c.MQTT.TLS.Verifies(), c.LeafNodes.TLS.Verifies()
 	a.Callout, a.Zone = calloutConfig(c), zone
 	return a

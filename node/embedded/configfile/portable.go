@@ -9,6 +9,7 @@ import (
 
 	"weir/node/config"
 	"weir/node/config/syntax"
+	"weir/transport/wire"
 )
 
 // The options that decide what clients may do, in all their spellings. Tests leave out every other option, so that a new one for an address
@@ -32,6 +33,8 @@ type Portable struct {
 	config.Config
 	// tree holds the same options, with all variables and includes resolved.
 	tree map[string]any
+	// whole has all options of the file.
+	whole config.Config
 }
 
 // ReadPortable reads a configuration file. A wrong option is an error even in the parts that are left out, but the certificates and
@@ -59,7 +62,7 @@ func ReadPortable(file string) (*Portable, error) {
 			`in a copy of the file, write "resolver: MEMORY" and list the accounts in resolver_preload`)
 	}
 
-	p := &Portable{tree: portablePart(tree)}
+	p := &Portable{tree: portablePart(tree), whole: whole}
 	if p.Config, err = apply(p.tree); err != nil {
 		return nil, err
 	}
@@ -67,6 +70,19 @@ func ReadPortable(file string) (*Portable, error) {
 	p.JetStream.Enabled = true
 	p.Complete()
 	return p, p.Check()
+}
+
+// Linked returns the configuration together with the file's leafnodes block and default domains, for a test that simulates the links. The
+// block has no TLS for its port, and no compression.
+func (p *Portable) Linked() config.Config {
+	c := p.Config
+	c.LeafNodes, c.JetStream.DefaultDomains = p.whole.LeafNodes, p.whole.JetStream.DefaultDomains
+	l, off := &c.LeafNodes, wire.Compression{Mode: wire.CompressionOff}
+	l.TLS, l.Compression, l.Remotes = nil, off, slices.Clone(l.Remotes)
+	for i := range l.Remotes {
+		l.Remotes[i].Compression = off
+	}
+	return c
 }
 
 func apply(tree map[string]any) (config.Config, error) {

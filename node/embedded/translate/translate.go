@@ -31,6 +31,23 @@ func ClientLimits(c *config.Config) engine.Limits {
 	}
 }
 
+// Reload returns the limits and protocol settings that a reload gives to an engine with these accounts. It leaves out the users.
+func Reload(c *config.Config, accounts []engine.Account) event.Reload {
+	limits := ClientLimits(c)
+	r := event.Reload{
+		ControlLineBytes: limits.ControlLineBytes, ConnectLineBytes: limits.ConnectLineBytes, PayloadBytes: limits.PayloadBytes,
+		PendingBytes: limits.PendingBytes, Connections: limits.Connections, Subscriptions: limits.Subscriptions, SubTokens: limits.SubTokens,
+		PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, AuthTimeoutNanos: limits.AuthTimeoutNanos,
+		LeafNodes: LeafNodes(c), MQTT: MQTT(c), Storage: map[string]*jsapi.AccountLimits{},
+	}
+	for _, a := range accounts {
+		if a.JetStream != nil {
+			r.Storage[a.Name] = a.JetStream
+		}
+	}
+	return r
+}
+
 // JetStream translates the jetstream block. A capacity that is still config.Dynamic is unlimited.
 func JetStream(j *config.JetStream, dir string) engine.JetStream {
 	return engine.JetStream{

@@ -66,7 +66,7 @@ func (r *Remote) dial(ctx context.Context, target config.LeafURL) (link *Link, e
 
 // dialAddress connects to one address of the target, or of the proxy.
 func (r *Remote) dialAddress(ctx context.Context, address string, target config.LeafURL, serverName string) (*Link, error) {
-	uplink, err := r.uplink(target)
+	uplink, err := r.Uplink(target)
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (r *Remote) dialAddress(ctx context.Context, address string, target config.
 	return link, nil
 }
 
-// uplink returns the session's parameters. The credentials file is read for each attempt, so it can be rotated without a reload.
-func (r *Remote) uplink(target config.LeafURL) (u event.Uplink, err error) {
+// Uplink returns the session's parameters. The credentials file is read for each attempt, so it can be rotated without a reload.
+func (r *Remote) Uplink(target config.LeafURL) (u event.Uplink, err error) {
 	c := &r.Config
 	if at := slices.IndexFunc(c.URLs, func(o config.LeafURL) bool { return o.User != "" }); at >= 0 && target.User == "" {
 		target = c.URLs[at] // discovered URLs have no credentials

@@ -29,7 +29,7 @@ func TestDiscoveredServersComeAndGo(t *testing.T) {
 			if target.Address != want || known != len(c.want) {
 				t.Fatalf("after %q: %q of %d, want %q", c.announced, target.Address, known, want)
 			}
-			if u, err := r.uplink(target); err != nil || u.Password != "p" {
+			if u, err := r.Uplink(target); err != nil || u.Password != "p" {
 				t.Errorf("%s does not inherit credentials: %v", want, err)
 			}
 		}
