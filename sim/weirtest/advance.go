@@ -16,7 +16,7 @@ func (c *Cluster) Advance(d time.Duration) {
 	if c.virtual {
 		time.Sleep(d)
 	} else {
-		c.do(func() { c.skipped += d })
+		c.do(func() { c.hub().skipped += d })
 		c.do(func() {}) // The next turn of the loop fires the timers that are now due.
 	}
 	c.settle()

@@ -86,7 +86,7 @@ func (c *Cluster) Connect(options ...nats.Option) *nats.Conn {
 func (c *Cluster) listen() (err error) {
 	for i, s := range c.servers {
 		if c.virtual {
-			s.port = 1 + i // An unused port, so that a connection without Options fails at once.
+			s.port = 1 + i + c.site*2*ServersMax // An unused port, so that a connection without Options fails at once.
 			s.mqttPort = s.port + ServersMax
 			continue
 		}

@@ -2,11 +2,9 @@ package weirtest
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"regexp"
 	"sync"
-	"time"
 
 	"weir/node/auth"
 	"weir/node/config"
@@ -18,7 +16,8 @@ import (
 
 // Config applies the accounts, logins, permissions, mappings and limits of a server's configuration file, with its includes and environment
 // variables. The test's own addresses, network and disks replace those of the file, so its certificates and directories need not exist.
-// JetStream is always enabled, and there are no TLS, WebSockets or leaf nodes. A file with operators or an auth callout is refused.
+// JetStream is always enabled, and there are no TLS or WebSockets. The leafnodes block applies only beside the option Site. A file with
+// operators or an auth callout is refused.
 //
 // Clients log in as they do in production, as in c.Connect(nats.UserInfo("shop", password)). A user who is known by a certificate there
 // gives only its name. A test that fails lists the operations that permissions have refused.
@@ -51,6 +50,8 @@ func (c *Cluster) noteViolation(text string) {
 
 // rules are what the servers of a cluster allow their clients.
 type rules struct {
+	// given is the configuration.
+	given config.Config
 	// engine has the settings that all servers share.
 	engine engine.Config
 	// accounts names the accounts that may have streams.
@@ -61,42 +62,58 @@ type rules struct {
 	handshakes *auth.Authenticator
 }
 
-// loadRules sets c.rules from the option Config, or else to the defaults of a server.
-func (c *Cluster) loadRules() (err error) {
+// loadRules returns the rules of a configuration file, or the defaults of a server if read is nil.
+func (c *Cluster) loadRules(read func() (*configfile.Portable, error)) (_ *rules, err error) {
 	given := config.Default()
 	given.JetStream.Limits.MaxConsumers = 0 // a test without a configuration may create any number
 	given.Complete()
-	if c.options.config != nil {
-		portable, err := c.options.config()
+	linked := c.site > 0 || len(c.options.sites) > 0
+	switch {
+	case read != nil:
+		portable, err := read()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		given = portable.Config
+		if given = portable.Config; linked {
+			given = portable.Linked()
+		}
+	case linked:
+		c.linkByDefault(&given)
+	}
+	if linked {
+		if err := c.checkLinks(&given.LeafNodes); err != nil {
+			return nil, err
+		}
 	}
 	if given.Trust.Enabled() || given.Authorization.Callout != nil {
-		return errors.New("the option Config cannot apply operators or auth_callout; list the users in a copy of the file, or use `weir torture --config`")
+		return nil, errors.New("the option Config cannot apply operators or auth_callout; list the users in a copy of the file, or use `weir torture --config`")
 	}
 
 	users := translate.Users(&given)
+	users.LeafNodes = translate.LeafUsers(&given)
 	c.secrets.add("", given.Authorization.Token, given.MQTT.Token)
 	c.secrets.add(given.MQTT.User, given.MQTT.Password)
 	for _, u := range users.Users {
 		c.secrets.add(u.Name, u.Password)
 	}
-	c.options.lazy = cmp.Or(c.options.lazy, time.Duration(given.JetStream.SyncIntervalNanos))
+	if volume := c.options.volumeBytes; volume > 0 && given.JetStream.MaxFileBytes == config.Dynamic {
+		given.JetStream.MaxFileBytes = volume / 4 * 3
+	}
 
-	r := &rules{accounts: []string{auth.GlobalAccount}, engine: engine.Config{
+	r := &rules{given: given, accounts: []string{auth.GlobalAccount}, engine: engine.Config{
 		Accounts: translate.Accounts(&given), SystemAccount: given.SystemAccount, Shared: given.Shared(),
 		Limits: translate.ClientLimits(&given), MQTT: translate.MQTT(&given), JetStream: translate.JetStream(&given.JetStream, dataDir),
 	}}
+	if linked {
+		r.engine.Linked, r.engine.LeafNodes = true, translate.LeafNodes(&given)
+	}
 	for _, account := range given.Accounts {
 		r.accounts = append(r.accounts, account.Name)
 	}
-	c.rules = r
 	if r.engine.Auth, err = auth.New(users); err == nil && given.HasUsers() {
 		r.handshakes, err = auth.New(users)
 	}
-	return err
+	return r, err
 }
 
 // admits reports whether a server will accept the login in a client's CONNECT line. In virtual time the handshake ends before the server has

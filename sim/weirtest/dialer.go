@@ -24,7 +24,7 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 		}
 		near, far := net.Pipe()
 		if greeting := d.c.admit(&conn{sock: far, client: d.client, server: i}); greeting != nil {
-			return &clientEnd{Conn: near, unread: greeting, rules: d.c.rules}, nil
+			return &clientEnd{Conn: near, unread: greeting, rules: d.c.rules.Load()}, nil
 		}
 		return nil, fmt.Errorf("%s does not run", name(i))
 	}

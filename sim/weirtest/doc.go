@@ -14,7 +14,8 @@
 // so an acknowledgement means that a majority has the message on disk; LazySync makes them acknowledge earlier, as nats-server does by
 // default. Everything is cleaned up when the test ends.
 //
-// MQTT clients connect to Cluster.MQTTAddress. The option Config applies the accounts, permissions and limits of your own configuration.
+// MQTT clients connect to Cluster.MQTTAddress. The option Config applies the accounts, permissions and limits of your own configuration,
+// and the option Site adds leaf nodes, whose links can be cut and stalled.
 //
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //

@@ -31,13 +31,20 @@ func (c *Cluster) SilentPowerOff(servers ...int) {
 // PowerOn starts servers that are off on what their disks hold. It returns when they serve, unless other faults prevent it.
 func (c *Cluster) PowerOn(servers ...int) {
 	c.t.Helper()
+	c.endFaults(servers, PowerOff, SilentPowerOff, Shutdown)
+}
+
+// endFaults takes servers out of all faults of some kinds, and waits until they serve.
+func (c *Cluster) endFaults(servers []int, kinds ...Kind) {
+	c.t.Helper()
 	c.check(servers)
 	c.do(func() {
-		on := Fault{Servers: servers}
+		ended := Fault{Servers: servers}
 		for i := range c.servers {
-			if on.hits(i) {
-				c.relieve(PowerOff, i)
-				c.relieve(SilentPowerOff, i)
+			for _, kind := range kinds {
+				if ended.hits(i) {
+					c.relieve(kind, i)
+				}
 			}
 		}
 		c.apply()
@@ -97,15 +104,18 @@ func (c *Cluster) Disconnect(servers ...int) {
 	c.inject(Fault{Kind: Disconnect, Servers: servers})
 }
 
-// Heal ends all faults, and drops those of schedules that have not begun. It returns when everything is served again.
+// Heal ends all faults, and drops those of schedules that have not begun. For a hub, that includes the faults of its sites. It returns when
+// everything is served again.
 func (c *Cluster) Heal() {
 	c.t.Helper()
 	c.do(func() {
-		c.note("heal")
-		c.begun.heal(c.now)
-		c.faults, c.played = nil, slices.Repeat([]*Fault{nil}, len(c.played))
-		c.aimed = nil
-		c.apply()
+		for _, site := range c.withSites() {
+			site.note("heal")
+			site.begun.heal(c.now)
+			site.faults, site.played = nil, slices.Repeat([]*Fault{nil}, len(site.played))
+			site.aimed = nil
+			site.apply()
+		}
 	})
 	c.settle()
 }
@@ -120,10 +130,19 @@ func (c *Cluster) check(servers []int) {
 	}
 }
 
+// checkFault fails the test if a fault has nothing to hit.
+func (c *Cluster) checkFault(f Fault) {
+	c.t.Helper()
+	c.check(f.Servers)
+	if (f.Kind == CutLink || f.Kind == StallLink) && c.site == 0 {
+		c.t.Fatalf("weirtest: a link belongs to its site, so give the fault %q to c.Site(name) and not to the hub", f.Kind)
+	}
+}
+
 // inject begins a fault.
 func (c *Cluster) inject(f Fault) {
 	c.t.Helper()
-	c.check(f.Servers)
+	c.checkFault(f)
 	c.begun.addCertain()
 	c.do(func() { c.begin(&f) })
 }
@@ -133,8 +152,10 @@ func (c *Cluster) begin(f *Fault) {
 	c.noteFault("%v", *f)
 	if f.Kind == Disconnect {
 		for i, s := range c.servers {
-			if f.hits(i) {
-				s.disconnect()
+			for _, l := range s.connections() {
+				if f.hits(i) && l.link == nil {
+					c.hangUp(l)
+				}
 			}
 		}
 		return
@@ -186,6 +207,8 @@ func (c *Cluster) apply() {
 			s.off()
 		case in[SilentPowerOff]:
 			s.offSilently()
+		case in[Shutdown]:
+			s.beginShutdown()
 		default:
 			s.on()
 		}
@@ -193,6 +216,9 @@ func (c *Cluster) apply() {
 		s.slow = int64(slow)
 		s.hang(in[HungDisk])
 		s.pause(in[Pause])
+	}
+	for _, link := range c.links {
+		link.applyFaults()
 	}
 	for from := range c.servers {
 		for to := range c.servers {

@@ -37,7 +37,7 @@ func (s *server) watch() {
 	known := s.led
 	s.led = nil
 	var streams []monitor.Stream
-	for _, account := range s.c.rules.accounts {
+	for _, account := range s.c.rules.Load().accounts {
 		streams = append(streams, e.View().Streams(account)...)
 	}
 	for i := range streams {
@@ -56,6 +56,9 @@ func (s *server) watch() {
 func (c *Cluster) unserved() string {
 	served := map[ident.Group]bool{}
 	for _, s := range c.servers {
+		if s.shutdown != nil {
+			return name(s.index) + " is still shutting down"
+		}
 		e := s.node.Engine()
 		if trouble := e.Snapshot((*clock)(s).Now(), monitor.Want{}).JetStream.Failure; trouble != "" {
 			return name(s.index) + " is not well: " + trouble

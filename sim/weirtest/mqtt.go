@@ -45,7 +45,7 @@ func (c *Cluster) MQTTDialer() func(address string) (net.Conn, error) {
 }
 
 func (c *Cluster) newMQTTParser() *mqttwire.Parser {
-	return mqttwire.NewParser(mqttwire.LimitsFor(c.rules.engine.Limits.PayloadBytes))
+	return mqttwire.NewParser(mqttwire.LimitsFor(c.rules.Load().engine.Limits.PayloadBytes))
 }
 
 // feedPackets brings bytes of an MQTT client to the node, and returns those that the server has not read.

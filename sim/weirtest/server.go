@@ -1,6 +1,7 @@
 package weirtest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"maps"
@@ -47,10 +48,13 @@ type server struct {
 	led      []string             // the streams that it leads
 	stepped  bool                 // since leads was updated
 	inputs   []event.Input
+	rules    *rules // those that the node has
+	remotes  []*remote
+	shutdown *shutdown // nil unless it is shutting down
 }
 
 func newServer(c *Cluster, index int) *server {
-	return &server{c: c, index: index, disk: memfs.New(memfs.Options{Seed: c.key.Draw("disk", uint64(index))})}
+	return &server{c: c, index: index, disk: memfs.New(memfs.Options{Seed: c.key.Draw("disk", uint64(index)), CapacityBytes: c.options.volumeBytes})}
 }
 
 // push schedules an event of the current incarnation.
@@ -75,7 +79,7 @@ func (s *server) on() {
 		s.c.refused = fmt.Errorf("%s does not start: %w", name(s.index), err)
 		return
 	}
-	s.node = n
+	s.node, s.rules = n, s.c.rules.Load()
 	if s.c.options.lazy > 0 {
 		s.push(sched.Event{At: s.c.now + int64(s.c.options.lazy), Kind: evSync})
 	}
@@ -84,6 +88,8 @@ func (s *server) on() {
 		s.c.mesh.Boot(s.index)
 	}
 	s.learnGreeting()
+	s.remotes = nil
+	s.updateRemotes()
 }
 
 // off cuts the power, and closes the connections.
@@ -104,11 +110,16 @@ func (s *server) losePower(endRoutes func(*network.Mesh, int)) {
 	for at := range s.lanes {
 		s.cutWork(at)
 	}
+	s.endProcess(endRoutes)
+	s.disk = s.disk.Crash(memfs.LoseAll, 0)
+}
+
+// endProcess ends the node, and its routes with endRoutes.
+func (s *server) endProcess(endRoutes func(*network.Mesh, int)) {
 	if s.c.mesh != nil {
 		endRoutes(s.c.mesh, s.index)
 	}
-	s.node = nil
-	s.disk = s.disk.Crash(memfs.LoseAll, 0)
+	s.node, s.shutdown = nil, nil
 	s.full = false
 	s.c.setGreeting(s.index, nil)
 }
@@ -133,9 +144,12 @@ func (s *server) log(line event.LogLine) {
 // config returns the production configuration with shorter elections.
 func (s *server) config() node.Config {
 	c, life := s.c, uint64(s.index)<<32|uint64(s.life)
-	config := node.Config{Dir: dataDir, Engine: c.rules.engine}
+	config := node.Config{Dir: dataDir, Engine: c.rules.Load().engine, VolumeBytes: c.options.volumeBytes}
 	e := &config.Engine
-	e.ServerID, e.ServerName, e.GoVersion = fmt.Sprintf("NTEST%051d", life), name(s.index), runtime.Version()
+	e.ServerID, e.ServerName, e.GoVersion = fmt.Sprintf("NTEST%051d", uint64(c.site)<<40|life), name(s.index), runtime.Version()
+	if c.site > 0 {
+		e.ServerName = c.options.siteName + "-" + e.ServerName
+	}
 	e.Host, e.Port = "127.0.0.1", s.port
 	e.Seed, e.Boot, e.Server = c.key.Draw("node", life), uint64(s.life), ident.Server(c.key.Draw("server", uint64(s.index))|1)
 	e.JetStream.SyncIntervalNanos = int64(c.options.lazy)
@@ -146,7 +160,7 @@ func (s *server) config() node.Config {
 	if len(c.servers) > 1 {
 		tick, election := c.ticks()
 		config.Engine.Cluster = engine.Cluster{
-			Name: "weirtest", Address: fmt.Sprintf("127.0.0.1:%d", 1000+s.index), Expected: len(c.servers),
+			Name: cmp.Or(c.options.siteName, hubName), Address: fmt.Sprintf("127.0.0.1:%d", 1000+s.index), Expected: len(c.servers),
 			ClientURLs: []string{s.address()}, TickNanos: tick, ElectionTicks: election,
 		}
 		config.Engine.Pin = func(group ident.Group, term uint64, role uint8) int {
@@ -196,11 +210,16 @@ func (k *clock) Wake(at int64) {
 	}
 }
 
-// disconnect closes the connections of all clients.
+// disconnect closes all connections.
 func (s *server) disconnect() {
-	for _, id := range slices.Sorted(maps.Keys(s.conns)) {
-		s.c.hangUp(s.conns[id])
+	for _, l := range s.connections() {
+		s.c.hangUp(l)
 	}
+}
+
+// connections returns those of clients and of links, the oldest first.
+func (s *server) connections() []*conn {
+	return slices.SortedFunc(maps.Values(s.conns), func(a, b *conn) int { return cmp.Compare(a.id, b.id) })
 }
 
 // pause suspends or resumes the process. On resuming, its timer fires first, then all held events arrive in a burst.

@@ -1,6 +1,9 @@
 package weirtest
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // settleMax is how long a cluster may take to do what a test waits for.
 const settleMax = 30 * time.Second
@@ -9,10 +12,18 @@ const settleMax = 30 * time.Second
 func (c *Cluster) settle() {
 	c.t.Helper()
 	c.until(func() string {
-		if len(c.faults) > 0 {
-			return ""
+		for _, site := range c.withSites() {
+			if len(site.faults) > 0 {
+				continue
+			}
+			if missing := site.unserved(); missing != "" {
+				return site.locate(missing)
+			}
+			if len(c.hub().faults) == 0 && !site.linked() {
+				return site.locate("a server has no link to the hub; the timelines say why")
+			}
 		}
-		return c.unserved()
+		return ""
 	})
 }
 
@@ -26,7 +37,10 @@ func (c *Cluster) until(what func() string) {
 	for end := time.Now().Add(settleMax); ; time.Sleep(interval) {
 		missing, refused := "", error(nil)
 		c.do(func() {
-			if refused = c.refused; refused == nil {
+			for _, site := range c.withSites() {
+				refused = cmp.Or(refused, site.refused)
+			}
+			if refused == nil {
 				missing = what()
 			}
 		})

@@ -1,0 +1,50 @@
+package weirtest
+
+import (
+	"slices"
+
+	"weir/node/config"
+	"weir/node/embedded/configfile"
+	"weir/node/embedded/translate"
+	"weir/node/event"
+	"weir/sim/internal/sched"
+)
+
+// Reload gives the servers another configuration file, as the signal SIGHUP does; see Config. It fails the test if a real server would refuse
+// the change. A server that is paused or off applies the file when it runs again. A hub and each of its sites are reloaded separately.
+func (c *Cluster) Reload(file string) {
+	c.t.Helper()
+	next, err := c.loadRules(func() (*configfile.Portable, error) { return configfile.ReadPortable(file) })
+	if err == nil {
+		_, err = config.Compare(&c.rules.Load().given, &next.given)
+	}
+	if err != nil {
+		c.t.Fatalf("weirtest: reload %s: %v", file, err)
+	}
+	c.do(func() {
+		c.noteFault("reload")
+		c.rules.Store(next)
+		for _, s := range c.servers {
+			s.push(sched.Event{At: c.now, Kind: evReload})
+		}
+	})
+}
+
+// reload applies the cluster's present rules, as node/host does.
+func (s *server) reload() {
+	if s.shutdown != nil {
+		return
+	}
+	r, e := s.c.rules.Load(), s.node.Engine()
+	removed := slices.DeleteFunc(slices.Clone(s.rules.accounts), func(account string) bool { return slices.Contains(r.accounts, account) })
+	s.rules = r
+	change := translate.Reload(&r.given, r.engine.Accounts)
+	change.Users = r.engine.Auth
+
+	e.SetLimits(&r.engine.JetStream)
+	e.SetAccounts(r.engine.Accounts, r.engine.Shared)
+	e.RemoveAccounts(removed)
+	s.step(event.Input{Kind: event.Reloaded, Reload: &change})
+	s.learnGreeting()
+	s.updateRemotes()
+}
