@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing/synctest"
 
-	"weir/sim/weirtest/internal/bubble"
+	"weir/sim/internal/bubble"
 )
 
 // inBubble reports whether the caller runs in a bubble of testing/synctest, where time is virtual.

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"weir/sim/weirtest/internal/bubble"
+	"weir/sim/internal/bubble"
 )
 
 // outcome is how a case has ended. It is zero if the case has passed.
