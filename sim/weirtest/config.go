@@ -104,6 +104,7 @@ func (c *Cluster) loadRules(read func() (*configfile.Portable, error)) (_ *rules
 		Accounts: translate.Accounts(&given), SystemAccount: given.SystemAccount, Shared: given.Shared(),
 		Limits: translate.ClientLimits(&given), MQTT: translate.MQTT(&given), JetStream: translate.JetStream(&given.JetStream, dataDir),
 	}}
+	r.engine.JetStream.Scale = c.options.scale
 	if linked {
 		r.engine.Linked, r.engine.LeafNodes = true, translate.LeafNodes(&given)
 	}

@@ -1,0 +1,370 @@
+package deployments
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"pgregory.net/rapid"
+
+	"weir/spec/splitmix"
+)
+
+// stories generates deployments and what their users do. Options are drawn independently, and the server decides which combinations are
+// valid. No story is written for a particular bug.
+var stories = rapid.Custom(func(t *rapid.T) story {
+	d := &drawer{t: t, rates: map[string]int{}}
+	d.deployment()
+	d.activities()
+	return d.story
+})
+
+// drawer is the state of drawing one story.
+type drawer struct {
+	t     *rapid.T
+	mixed uint64
+	story story
+	// rates says for each option and activity how often this story has it: never, as usual, or twice as often. Stories have to differ in
+	// that way (swarm testing), because one option that permits a loss hides the bugs of all others.
+	rates map[string]int
+	sites []string
+	// bulk is the size of the messages that fill the storage, or 0 if the story has ample storage. bulkSteps counts their steps.
+	bulk, bulkSteps int
+}
+
+// below draws a number from 0 to n-1. The integers of rapid prefer small values, which would make rare options frequent, so they are mixed
+// with all that was drawn before.
+func (d *drawer) below(n int) int {
+	d.mixed = splitmix.Mix(d.mixed + splitmix.Gamma + anyInteger.Draw(d.t, "choice"))
+	return int(d.mixed % uint64(n))
+}
+
+var anyInteger = rapid.Uint64()
+
+func (d *drawer) oneOf(values ...string) string { return values[d.below(len(values))] }
+
+func (d *drawer) rate(name string) int {
+	if _, known := d.rates[name]; !known {
+		d.rates[name] = d.below(3)
+	}
+	return d.rates[name]
+}
+
+// maybe draws whether a step has something that about one step in oneIn has.
+func (d *drawer) maybe(name string, oneIn int) bool {
+	return oneIn == 1 || d.below(oneIn) < d.rate(name)
+}
+
+// add appends a step with options from tables, and returns the map of its options.
+func (d *drawer) add(verb, name string, tables ...[]option) map[string]string {
+	options := map[string]string{}
+	d.story = append(d.story, step{verb, name, options})
+	for _, table := range tables {
+		d.fill(options, table)
+	}
+	return options
+}
+
+func (d *drawer) fill(options map[string]string, table []option) {
+	for _, o := range table {
+		if d.maybe(o.name, o.oneIn) {
+			options[o.name] = d.oneOf(strings.Fields(cmp.Or(o.values, "true"))...)
+		}
+	}
+}
+
+// The sizes of storage that a story can fill. A stream nearly fills the volume if it takes volumeShare of it.
+const (
+	smallStore  = 512 << 10
+	smallVolume = 20 << 20
+	volumeShare = smallVolume * 6 / 10
+)
+
+func (d *drawer) deployment() {
+	hub := d.add("site", "hub", hubOptions)
+	hub["seed"] = strconv.Itoa(d.below(1000))
+	d.sites = []string{"hub", "shop", "depot", "plant"}[:[]int{1, 1, 1, 2, 2, 3, 3, 4}[d.below(8)]]
+	switch scale := d.below(100); {
+	case scale < 8:
+		hub["max_file_store"], d.bulk = strconv.Itoa(smallStore), smallStore/bulkCount*2
+	case scale < 9:
+		hub["volume"], hub["servers"], d.bulk, d.sites = strconv.Itoa(smallVolume), "3", volumeShare/bulkCount, d.sites[:1]
+	}
+	for _, name := range d.sites[1:] {
+		d.add("site", name, siteOptions)
+	}
+	d.add("account", "A", accountOptions)
+	d.add("user", "alice", userOptions)
+	d.add("user", "bob", userOptions)
+}
+
+func (d *drawer) fillsVolume() bool { return d.story.find("site", "hub").has("volume") }
+
+// activity is a kind of step. It is drawn in proportion to its weight, times the story's rate for its family.
+type activity struct {
+	family string
+	weight int
+	draw   func(*drawer)
+}
+
+var activities = []activity{
+	{"", 6, func(d *drawer) { d.add("wait", d.oneOf("50ms", "1s", "1s", "2.5s")) }},
+	{"", 7, (*drawer).publish},
+	{"", 3, (*drawer).stream},
+	{"update", 3, (*drawer).update},
+	{"purge", 1, func(d *drawer) { d.refer("purge", "stream") }},
+	{"", 3, (*drawer).consume},
+	{"consume", 3, (*drawer).consume},
+	{"consume", 1, func(d *drawer) { d.refer("delete", "consume") }},
+	{"get", 3, (*drawer).get},
+	{"get", 1, func(d *drawer) { d.client(d.refer("inspect", "stream")) }},
+	{"listen", 4, (*drawer).listen},
+	{"reload", 1, (*drawer).reload},
+	{"mqtt", 2, func(d *drawer) { d.client(d.add("device", d.oneOf("D0", "D1", "D2"), deviceOptions)) }},
+	{"mqtt", 1, func(d *drawer) { d.refer("unplug", "device") }},
+	{"mqtt", 3, func(d *drawer) { d.scale("send", d.place(d.add("send", d.subject(), sendOptions))) }},
+	{"bucket", 4, (*drawer).useBucket},
+	{"fault", 4, (*drawer).fault},
+}
+
+func (d *drawer) activities() {
+	var urn []activity
+	for _, a := range activities {
+		if a.family != "" {
+			a.weight *= d.rate(a.family)
+		}
+		urn = append(urn, slices.Repeat([]activity{a}, a.weight)...)
+	}
+	d.stream()
+	steps := 24 + d.below(20)
+	if d.fillsVolume() {
+		steps /= 3 // each further reader or copy of so much data is expensive
+	}
+	for range steps {
+		urn[d.below(len(urn))].draw(d)
+	}
+}
+
+func (d *drawer) subject() string { return d.oneOf("a.x", "a.x", "a.y", "b.x", "b.y") }
+
+// anyStream returns the step that declares one of the streams.
+func (d *drawer) anyStream() step {
+	streams := d.story.all("stream")
+	return streams[d.below(len(streams))]
+}
+
+// subjectOf usually returns a subject that a stream, or its first origin, captures.
+func (d *drawer) subjectOf(stream step) string {
+	for !stream.has("subjects") {
+		stream = d.story.find("stream", stream.list("from")[0])
+	}
+	if d.below(5) == 0 {
+		return d.subject()
+	}
+	return d.oneOf(stream.list("subjects")...)[:2] + d.oneOf("x", "x", "y")
+}
+
+func (d *drawer) get() {
+	stream := d.anyStream()
+	d.client(d.add("get", stream.name))["subject"] = d.subjectOf(stream)
+}
+
+// fresh returns a name that no step with the verb has.
+func (d *drawer) fresh(verb, prefix string) string { return fmt.Sprint(prefix, len(d.story.all(verb))) }
+
+// refer adds a step about what an earlier step with another verb has named. If there is none, it adds nothing.
+func (d *drawer) refer(verb, earlier string) map[string]string {
+	steps := d.story.all(earlier)
+	if len(steps) == 0 {
+		return map[string]string{}
+	}
+	return d.add(verb, steps[d.below(len(steps))].name)
+}
+
+// place draws the site and the server of a step.
+func (d *drawer) place(options map[string]string) map[string]string {
+	site := d.oneOf(append(d.sites, "hub")...)
+	if site != "hub" {
+		options["at"] = site
+	}
+	if d.story.find("site", site).has("servers") {
+		options["server"] = d.oneOf("0", "1", "2")
+	}
+	return options
+}
+
+// client draws the place and the user of a step.
+func (d *drawer) client(options map[string]string) map[string]string {
+	if d.maybe("restricted", 2) {
+		options["as"] = d.oneOf("alice", "alice", "bob")
+	}
+	return d.place(options)
+}
+
+// guest sometimes moves a step into the account B, if that has imports.
+func (d *drawer) guest(options map[string]string, oneIn int) {
+	if d.story.find("account", "A").has("stream_import", "service_import") && d.maybe("guest", oneIn) {
+		delete(options, "at")
+		options["as"] = "guest"
+	}
+}
+
+// bulkCount messages fill most of the storage of a story that has little.
+const (
+	bulkCount    = 30
+	bulkStepsMax = 2
+)
+
+// scale sometimes makes the messages of a step large enough to fill the storage.
+func (d *drawer) scale(verb string, options map[string]string) {
+	bulky := verb == "publish"
+	if !d.fillsVolume() {
+		bulky = d.bulk > 0 && d.maybe("bulky "+verb, 3)
+	}
+	if bulky && d.bulkSteps < bulkStepsMax {
+		d.bulkSteps++
+		options["size"], options["count"] = strconv.Itoa(d.bulk), strconv.Itoa(bulkCount)
+		delete(options, "every")
+		delete(options, "delay")
+	}
+}
+
+func (d *drawer) publish() {
+	stream := d.anyStream()
+	options := d.add("publish", d.subjectOf(stream), publishOptions)
+	if stream.has("allow_msg_schedules") && d.below(3) == 0 {
+		options["delay"] = d.oneOf("2s", "15s")
+	}
+	if stream.has("allow_msg_ttl", "subject_delete_marker_ttl") && d.below(3) == 0 {
+		options["ttl"] = "5s"
+	}
+	if d.scale("publish", d.place(options)); d.maybe("restricted", 10) {
+		options["as"] = "alice"
+	}
+	d.guest(options, 10)
+}
+
+func (d *drawer) listen() {
+	options := d.client(d.add("listen", d.oneOf("a.>", "b.>", "*.x", ">", ">", ">")))
+	if d.guest(options, 3); d.maybe("queue", 3) {
+		options["queue"] = "workers"
+	}
+}
+
+const streamsMax = 4
+
+func (d *drawer) stream() {
+	earlier := d.story.all("stream")
+	if len(earlier) == streamsMax {
+		return
+	}
+	options := d.place(d.add("stream", d.fresh("stream", "S"), streamOptions, limitOptions))
+	d.guest(options, 12)
+	if options["discard_new_per_subject"] != "" {
+		options["discard"], options["max_msgs_per_subject"] = "new", "2"
+	}
+	if d.story.find("site", cmp.Or(options["at"], "hub")).has("servers") && d.below(5) > 0 {
+		options["num_replicas"] = "3"
+	}
+	if d.fillsVolume() {
+		options["max_bytes"] = strconv.Itoa(volumeShare)
+	}
+
+	if len(earlier) > 0 && d.below(3) > 0 {
+		origins := []string{earlier[d.below(len(earlier))].name, earlier[0].name}
+		options["from"] = "[" + strings.Join(slices.Compact(origins[:1+d.below(3)/2]), ",") + "]"
+		d.fill(options, originOptions)
+		delete(options, "allow_msg_schedules")
+	}
+	if options["from"] == "" || options["mirror"] == "" && d.below(6) == 0 {
+		subjects := d.oneOf("[a.>]", "[a.>]", "[a.*]", "[b.>]", "[b.>]", "[a.>,b.>]")
+		overlaps := func(other step) bool {
+			neighbour := other.text("at") == options["at"] && other.text("as") == options["as"]
+			return neighbour && slices.ContainsFunc(other.list("subjects"), func(taken string) bool { return strings.Contains(subjects, taken[:2]) })
+		}
+		if !slices.ContainsFunc(earlier, overlaps) {
+			options["subjects"] = subjects
+		} else if options["from"] == "" {
+			d.story = d.story[:len(d.story)-1]
+		}
+	}
+}
+
+func (d *drawer) update() {
+	options := d.refer("update", "stream")
+	if d.story.find("stream", d.story[len(d.story)-1].name).has("from") && d.below(2) == 0 {
+		options["from.filter_subject"] = d.oneOf("*.x", "*.y", "a.*", "*.*")
+		return
+	}
+	switch d.below(4) {
+	case 0:
+		options["retention"] = d.oneOf("interest", "limits")
+	case 1:
+		limit := limitOptions[d.below(len(limitOptions))]
+		options[limit.name] = d.oneOf(strings.Fields(limit.values)...)
+	case 2:
+		options["num_replicas"] = d.oneOf("0", "0", "1", "3")
+	default:
+		options["sealed"] = "true"
+	}
+}
+
+func (d *drawer) consume() {
+	stream := d.anyStream()
+	options := d.client(d.add("consume", d.fresh("consume", "C"), consumerOptions))
+	options["stream"] = stream.name
+	if options["mode"] == "push" {
+		d.fill(options, pushOptions)
+	} else {
+		d.fill(options, pullOptions)
+	}
+	if stream.text("retention") == "workqueue" && d.below(8) > 0 {
+		delete(options, "ack_policy")
+		delete(options, "deliver_policy")
+		options["mode"] = strings.Replace(options["mode"], "ordered", "fetch", 1)
+	}
+	if options["ack_policy"] == "" {
+		d.fill(options, explicitOptions)
+	}
+}
+
+// reload gives a user other permissions, or takes the first entry from its allow list.
+func (d *drawer) reload() {
+	user := d.story.find("user", d.oneOf("alice", "alice", "bob"))
+	if allowed := user.list("subscribe.allow"); len(allowed) > 0 && d.below(3) > 0 {
+		user.verb = "reload"
+		d.story = append(d.story, user.with(map[string]string{"subscribe.allow": "[" + strings.Join(allowed[1:], ",") + "]"}))
+		return
+	}
+	d.add("reload", user.name, userOptions)
+}
+
+func (d *drawer) useBucket() {
+	if len(d.story.all("bucket")) == 0 {
+		d.place(d.add("bucket", "K", []option{{"history", 2, "5"}}))
+		d.add("put", "K")["keys"] = "12"
+	}
+	switch verb := d.oneOf("put", "put", "remove", "list", "list", "list", "watch", "upload"); verb {
+	case "put", "remove":
+		d.place(d.add(verb, "K", []option{{"keys", 1, "3 12"}, {"every", 2, "300ms"}}))
+	case "upload":
+		d.place(d.add(verb, "O", []option{{"size", 1, "10 5000"}}))
+	default:
+		d.client(d.add(verb, "K"))
+	}
+}
+
+func (d *drawer) fault() {
+	place := d.place(map[string]string{})
+	kinds := []string{"power-off", "silent-power-off", "shutdown", "shutdown", "pause", "slow-disk", "disconnect", "disconnect"}
+	if place["server"] != "" {
+		kinds = append(kinds, "partition", "partition", "thin-link", "thin-link")
+	}
+	if place["at"] != "" {
+		kinds = append(kinds, slices.Repeat([]string{"cut-link", "stall-link"}, 3)...)
+	}
+	maps.Copy(d.add("fault", d.oneOf(kinds...), faultOptions), place)
+}

@@ -1,0 +1,276 @@
+package deployments
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// ledger is all that the rules know: the story, and what its clients have sent, asked for and received. run.mu guards it while clients run.
+type ledger struct {
+	story     story
+	messages  []*message // by id
+	streams   []*stream
+	receivers []*receiver
+	requests  []*request
+	faults    []fault
+	// rights has the permissions that alice and bob have had, the oldest first.
+	rights map[string][]permissions
+	bucket *bucket
+	upload *upload
+	// runaway names a client that has been caught in an endless exchange with a server.
+	runaway string
+	// retained has the id of each retained MQTT message at the end, by site and then by subject.
+	retained map[string]map[string]int
+}
+
+// client is who carries out a step, and where.
+type client struct {
+	site   string
+	server int
+	user   string
+}
+
+func (c client) String() string { return c.user + " at " + c.site }
+
+func (c client) account() string {
+	if c.user == "guest" {
+		return "B"
+	}
+	return "A"
+}
+
+// permissions are the options of a step "user" or "reload", which hold until the next reload.
+type permissions struct {
+	step
+	until time.Time // zero for the present ones
+}
+
+type fault struct {
+	step
+	client
+	begins time.Time
+}
+
+// message is one publish of a NATS or MQTT client.
+type message struct {
+	step
+	client
+	id       int
+	previous *message // of the same step, or nil
+	subject  string   // after the account's mapping
+	sent     time.Time
+
+	// ackedBy has the streams that have sent a PubAck, and refusal is the error that any stream has sent instead.
+	ackedBy map[string]bool
+	refusal string
+	// confirmed is when an MQTT client got its PUBACK or PUBCOMP.
+	confirmed time.Time
+	// resent is set in the first message of a step if its MQTT client has reconnected, and so may have sent some message again.
+	resent bool
+	// cancelled is set if a reader has acknowledged the message while it was a pending schedule.
+	cancelled bool
+}
+
+func (m *message) String() string {
+	return fmt.Sprintf("message %d on %s from %s", m.id, m.subject, m.site)
+}
+
+func (m *message) fromMQTT() bool  { return m.verb == "send" }
+func (m *message) scheduled() bool { return m.has("delay") }
+
+// stream is a stream whose creation has been confirmed.
+type stream struct {
+	client
+	name string
+	// created is when it was first declared, and since when that was confirmed.
+	created, since time.Time
+	// configs are the declarations that have been confirmed, the oldest first.
+	configs []step
+	readers []*receiver
+	feeds   []string  // the streams for whose sources a client has created a consumer
+	purged  time.Time // when the latest purge ended
+
+	// sealedWith is what the stream held when it was sealed, and holds what it holds at the end. The latter is nil if it does not answer.
+	sealedWith, holds contents
+	// laggards are the servers whose replicas are not current at the end.
+	laggards []string
+}
+
+// contents has the sequences under which each message is stored, by its id.
+type contents map[int][]uint64
+
+func (s *stream) config() step { return s.configs[len(s.configs)-1] }
+
+// ever reports whether any configuration of the stream has had one of the options.
+func (s *stream) ever(options ...string) bool {
+	return slices.ContainsFunc(s.configs, func(c step) bool { return c.has(options...) })
+}
+
+func (s *stream) everRetains(policy string) bool {
+	return slices.ContainsFunc(s.configs, func(c step) bool { return c.text("retention") == policy })
+}
+
+func (l *ledger) stream(name string) *stream {
+	if i := slices.IndexFunc(l.streams, func(s *stream) bool { return s.name == name }); i >= 0 {
+		return l.streams[i]
+	}
+	return nil
+}
+
+// receiver is a NATS subscriber ("listen"), an MQTT subscriber ("device") or the worker of a consumer ("consume").
+type receiver struct {
+	step
+	client
+	stream *stream // of a worker
+	// asked is when it began to subscribe, and since when that was confirmed. since stays zero after a refusal.
+	asked, since time.Time
+	// ended is set if a later step has deleted or replaced it, and reconnected if its connection has ever broken.
+	ended, reconnected bool
+	// refused is set if its consumer certainly does not exist.
+	refused bool
+
+	// got counts how often each message has come, by id. For a worker, done has those that it has acknowledged.
+	got  map[int]int
+	done map[int]bool
+	// overheard has the messages that have reached a subscriber inside a delivery, an answer or a retained message.
+	overheard map[int]bool
+	// revived has the messages that have come although the ack of a delivery with the same or a higher count had been confirmed.
+	revived map[int]bool
+}
+
+// request is a step that asks for something and gets an answer.
+type request struct {
+	step
+	client
+	stream *stream
+	// answered is set only for a list of keys.
+	asked, answered time.Time
+	// denial is the error if the answer is that the user has no permission.
+	denial string
+
+	// got is the message that a get has returned.
+	got *message
+	// listed has the consumers or keys that a list shows, or nil if it has failed. want has the consumers that existed when it began.
+	want, listed []string
+	// replicasBefore and replicasAfter are those of a stream that is updated.
+	replicasBefore, replicasAfter int
+	// repeatRefused is the error with which the server has refused the very configuration that it reports for a stream.
+	repeatRefused string
+}
+
+// bucket is the key-value bucket of a story.
+type bucket struct {
+	client
+	writes   []*write
+	watchers []*watcher
+	// values has the value of each key at the end. It is nil if the bucket does not answer.
+	values map[string]string
+}
+
+// write is a put or a delete. acked stays zero if its outcome is unknown.
+type write struct {
+	key         string
+	value       string // "" for a delete
+	sent, acked time.Time
+}
+
+type watcher struct {
+	step
+	client
+	values map[string]string
+}
+
+// upload is the latest upload of the story's object, and what a download returns at the end.
+type upload struct {
+	client
+	sent, downloaded string
+	acked            bool
+}
+
+// lastWrite returns the write that decides the value of a key from one time to another, or nil if several writes could.
+func (b *bucket) lastWrite(key string, from, to time.Time) (last *write) {
+	var settled time.Time // when all writes before the last one were over
+	for _, w := range b.writes {
+		switch {
+		case w.key != key || w.sent.After(to):
+		case w.acked.IsZero() || w.acked.After(from):
+			return nil
+		case last != nil:
+			settled, last = latest(settled, last.acked), w
+		default:
+			last = w
+		}
+	}
+	if last != nil && settled.After(last.sent) {
+		return nil
+	}
+	return last
+}
+
+// calm reports whether no fault has begun until a second after a message was sent.
+func (l *ledger) calm(m *message) bool { return l.calmAt(m.sent) }
+
+func (l *ledger) calmAt(t time.Time) bool {
+	return l.faults == nil || l.faults[0].begins.Sub(t) > time.Second
+}
+
+// sentOnce reports whether a message has certainly left its client only once.
+func (l *ledger) sentOnce(m *message) bool { return !m.fromMQTT() || l.calm(m) && !m.first().resent }
+
+// hit reports whether a fault of a kind may have hit the server to which a client has first connected.
+func (l *ledger) hit(c client, kind string) bool {
+	return slices.ContainsFunc(l.faults, func(f fault) bool {
+		return f.name == kind && f.site == c.site && (f.server == c.server || f.has("all"))
+	})
+}
+
+// struck reports whether a site has had a fault of one of the kinds.
+func (l *ledger) struck(site string, kinds ...string) bool {
+	return slices.ContainsFunc(l.faults, func(f fault) bool { return f.site == site && slices.Contains(kinds, f.name) })
+}
+
+func (l *ledger) restarted(site string) bool {
+	return l.struck(site, "power-off", "silent-power-off", "shutdown")
+}
+
+// storageIsShort reports whether the story has messages that are meant to fill the storage.
+func (l *ledger) storageIsShort() bool {
+	return slices.ContainsFunc(l.story, func(s step) bool { return s.has("size") && s.verb != "upload" })
+}
+
+// hadMQTT reports whether a site is where a message was sent, or has had an MQTT client before.
+func (l *ledger) hadMQTT(site string, m *message) bool {
+	subscribed := func(r *receiver) bool { return r.verb == "device" && r.site == site && known(r.since, m) }
+	published := func(other *message) bool { return other.site == site && known(other.confirmed, m) }
+	return site == m.site || slices.ContainsFunc(l.receivers, subscribed) || slices.ContainsFunc(l.messages, published)
+}
+
+// mayReplace reports whether another retained message may have been stored after m.
+func (l *ledger) mayReplace(other, m *message) bool {
+	if other == m || !other.has("retain") || other.subject != m.subject || other.sent.IsZero() {
+		return false
+	}
+	samePublisher := other.id < m.id && other.first() == m.first()
+	over := cmp.Or(other.confirmed, other.sent)
+	return !samePublisher && (other.confirmed.IsZero() && !l.calm(other) || !known(over, m))
+}
+
+func (m *message) first() *message {
+	for m.previous != nil {
+		m = m.previous
+	}
+	return m
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func containsAll(list, wanted []string) bool {
+	return !slices.ContainsFunc(wanted, func(item string) bool { return !slices.Contains(list, item) })
+}

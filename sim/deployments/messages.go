@@ -1,0 +1,135 @@
+package deployments
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// pendingToken is in the subject of a schedule, such as a.x.later.7. Its target is then a.x.
+const pendingToken = ".later."
+
+// idHeader has the id of a NATS client's message, for readers that get no payload.
+const idHeader = "Message"
+
+// compose adds the messages of a step to the ledger. They count as sent once they have a time.
+func (r *run) compose(s step) (batch []*message) {
+	who := r.clientOf(s)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	var previous *message
+	for i := range max(s.number("count"), 1) {
+		m := &message{step: s, client: who, id: len(r.messages), previous: previous, subject: s.name, ackedBy: map[string]bool{}}
+		if s.has("numbered") {
+			m.subject += strconv.Itoa(i)
+		}
+		r.messages, batch, previous = append(r.messages, m), append(batch, m), m
+	}
+	return batch
+}
+
+// depart notes that a message is sent now, and returns the subject that its client uses.
+func (r *run) depart(m *message) (subject string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	subject, m.sent = m.subject, time.Now()
+	if subject == "a.y" && m.account() == "A" && !m.scheduled() && r.story.find("account", "A").has("mapping") {
+		subject = "m.y"
+	}
+	return subject
+}
+
+// payload is "#", the id, and spaces up to the size of the message.
+func (m *message) payload() []byte {
+	data := fmt.Append(nil, "#", m.id)
+	return append(data, bytes.Repeat([]byte{' '}, max(m.number("size")-len(data), 0))...)
+}
+
+// identify returns the message of the story that a client has received, or nil. What an administrator has a stream republish, and a dead
+// letter, are new messages. The caller holds run.mu.
+func (r *run) identify(subject string, header nats.Header, data []byte) *message {
+	text := header.Get(idHeader)
+	if rest, found := bytes.CutPrefix(data, []byte("#")); found {
+		text = string(bytes.TrimSpace(rest[:min(len(rest), 8)]))
+	}
+	id, err := strconv.Atoi(text)
+	if err != nil || strings.HasPrefix(subject, "r.") || strings.Contains(subject, ".dead.") {
+		return nil
+	}
+	return r.messages[id]
+}
+
+// publish sends messages in the background, and collects the answers of all streams.
+func (r *run) publish(s step) {
+	batch := r.compose(s)
+	nc := r.connect(batch[0].client, "publisher")
+	inbox := nc.NewInbox()
+	_, _ = nc.Subscribe(inbox+".*", func(answer *nats.Msg) { // without the subscription, the rules miss the PubAcks
+		var ack struct {
+			Stream string
+			Error  *struct{ Description string }
+		}
+		id, _ := strconv.Atoi(answer.Subject[len(inbox)+1:])
+		if json.Unmarshal(answer.Data, &ack) != nil {
+			return // the status "no responders"
+		}
+		r.record(func() {
+			if ack.Error != nil {
+				r.messages[id].refusal = ack.Error.Description
+			} else {
+				r.messages[id].ackedBy[ack.Stream] = true
+			}
+		})
+	})
+	r.stayUntil(time.Now().Add(s.duration("delay") + time.Duration(len(batch))*s.duration("every")))
+
+	r.tasks.Go(func() {
+		for _, m := range batch {
+			out := &nats.Msg{Subject: r.depart(m), Reply: fmt.Sprint(inbox, ".", m.id), Data: m.payload(), Header: nats.Header{}}
+			out.Header.Set(idHeader, strconv.Itoa(m.id))
+			if m.scheduled() {
+				out.Header.Set("Nats-Schedule", "@at "+time.Now().Add(s.duration("delay")).UTC().Format(time.RFC3339Nano))
+				out.Header.Set("Nats-Schedule-Target", out.Subject)
+				out.Subject += pendingToken + strconv.Itoa(m.id)
+			} else if s.has("ttl") {
+				out.Header.Set("Nats-TTL", s.text("ttl"))
+			}
+			_ = nc.PublishMsg(out) // a message that does not leave gets no PubAck
+			time.Sleep(s.duration("every"))
+		}
+	})
+}
+
+// receive adds a receiver to the ledger.
+func (r *run) receive(s step, who client) *receiver {
+	added := &receiver{
+		step: s, client: who, asked: time.Now(), got: map[int]int{}, done: map[int]bool{}, overheard: map[int]bool{}, revived: map[int]bool{},
+	}
+	r.record(func() { r.receivers = append(r.receivers, added) })
+	return added
+}
+
+// listen subscribes to the subject that is the name of the step.
+func (r *run) listen(s step) {
+	listener := r.receive(s, r.clientOf(s))
+	_, err := r.connect(listener.client, "listener").QueueSubscribe(s.name, s.text("queue"), func(got *nats.Msg) {
+		r.record(func() {
+			m := r.identify(got.Subject, got.Header, got.Data)
+			switch {
+			case m == nil || m.scheduled() && !strings.HasPrefix(got.Reply, "$JS.ACK.") || strings.Contains(got.Subject, pendingToken):
+			case strings.HasSuffix("."+got.Subject, "."+m.subject) && got.Subject[0] != '$' && got.Subject[0] != '_' && !strings.HasPrefix(got.Reply, "$JS."):
+				listener.got[m.id]++
+			default:
+				listener.overheard[m.id] = true
+			}
+		})
+	})
+	if err == nil {
+		r.record(func() { listener.since = time.Now() })
+	}
+}

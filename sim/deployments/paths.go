@@ -1,0 +1,325 @@
+package deployments
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/subject"
+)
+
+// This file reads a story's configuration as its users would: which sites reach each other, what a user is allowed, and by which ways a
+// message can get into a stream. It describes no behaviour under faults.
+
+func matchesAny(name string, patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return subject.Matches(name, pattern) })
+}
+
+func overlapsAny(filter string, patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return subject.Overlaps(filter, pattern) })
+}
+
+func (l *ledger) site(name string) step   { return l.story.find("site", name) }
+func (l *ledger) servers(site string) int { return max(l.site(site).number("servers"), 1) }
+
+func (l *ledger) sites() []string {
+	names := []string{"hub"}
+	for _, leaf := range l.story.leaves() {
+		names = append(names, leaf.name)
+	}
+	return names
+}
+
+// linkDenies returns the subjects that the hub's user for a site may not publish or subscribe to.
+func (l *ledger) linkDenies(site, action string) []string {
+	if l.site("hub").has("link_users") {
+		return nil
+	}
+	return l.site(site).list("link." + action + ".deny")
+}
+
+func betweenLeaves(a, b string) bool { return a != b && a != "hub" && b != "hub" }
+
+// isolated reports whether the hub keeps two leaf nodes apart.
+func (l *ledger) isolated(a, b string) bool {
+	const request = "remote.request_isolation"
+	return betweenLeaves(a, b) && (l.site("hub").has("leafnodes.isolate_leafnode_interest") || l.site(a).has(request) && l.site(b).has(request))
+}
+
+// adjoin reports whether two sites learn each other's subscriptions.
+func (l *ledger) adjoin(a, b string) bool {
+	withholds := func(site string) bool { return l.site(site).has("remote.request_isolation", "remote.hub") }
+	return !betweenLeaves(a, b) || !l.isolated(a, b) && !withholds(a) && !withholds(b)
+}
+
+// crosses reports whether the rules of the links let a subject pass from one site to another.
+func (l *ledger) crosses(from, to, name string) bool {
+	denied := slices.Concat(l.site(from).list("remote.deny_exports"), l.linkDenies(from, "publish"),
+		l.site(to).list("remote.deny_imports"), l.linkDenies(to, "subscribe"))
+	return from == to || !matchesAny(name, denied)
+}
+
+// unhindered reports whether no rule of a link denies anything between two sites.
+func (l *ledger) unhindered(a, b string) bool {
+	return l.adjoin(a, b) && !slices.ContainsFunc([]string{"a.y", "b.x"}, func(name string) bool { return !l.crosses(a, b, name) || !l.crosses(b, a, name) })
+}
+
+// arrives returns the subject under which a publish is allowed to reach the clients and streams at a place, or "" if it is not.
+func (l *ledger) arrives(m *message, at client) string {
+	account, name := l.story.find("account", "A"), m.subject
+	published := name
+	if m.scheduled() {
+		published += pendingToken + "1"
+	}
+	switch {
+	case m.sent.IsZero() || l.isolated(m.site, at.site) || !l.crosses(m.site, at.site, published):
+		return ""
+	case !slices.ContainsFunc(l.rightsSince(m.user, m.sent), func(p permissions) bool { return p.mayPublish(name) }):
+		return ""
+	case m.account() == at.account():
+		return name
+	case at.account() == "B" && account.has("stream_import") && name[0] == 'a':
+		return strings.TrimPrefix(account.text("import.prefix")+"."+name, ".")
+	case at.account() == "A" && account.has("service_import") && name[0] == 'b':
+		return name
+	}
+	return ""
+}
+
+// due is arrives for a publish that nothing stands in the way of.
+func (l *ledger) due(m *message, at client) string {
+	if !l.adjoin(m.site, at.site) || !l.always(m.user, func(p permissions) bool { return p.mayPublish(m.subject) }) {
+		return ""
+	}
+	return l.arrives(m, at)
+}
+
+// rightsSince returns the permissions that a user has had at or after a time. An unrestricted user has one that has no options.
+func (l *ledger) rightsSince(user string, t time.Time) []permissions {
+	if l.rights[user] == nil {
+		return []permissions{{}}
+	}
+	return slices.DeleteFunc(slices.Clone(l.rights[user]), func(p permissions) bool { return !p.until.IsZero() && p.until.Before(t) })
+}
+
+// always reports whether something is true of all permissions that a user has had.
+func (l *ledger) always(user string, holds func(permissions) bool) bool {
+	return !slices.ContainsFunc(l.rights[user], func(p permissions) bool { return !holds(p) })
+}
+
+func (p permissions) mayPublish(name string) bool {
+	return !matchesAny(name, p.list("publish.deny")) && (!p.has("publish.allow") || matchesAny(name, p.list("publish.allow")))
+}
+
+// allows reports whether an entry of the allow list covers a filter, or there is no such list.
+func (p permissions) allows(filter string) bool {
+	return !p.has("subscribe.allow") || slices.ContainsFunc(p.list("subscribe.allow"), func(entry string) bool { return subject.Subset(filter, entry) })
+}
+
+// mayGet reports whether the user may subscribe to all that a filter or a subject selects.
+func (p permissions) mayGet(filter string) bool {
+	return p.allows(filter) && !overlapsAny(filter, p.list("subscribe.deny"))
+}
+
+func (p permissions) checked() bool { return checked(p.step) }
+
+// mentions reports whether a subscribe rule matches any subject that begins like this one.
+func (p permissions) mentions(name string) bool {
+	return overlapsAny(name[:1]+".*", append(p.list("subscribe.allow"), p.list("subscribe.deny")...))
+}
+
+// way is one path of a message into a stream.
+type way struct {
+	// name is its subject in the stream, and guarded the subject under which it has entered the streams of that site.
+	name, guarded string
+	// origin is the stream that it is copied from, or nil if the stream captures it.
+	origin *stream
+}
+
+// ways returns each way by which a stream is allowed to get a message, under any configuration that it has had.
+func (l *ledger) ways(s *stream, m *message) (all []way) {
+	transform := func(name string) string {
+		if stem, ok := strings.CutSuffix(name, ".y"); ok && s.ever("subject_transform") && !strings.Contains(stem, ".") {
+			return stem + ".z"
+		}
+		return name
+	}
+	if name := l.arrives(m, s.client); name != "" && matchesAny(name, s.config().list("subjects")) {
+		all = append(all, way{name: transform(name), guarded: transform(name)})
+	}
+	for _, name := range originsOf(s.config()) {
+		origin := l.stream(name)
+		for _, w := range l.ways(origin, m) {
+			selected := slices.ContainsFunc(s.configs, func(c step) bool { return copySelects(c, w.name) })
+			if !selected || origin.site != s.site && matchesAny(w.guarded, l.linkDenies(s.site, "subscribe")) {
+				continue
+			}
+			if s.ever("from.rename") {
+				w.name = "t" + w.name[1:]
+			}
+			if w.name, w.origin = transform(w.name), origin; origin.site != s.site {
+				w.guarded = w.name
+			}
+			all = append(all, w)
+		}
+	}
+	return all
+}
+
+func copySelects(config step, name string) bool {
+	filter := ">"
+	if config.has("from.rename") {
+		filter = "*.*"
+	}
+	return subject.Matches(name, cmp.Or(config.text("from.filter_subject"), filter))
+}
+
+// upstream returns a stream and all that it copies, directly or not.
+func (l *ledger) upstream(s *stream) []*stream {
+	all := []*stream{s}
+	for _, origin := range originsOf(s.config()) {
+		all = append(all, l.upstream(l.stream(origin))...)
+	}
+	return all
+}
+
+// copiesOf returns the streams that copy a stream directly.
+func (l *ledger) copiesOf(origin *stream) []*stream {
+	return slices.DeleteFunc(slices.Clone(l.streams), func(s *stream) bool { return !slices.Contains(originsOf(s.config()), origin.name) })
+}
+
+// entitled reports whether a user has always been allowed all that filters select in a stream. No filters select everything.
+func (l *ledger) entitled(who client, s *stream, filters []string) bool {
+	var subjects []string
+	renames := false
+	for _, u := range l.upstream(s) {
+		// The configuration of this site does not say what an external origin holds, except through the filter.
+		if slices.ContainsFunc(originsOf(u.config()), func(origin string) bool { return l.stream(origin).site != u.site }) {
+			for _, c := range u.configs {
+				subjects = append(subjects, c.list("from.filter_subject")...)
+			}
+		}
+		subjects, renames = append(subjects, u.config().list("subjects")...), renames || u.ever("from.rename", "subject_transform")
+	}
+	return l.unhindered(who.site, s.site) && l.always(who.user, func(p permissions) bool {
+		allowed := func(filters []string) bool {
+			return len(filters) > 0 && !slices.ContainsFunc(filters, func(filter string) bool { return !p.mayGet(filter) })
+		}
+		restricted := p.has("subscribe.allow", "subscribe.deny")
+		return !restricted || !renames && !p.checked() && (allowed(filters) || allowed(subjects))
+	})
+}
+
+func (r *receiver) ackPolicy() string {
+	if r.text("mode") == "ordered" {
+		return "none"
+	}
+	return cmp.Or(r.text("ack_policy"), "explicit")
+}
+
+// filters returns the filters of a step that reads a stream, or nil if it has none.
+func (s step) filters() []string {
+	for _, key := range []string{"subject", "filter_subject", "filter_subjects"} {
+		if s.has(key) {
+			return s.list(key)
+		}
+	}
+	return nil
+}
+
+func (r *receiver) selects(name string) bool {
+	return r.filters() == nil || matchesAny(name, r.filters())
+}
+
+// startsLate reports whether a consumer leaves out messages that were stored before it was created.
+func (r *receiver) startsLate() bool {
+	return r.has("deliver_policy") && r.text("deliver_policy") != "by_start_sequence"
+}
+
+// wants reports whether a worker has asked for a message, has the right to it, and would recognize it.
+func (l *ledger) wants(w *receiver, m *message) bool {
+	ways := l.ways(w.stream, m)
+	selected := len(ways) > 0 && !slices.ContainsFunc(ways, func(way way) bool { return !w.selects(way.name) })
+	return selected && !w.since.IsZero() && l.entitled(w.client, w.stream, w.filters()) && !(w.has("headers_only") && m.fromMQTT())
+}
+
+// nowSelects reports whether the present configuration of a mirror or source selects a message of an origin.
+func (l *ledger) nowSelects(s, origin *stream, m *message) bool {
+	config, held := s.config(), origin.holds[m.id]
+	switch {
+	case config.has("from.opt_start_seq") && (len(held) == 0 || held[0] < uint64(config.number("from.opt_start_seq"))):
+		return false
+	case config.has("from.opt_start_time") && !m.sent.After(s.since):
+		return false
+	}
+	return !slices.ContainsFunc(l.ways(origin, m), func(w way) bool { return !copySelects(config, w.name) })
+}
+
+// competes reports whether an origin is a work queue with more takers than one copy. Only the first of them gets a subject.
+func (l *ledger) competes(origin *stream) bool {
+	read := slices.ContainsFunc(origin.readers, func(w *receiver) bool { return !w.refused })
+	return origin.everRetains("workqueue") && (read || len(origin.feeds) > 0 || len(l.copiesOf(origin)) > 1)
+}
+
+// storedNames returns the subjects that guard the copies of a message in the streams of an account.
+func (l *ledger) storedNames(m *message, account string) (names []string) {
+	for _, s := range l.streams {
+		for _, w := range l.ways(s, m) {
+			if s.account() == account {
+				names = append(names, w.guarded)
+			}
+		}
+	}
+	return names
+}
+
+// onceListed reports whether a user's allow list has mentioned a subject before it was shortened to the given permissions.
+func (l *ledger) onceListed(user string, now permissions, name string) bool {
+	return now.verb == "reload" && slices.ContainsFunc(l.rights[user], func(earlier permissions) bool {
+		allowed := earlier.list("subscribe.allow")
+		return overlapsAny(name[:1]+".*", allowed) && containsAll(allowed, now.list("subscribe.allow"))
+	})
+}
+
+// mayManage reports whether a client may use the JetStream of a site for what its subscribe rules do not mention.
+func (l *ledger) mayManage(who client, site string) bool {
+	return l.unhindered(who.site, site) && l.always(who.user, func(p permissions) bool { return !p.checked() })
+}
+
+// limitsConsumers reports whether a new consumer may be refused for a stream, or with nil for the bucket.
+func (l *ledger) limitsConsumers(s *stream) bool {
+	return l.story.find("account", "A").has("jetstream.max_consumers") || s != nil && s.ever("max_consumers")
+}
+
+// known reports whether a subscription or a stream that was confirmed at a time was known to all servers when a message was sent.
+func known(since time.Time, m *message) bool {
+	return !since.IsZero() && m.sent.Sub(since) > stepGap/2
+}
+
+// listens reports whether a subscriber has asked for a message in time, and has the right to it.
+func (l *ledger) listens(r *receiver, m *message) bool {
+	name, filter := l.due(m, r.client), r.pattern()
+	return name != "" && !m.scheduled() && subject.Matches(name, filter) && known(r.since, m) &&
+		l.always(r.user, func(p permissions) bool { return p.allows(filter) && p.mayGet(name) })
+}
+
+// pattern returns the subject of a subscriber.
+func (r *receiver) pattern() string {
+	if r.verb == "listen" {
+		return r.name
+	}
+	return r.text("subject")
+}
+
+// queueGroup returns the members of a subscriber's group in its account whose subject matches a message.
+func (l *ledger) queueGroup(r *receiver, m *message) []*receiver {
+	return slices.DeleteFunc(slices.Clone(l.receivers), func(other *receiver) bool {
+		return other.text("queue") != r.text("queue") || other.account() != r.account() || !subject.Matches(l.due(m, r.client), other.name)
+	})
+}
+
+// sharesSession reports whether several devices have had a subscriber's client id, so that its session may have their subscriptions too.
+func (l *ledger) sharesSession(r *receiver) bool {
+	return r.verb == "device" && slices.ContainsFunc(l.receivers, func(other *receiver) bool { return other != r && other.name == r.name })
+}

@@ -1,0 +1,72 @@
+package deployments
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var linkTarget = regexp.MustCompile(`\]\([^)]*\)`)
+
+// plainText returns a page without its links, its emphasis and its line breaks.
+func plainText(page string) string {
+	page = strings.NewReplacer("[", "", "**", "").Replace(linkTarget.ReplaceAllString(page, ""))
+	return strings.Join(strings.Fields(page), " ")
+}
+
+func TestExceptionsQuoteTheManual(t *testing.T) {
+	for _, e := range exceptions {
+		page, err := os.ReadFile("../../docs/" + e.page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(plainText(string(page)), e.words) {
+			t.Errorf("%s does not say %q; if the exception is gone, delete it from rules.go", e.page, e.words)
+		}
+	}
+}
+
+func TestStoriesKeepTheirTextForm(t *testing.T) {
+	for seed := range 10 {
+		text := stories.Example(seed).String()
+		if again := parseStory(text).String(); again != text {
+			t.Errorf("the story\n%s\nis read as\n%s", text, again)
+		}
+	}
+}
+
+// breaksWith stands for a server that breaks the rule "kept" in each story that has all these lines.
+func breaksWith(needs ...string) func(story) *verdict {
+	bug := parseOpenBug("", "breaks kept\nneeds "+strings.Join(needs, "\nneeds "))
+	return func(s story) *verdict {
+		if bug.mayCause("kept", s) {
+			return &verdict{findings: []finding{{rule: "kept"}}}
+		}
+		return &verdict{}
+	}
+}
+
+var longStory = parseStory("site hub servers=3\nstream S0 max_age=10s subjects=[a.>]\nwait 1s\npublish a.x count=4 delay=2s\nfault pause for=7s")
+
+func TestShrinkingLeavesWhatTheFailureNeeds(t *testing.T) {
+	play := breaksWith("stream max_age", "publish delay")
+	got := shrink(longStory, func(s story) bool { return play(s).breaks("kept") }).String()
+	if want := "stream S0 max_age=10s\npublish a.x delay=2s\n"; got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}
+
+func TestOpenBugHidesNoOtherBugOfItsRule(t *testing.T) {
+	bugs := []openBug{parseOpenBug("aging", "breaks kept\nneeds stream max_age\nneeds publish delay")}
+
+	play := breaksWith("stream max_age", "publish delay")
+	if met, _, f := explain(longStory, play(longStory), bugs, play); f != nil || !slices.Equal(met, []string{"aging"}) {
+		t.Errorf("the open bug gives the finding %v, and has met %v", f, met)
+	}
+	play = breaksWith("fault name=pause")
+	if met, _, f := explain(longStory, play(longStory), bugs, play); f == nil || met != nil {
+		t.Errorf("another bug gives the finding %v, and has met %v", f, met)
+	}
+}

@@ -1,0 +1,377 @@
+package deployments
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/sim/internal/bubble"
+	"weir/sim/weirtest"
+)
+
+// verbs has what each verb of a story does. The options "at", "server" and "as" choose the site, the server and the user of a step.
+var verbs = map[string]func(*run, step){
+	// These three describe the deployment, wherever they stand.
+	"site":    func(*run, step) {},
+	"account": func(*run, step) {},
+	"user":    func(*run, step) {},
+
+	"wait":   (*run).wait,
+	"reload": (*run).reload,
+	"fault":  (*run).inject,
+
+	"stream":  (*run).declare,
+	"update":  (*run).update,
+	"purge":   (*run).purge,
+	"get":     (*run).get,
+	"inspect": (*run).inspect,
+	"consume": (*run).consume,
+	"delete":  (*run).deleteConsumer,
+
+	"publish": (*run).publish,
+	"listen":  (*run).listen,
+	"send":    (*run).send,
+	"device":  (*run).plugIn,
+	"unplug":  (*run).unplug,
+
+	"bucket": (*run).createBucket,
+	"put":    (*run).write,
+	"remove": (*run).write,
+	"list":   (*run).listKeys,
+	"watch":  (*run).watch,
+	"upload": (*run).uploadObject,
+}
+
+// run is one execution of a story. Steps follow each other on the test's goroutine, and leave what takes long to goroutines of their own.
+type run struct {
+	t   weirtest.T
+	hub *weirtest.Cluster
+	dir string // for configuration files
+
+	// tasks end by themselves. workers end with ctx.
+	tasks, workers sync.WaitGroup
+	ctx            context.Context
+	// busyUntil is when the last fault ends, or the last schedule is due.
+	busyUntil time.Time
+	stops     map[*receiver]func()
+	devices   map[string]*device
+
+	mu sync.Mutex // never held while waiting
+	ledger
+}
+
+// The rules are applied when the deployment has been quiet for a short time, which outlasts max_age and every TTL. If one is broken, they are
+// applied again after a long time, which outlasts the timeouts of the libraries. Only that verdict counts.
+const (
+	shortQuiet = 11 * time.Second
+	longQuiet  = 100 * time.Second
+)
+
+// stepGap is the time between two steps. Without faults, all servers learn of a subscription or a stream in half of it.
+const stepGap = 40 * time.Millisecond
+
+//go:generate go tool stringer -type=manner -output=enum_string.go
+
+// manner is how a story is played.
+type manner int
+
+const (
+	patiently manner = iota
+	// hastily gives the verdict after the short time. That is much cheaper for a story that fails, but takes a delay for a loss.
+	hastily
+	// withTimelines is patiently, and logs what has happened at each site.
+	withTimelines
+)
+
+// play runs a story, and returns nil if a mutex of nats.go has stopped virtual time.
+func play(t *testing.T, s story, how manner) (result *verdict) {
+	dir, err := os.MkdirTemp("", "deployments")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	r := &run{t: t, dir: dir, stops: map[*receiver]func(){}, devices: map[string]*device{}}
+	r.story, r.rights = s, map[string][]permissions{}
+	for _, user := range []string{"alice", "bob"} {
+		r.rights[user] = []permissions{{step: s.find("user", user)}}
+	}
+
+	hub := s.find("site", "hub")
+	options := append(sizes(hub), weirtest.Config(r.writeConfig("hub")), weirtest.Seed(uint64(hub.number("seed"))))
+	for _, site := range s.leaves() {
+		options = append(options, weirtest.Site(site.name, r.writeConfig(site.name), sizes(site)...))
+	}
+	deadline, _ := t.Deadline()
+	defer bubble.DropTimers()
+	standstill := bubble.Run(deadline, func(w *bubble.Watch) {
+		synctest.Test(t, func(t *testing.T) {
+			w.Enter(t)
+			defer func() {
+				switch failure := recover().(type) {
+				case nil:
+				case *verdict:
+					result = failure
+				default:
+					panic(failure)
+				}
+			}()
+			r.t = findingT{t}
+			r.hub = weirtest.Start(r.t, options...)
+			for _, site := range slices.Backward(r.sites()) {
+				if how == withTimelines {
+					defer func() { t.Logf("the timeline of %s:\n%s", site, r.cluster(site).Timeline()) }()
+				}
+			}
+			result = r.playSteps(how)
+		})
+	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if standstill != nil && r.runaway != "" {
+		return judge(&ledger{runaway: r.runaway}) // its library waits under a mutex for an answer that cannot come
+	}
+	if standstill != nil && !standstill.Unavoidable() {
+		t.Fatalf("%v\nin the story\n%v", standstill, s)
+	}
+	return result
+}
+
+// findingT turns what would end a test into a finding, so that its story can be shrunk like any other.
+type findingT struct{ weirtest.T }
+
+func (findingT) Fatalf(format string, args ...any) {
+	panic(&verdict{findings: []finding{{"playable", fmt.Sprintf(format, args...)}}})
+}
+
+func sizes(site step) []weirtest.Option {
+	return []weirtest.Option{
+		weirtest.Servers(max(site.number("servers"), 1)), weirtest.Volume(int64(site.number("volume"))),
+		weirtest.SmallThresholds(uint8(site.number("scale"))),
+	}
+}
+
+func (r *run) playSteps(how manner) *verdict {
+	var stop func()
+	r.ctx, stop = context.WithCancel(context.Background())
+	defer r.workers.Wait()
+	defer stop()
+	for _, s := range r.story {
+		do := verbs[s.verb]
+		if do == nil {
+			r.t.Fatalf("the step %q has an unknown verb", s)
+		}
+		do(r, s)
+		time.Sleep(stepGap)
+	}
+	r.tasks.Wait()
+	time.Sleep(time.Until(r.busyUntil))
+	r.plugInAgain()
+
+	if v := r.judgeAfter(shortQuiet); len(v.findings) == 0 || how == hastily {
+		return v
+	}
+	return r.judgeAfter(longQuiet)
+}
+
+func (r *run) judgeAfter(quiet time.Duration) *verdict {
+	time.Sleep(quiet)
+	r.surveyStreams()
+	r.surveyBucket()
+	r.surveyRetained()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return judge(&r.ledger)
+}
+
+// record changes the ledger.
+func (r *run) record(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+}
+
+func (r *run) stayUntil(t time.Time) {
+	if t.After(r.busyUntil) {
+		r.busyUntil = t
+	}
+}
+
+func (r *run) cluster(site string) *weirtest.Cluster {
+	if site == "hub" {
+		return r.hub
+	}
+	return r.hub.Site(site)
+}
+
+// clientOf returns who carries out a step. A site that the story lacks stands for the hub, so that a shrinker can remove it.
+func (r *run) clientOf(s step) client {
+	c := client{site: "hub", user: cmp.Or(s.text("as"), "admin")}
+	for _, site := range r.story.leaves() {
+		if site.name == s.text("at") && c.account() == "A" {
+			c.site = site.name
+		}
+	}
+	c.server = s.number("server") % r.servers(c.site)
+	return c
+}
+
+// clientFor is clientOf for a step that uses a stream, and so has to be in its account.
+func (r *run) clientFor(s step, used *stream) client {
+	if used.account() == "B" || s.text("as") == "guest" {
+		return used.client
+	}
+	return r.clientOf(s)
+}
+
+// connect returns a connection with the pings of nats.go. It waits for a server that is down.
+func (r *run) connect(who client, name string, more ...nats.Option) *nats.Conn {
+	c := r.cluster(who.site)
+	options := append(c.Options(), nats.Name(name), nats.UserInfo(who.user, password), nats.CustomInboxPrefix(inboxPrefix(who.user)),
+		nats.PingInterval(nats.DefaultPingInterval), nats.MaxPingsOutstanding(nats.DefaultMaxPingOut), nats.ReconnectWait(retryWait),
+		nats.DontRandomize(), r.muteRunaway(name), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	for range 10 * attemptsMax {
+		if nc, err := nats.Connect(c.URL(who.server), append(options, more...)...); err == nil {
+			r.t.Cleanup(nc.Close)
+			return nc
+		}
+		time.Sleep(retryWait)
+	}
+	r.t.Fatalf("%v cannot connect long after all faults have ended", who)
+	return nil
+}
+
+// jetStream connects a client to the JetStream of a site.
+func (r *run) jetStream(who client, site, name string, more ...nats.Option) jetstream.JetStream {
+	nc := r.connect(who, name, more...)
+	js, err := jetstream.New(nc)
+	if site != who.site {
+		js, err = jetstream.NewWithDomain(nc, site)
+	}
+	if err != nil {
+		r.t.Fatalf("%v", err)
+	}
+	return js
+}
+
+// A client repeats a request for longer than a fault lasts.
+const (
+	attemptsMax    = 12
+	retryWait      = 500 * time.Millisecond
+	requestTimeout = 5 * time.Second
+)
+
+// persist repeats a request until it succeeds or is refused. Without faults it tries only twice, because some rule of a link is then in
+// the way.
+func (r *run) persist(request func(context.Context) error) (err error) {
+	attempts := 2
+	if len(r.story.all("fault")) > 0 {
+		attempts = attemptsMax
+	}
+	for range attempts {
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		err = request(ctx)
+		cancel()
+		if err == nil || refused(err) {
+			break
+		}
+		time.Sleep(4 * retryWait)
+	}
+	return err
+}
+
+// refused reports whether an error is an answer that another attempt would get too.
+func refused(err error) bool {
+	answer, fromServer := errors.AsType[*jetstream.APIError](err)
+	return fromServer && answer.Code != 503 || denial(err) != ""
+}
+
+// denial returns the text of an error that says that a permission is missing, and otherwise "".
+func denial(err error) string {
+	if answer, ok := errors.AsType[*jetstream.APIError](err); ok && answer.Code == 403 || err != nil && strings.Contains(err.Error(), "ermission") {
+		return err.Error()
+	}
+	return ""
+}
+
+// ask adds a request to the ledger.
+func (r *run) ask(s step, who client, about *stream) *request {
+	q := &request{step: s, client: who, stream: about, asked: time.Now()}
+	r.record(func() { r.requests = append(r.requests, q) })
+	return q
+}
+
+func (r *run) wait(s step) {
+	d, _ := time.ParseDuration(s.name)
+	time.Sleep(d)
+}
+
+func (r *run) writeConfig(site string) (file string) {
+	present := func(user string) step { return r.rights[user][len(r.rights[user])-1].step }
+	file = filepath.Join(r.dir, site+".conf")
+	if err := os.WriteFile(file, serverConfig(r.story, site, []step{present("alice"), present("bob")}), 0o600); err != nil {
+		r.t.Fatalf("%v", err)
+	}
+	return file
+}
+
+// reload gives a user new permissions at all sites.
+func (r *run) reload(s step) {
+	r.record(func() {
+		history := r.rights[s.name]
+		// A server that is paused applies the file when it resumes.
+		history[len(history)-1].until = time.Now().Add(max(time.Until(r.busyUntil), 0) + time.Millisecond)
+		r.rights[s.name] = append(history, permissions{step: s})
+	})
+	for _, site := range r.sites() {
+		r.cluster(site).Reload(r.writeConfig(site))
+	}
+}
+
+var (
+	faultKinds = map[string]weirtest.Kind{
+		"power-off": weirtest.PowerOff, "silent-power-off": weirtest.SilentPowerOff, "shutdown": weirtest.Shutdown, "pause": weirtest.Pause,
+		"slow-disk": weirtest.SlowDisk, "disconnect": weirtest.Disconnect, "partition": weirtest.Partition, "thin-link": weirtest.ThinLink,
+		"cut-link": weirtest.CutLink, "stall-link": weirtest.StallLink,
+	}
+	aims = map[string]weirtest.Message{"delivery": weirtest.Delivery, "ack": weirtest.Ack, "answer": weirtest.Answer}
+)
+
+const (
+	// slowness is what a slow disk or a thin link adds to each use.
+	slowness = 700 * time.Millisecond
+	// aimWindow is how long an aimed fault waits for its message.
+	aimWindow = 5 * time.Second
+)
+
+func (r *run) inject(s step) {
+	where := r.clientOf(s)
+	f := weirtest.Fault{Kind: faultKinds[s.name], Servers: []int{where.server}, For: cmp.Or(s.duration("for"), time.Second)}
+	if strings.HasSuffix(s.name, "-link") && f.Kind != weirtest.ThinLink && where.site == "hub" {
+		return
+	}
+	if f.Kind == weirtest.SlowDisk || f.Kind == weirtest.ThinLink {
+		f.By = slowness
+	}
+	if s.has("all") {
+		f.Servers = nil
+	}
+	if s.has("aim") {
+		f.Aim = weirtest.Aim{Message: aims[s.text("aim")], Skip: s.number("skip"), Lasts: f.For}
+		f.For += aimWindow
+	}
+	r.record(func() { r.faults = append(r.faults, fault{s, where, time.Now()}) })
+	r.stayUntil(time.Now().Add(f.For))
+	r.cluster(where.site).Play(weirtest.Schedule{f})
+}

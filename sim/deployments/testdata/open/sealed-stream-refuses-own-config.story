@@ -1,0 +1,7 @@
+# A sealed stream with delete markers, schedules or counters refuses an update with the configuration that it reports.
+breaks declared-again
+needs update sealed
+needs stream subject_delete_marker_ttl|allow_msg_schedules|allow_msg_counter
+
+stream S0 allow_msg_schedules
+update S0 sealed
