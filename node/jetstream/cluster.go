@@ -23,7 +23,7 @@ func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		s.copies.mirrors.HandleResponse(p.ID, f)
 	case peerwire.Publish, peerwire.Request:
 		s.peers.Passed(p, f)
-		s.forwarder.HandleForwarded(p, f)
+		return s.forwarder.HandleForwarded(p, f)
 	case peerwire.Response:
 		s.peers.Passed(p, f)
 		s.forwarder.HandleResponse(p.ID, f)

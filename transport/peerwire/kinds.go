@@ -28,8 +28,8 @@ const (
 	// Publish forwards a message to the leader of a stream: Group, Token, Conn, Account, Subject, MsgSubject, Reply, Header, Payload.
 	// Index is the newest term of the group that the sender knows, or 0.
 	Publish Kind = 7
-	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject, and Client.
-	// Index is 0 unless Reply is a return address (defined by node/jetstream/internal/forward). A read may have a Confirmation.
+	// Request forwards a JetStream API request to its leader: the fields of Publish except MsgSubject, Client, and a read's Confirmation.
+	// Index is 0 unless Reply is a return address, and Queue may number a long Header. node/jetstream/internal/forward defines both.
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9

@@ -173,9 +173,12 @@ func (c *call) unavailable() *jsapi.Error {
 	return jsapi.CodeStreamOffline.Err()
 }
 
-// copied returns a deep copy of the request.
+// copied returns a copy of the request that stays valid.
 func (r *Request) copied() *Request {
 	kept := *r
-	kept.Header, kept.Body = append([]byte(nil), r.Header...), append([]byte(nil), r.Body...)
+	kept.Body = append([]byte(nil), r.Body...)
+	if !r.sharesHeader {
+		kept.Header = append([]byte(nil), r.Header...)
+	}
 	return &kept
 }

@@ -79,6 +79,15 @@ func (k *rulesCache) parseSubscriber(value []byte) (*readrules.Subscriber, cost.
 	return parsed, cost.Of(len(value), cost.DecodeByte), err
 }
 
+// ParsedSubscribers remembers the subscribe rules of recent requests outside the API. The zero value is empty.
+type ParsedSubscribers struct{ cache rulesCache }
+
+// Parse is readrules.ParseSubscriber.
+func (p *ParsedSubscribers) Parse(value []byte) (*readrules.Subscriber, error) {
+	parsed, _, err := p.cache.parseSubscriber(value)
+	return parsed, err
+}
+
 // reserve makes room for the rules of one field.
 func (k *rulesCache) reserve(value []byte) {
 	tokens := 1 + bytes.Count(value, []byte(" ")) + bytes.Count(value, []byte("."))

@@ -28,7 +28,7 @@ type permit struct {
 }
 
 // permitOf returns nil if the request is invalid, or too large to be followed. stream is the one that the request names.
-func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.Cluster) *permit {
+func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.Cluster, parsed *api.ParsedSubscribers) *permit {
 	var request jsapi.ConsumerCreateRequest
 	if len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
 		return nil
@@ -48,7 +48,7 @@ func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.C
 	}
 	users := 0
 	for value := range readrules.SubscriberValues(m.Header, cluster.Version) {
-		subscriber, err := readrules.ParseSubscriber(string(value))
+		subscriber, err := parsed.Parse(value)
 		if users++; err != nil || users > readrules.UsersMax {
 			return nil
 		}

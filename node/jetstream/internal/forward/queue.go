@@ -96,7 +96,7 @@ func (l *queue) clone(m *Message) Message {
 
 	cloned := *m
 	for _, field := range [...]*[]byte{&cloned.Subject, &cloned.MsgSubject, &cloned.Reply, &cloned.Header, &cloned.Payload, &cloned.Client} {
-		if *field != nil {
+		if *field != nil && !cloned.shares(field) {
 			start := len(l.arena)
 			l.arena = append(l.arena, *field...)
 			*field = slices.Clip(l.arena[start:])
