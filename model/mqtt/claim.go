@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 	"math"
+	"slices"
 
 	"weir/model/fields"
 	"weir/model/rules"
@@ -43,6 +44,11 @@ func (r Reader) Foreign(subscriptions []*Subscription) iter.Seq[Filter] {
 			}
 		}
 	}
+}
+
+// MadeAny reports whether the user itself has made one of some subscriptions.
+func (r Reader) MadeAny(subscriptions []*Subscription) bool {
+	return slices.ContainsFunc(subscriptions, func(sub *Subscription) bool { return sub.Reader != Reader{} && r.sameUser(sub.Reader) })
 }
 
 // Checksum identifies a list of filters. It is 0 only for an empty list. It is part of the log format.

@@ -83,10 +83,16 @@ func (t *Table) chooseSession(l *Login) string {
 		return l.ClientID
 	}
 	own := DeriveID(l.ClientID, c.Reader)
-	if first := t.byClientID[l.ClientID]; t.byClientID[own] != nil || asksForOwn && first != nil && t.contests(first, c) {
+	switch first := t.byClientID[l.ClientID]; {
+	case t.byClientID[own] != nil:
 		return own
+	case !asksForOwn || first == nil || !t.contests(first, c):
+		return l.ClientID
+	case !l.Clean && c.Reader.MadeAny(first.subscriptions):
+		// Another user has added to this user's session. An empty session would hide from it for good that its messages wait in the first.
+		return l.ClientID
 	}
-	return l.ClientID
+	return own
 }
 
 // predecessor returns the other session of the same client that has a connection, or a will that waits for its delay, or nil. There is at

@@ -13,7 +13,7 @@ import (
 )
 
 // A user gets a session with the subscriptions of another user only if it may subscribe to them all; see mqtt.Claim. Otherwise it gets a
-// session of its own, unless the other user is connected.
+// session of its own, unless the other user is connected, or it wants to resume subscriptions that it has made in that session.
 
 // contestRounds is how often a Connect is repeated while the subscriptions of its session keep changing.
 const contestRounds = 4
@@ -57,7 +57,7 @@ func (c *client) contested(subscriptions []*mqtt.Subscription) {
 			continue
 		}
 		if c.contest.approved == mqtt.Unapproved || !c.mayHaveOwnSession() {
-			c.close(mqttwire.NotAuthorized, wire.ForeignSession, c.errForeignSession(f))
+			c.close(mqttwire.NotAuthorized, wire.ForeignSession, c.errForeignSession(f, subscriptions))
 			return
 		}
 		approved = mqtt.Unapproved
@@ -82,12 +82,16 @@ func (c *client) logOwnSession(outcome mqtt.Outcome) {
 		clientID, c.session.Session().Identity().User, mqtt.DeriveID(clientID, c.reader())))
 }
 
-func (c *client) errForeignSession(f mqtt.Filter) error {
+func (c *client) errForeignSession(f mqtt.Filter, subscriptions []*mqtt.Subscription) error {
 	clientID, filter := c.session.ClientID(), mapping.FilterText(f)
 	if _, lasting := c.session.Session().Identity().SessionUser(); !lasting {
 		return fmt.Errorf("the session %.256q is subscribed to %.256q, which this user may not read in full, and the authorization callout "+
 			"has not named the user, so the session may be another's; let the service name its users, and restore the earlier permissions "+
 			"until the device has subscribed again, or drop the session with `weir mqtt end`", clientID, filter)
+	}
+	if !c.login.Clean && c.reader().MadeAny(subscriptions) {
+		return fmt.Errorf("another user has added a subscription to %.256q, which this user may not read in full, to this user's session "+
+			"%.256q; let the other user unsubscribe, or drop the session and its messages with `weir mqtt end`", filter, clientID)
 	}
 	if c.contest.approved == mqtt.Unapproved {
 		return fmt.Errorf("another user is connected with the client id %.256q, and has subscribed to %.256q, which this user may not read in "+
