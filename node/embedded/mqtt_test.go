@@ -275,6 +275,42 @@ func TestCalloutLearnsTheMQTTClientID(t *testing.T) {
 	})
 }
 
+func TestOnlyANamedUserGetsAnMQTTSessionOfItsOwn(t *testing.T) {
+	issuer := newKey(nkeys.CreateAccount)
+	s := newTestServer(t, true)
+	s.start(withMQTT("") + fmt.Sprintf(`authorization { timeout: 30, users: [ {user: service, password: x} ],
+		auth_callout { issuer: %s, auth_users: [service] } }`, issuer.public))
+	serveCallout(s.connect(nats.UserInfo("service", "x")), issuer, func(request *jwt.AuthorizationRequestClaims) string {
+		login, user := request.ConnectOptions.Username, jwt.NewUserClaims(request.UserNkey)
+		user.Audience, user.Sub.Allow = auth.GlobalAccount, jwt.StringList{login}
+		if login != "unnamed" {
+			user.Name = login
+		}
+		return issuer.signs(user)
+	})
+	as := func(login string) *paho3.ClientOptions {
+		return s.deviceOptions("tablet").SetCleanSession(false).SetUsername(login).SetPassword("p")
+	}
+
+	// The server ends this connection for the violation, so the session is offline before another user can come.
+	ann := s.device(as("ann"))
+	ann.await(ann.Subscribe("ann", 1, nil))
+	ann.Publish("#", 0, false, "")
+	within(t, ann.lost)
+
+	if s.tryDevice(as("unnamed")) != nil {
+		t.Error("a user without a name is admitted")
+	}
+	s.device(as("bob"))
+
+	// The digests are those of bob and ann.
+	for id, want := range map[string]bool{"tablet": true, "tablet@user-81b637d8fcd2c6da": true, "tablet@user-49915e0d7d4b402e": false} {
+		if shown := s.get("/connz?mqtt_client=" + id); strings.Contains(shown, `"tablet"`) != want {
+			t.Errorf("%s: %s", id, shown)
+		}
+	}
+}
+
 func TestMQTTCertificatesAreMappedAndReloaded(t *testing.T) {
 	besideReference(t, func(t *testing.T, s *testServer) {
 		configure := func(a *authority) string {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"weir/model/mqtt"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/broker/session"
@@ -84,11 +85,16 @@ func (v *survey) selected(now int64) []monitor.Connection {
 	want.Select.Begin(now)
 	if want.Connections {
 		var c monitor.Connection
+		clientID, derived := mqtt.CutDerivedID(want.Select.MQTTClient)
 		v.eachSession(func(s *session.Session) { // the selection sorts
 			if s.Way().Leaf() && !s.Connected() || !v.listens(s) {
 				return
 			}
 			summarize(s, &c)
+			if derived && c.MQTTClient == clientID { // a user that has a session of its own is always connected to that session
+				user, _ := s.Identity().SessionUser()
+				c.MQTTClient = mqtt.DeriveID(clientID, mqtt.Reader{Digests: mqtt.Digests{User: auth.Digest([]byte(user))}})
+			}
 			want.Select.Consider(&c, open)
 		})
 	}
