@@ -163,6 +163,7 @@ func (t *Table) admit(from *Session, m *Message, full bool) (matches []*route, a
 			return matches, true
 		}
 		if !t.has(rules.MQTTQueuesLeaveRoom) || !t.closeSlowConsumers(blockers) {
+			t.noteBlockers(blockers)
 			break
 		}
 	}
@@ -200,13 +201,13 @@ func (t *Table) passesUnstored(from *Session, m *Message, matches []*route) bool
 
 // blocker is a queue that would have to keep a message, and the bound at which it is full.
 type blocker struct {
-	// Session is nil for a shared subscription.
+	// Session is the backlog in the case of a shared subscription.
 	*Session
 	bound DropReason
 }
 
 // clean reports whether the queue is that of a session which has a connection, and ends with it.
-func (b blocker) clean() bool { return b.Session != nil && b.gateway != nil && b.expiry == 0 }
+func (b blocker) clean() bool { return b.gateway != nil && b.expiry == 0 }
 
 // blockers returns the full queues because of which a publish has to be refused. A session is listed for each of its subscriptions.
 func (t *Table) blockers(from *Session, m *Message, matches []*route) (found []blocker) {
@@ -220,7 +221,7 @@ func (t *Table) blockers(from *Session, m *Message, matches []*route) (found []b
 		t.work += cost.Of(len(r.members), cost.Examine)
 		if r.filter.Group != "" {
 			if bound := t.groupFull(r, bytes); bound != "" && slices.ContainsFunc(r.members, queues) {
-				found = append(found, blocker{bound: bound})
+				found = append(found, blocker{Session: r.backlog, bound: bound})
 			}
 			continue
 		}
@@ -300,7 +301,7 @@ func (t *Table) hasBacklogBeyond(length int) bool {
 
 // closeSlowConsumer ends a clean session with its connection, and counts what it loses.
 func (t *Table) closeSlowConsumer(s *Session) {
-	s.dropped += uint64(s.queue.length + len(s.flight))
+	s.dropped += uint64(s.messages())
 	s.dropReason = SlowConsumer
 	s.gateway.notify(Notice{Outcome: TakenOver, Op: s.gateway.Applied, Conn: s.conn, Token: AsSlowConsumer})
 	t.disconnect(s)

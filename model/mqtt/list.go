@@ -28,15 +28,20 @@ type SessionInfo struct {
 	BacklogBytes int64
 	// Dropped counts the messages that it has lost to a limit.
 	Dropped uint64
+	Refusal Refusal
 }
 
 func (t *Table) describe(s *Session) SessionInfo {
-	return SessionInfo{
+	info := SessionInfo{
 		Number: s.serial, ClientID: s.clientID, Shared: t.SharedFilter(&Queued{shared: s.backlogFor}), Connected: !t.absent(s),
 		LeftAt: s.leftAt, EndAt: s.endAt, Subscriptions: s.subscriptions,
 		Queued: s.queue.length, QueuedBytes: s.queuedBytes, InFlight: len(s.flight), Dropped: s.droppedEver,
 		Backlog: s.backlog(), BacklogBytes: s.charged(),
 	}
+	if s.refusal != nil {
+		info.Refusal = *s.refusal
+	}
+	return info
 }
 
 // Describe describes the session of a client id, and reports whether there is one.
@@ -89,7 +94,6 @@ func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, b
 
 // LargestConnected is LargestAbsent for the sessions and backlogs that have a connection. wanted gets their Backlog and BacklogBytes.
 func (t *Table) LargestConnected(limit int, wanted func(backlog int, bytes int64) bool) []SessionInfo {
-	byCharge := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.charged(), a.charged()), byAge(a, b)) }
 	return t.firstOf(limit, byCharge, func(s *Session) bool { return wanted(s.backlog(), s.charged()) && !t.absent(s) })
 }
 
@@ -126,6 +130,8 @@ func (t *Table) firstOf(limit int, order func(a, b *Session) int, wanted func(*S
 }
 
 func byAge(a, b *Session) int { return cmp.Compare(a.serial, b.serial) }
+
+func byCharge(a, b *Session) int { return cmp.Or(cmp.Compare(b.charged(), a.charged()), byAge(a, b)) }
 
 // sessionsByAge returns all sessions in an order that is the same on each replica.
 func (t *Table) sessionsByAge() []*Session {

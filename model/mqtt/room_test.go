@@ -335,3 +335,38 @@ func TestWillsLeaveStorageFree(t *testing.T) {
 	expect(t, "lengths", []int{len(f.queueOf("abandoned")), len(f.queueOf("short"))}, []int{174, 1})
 	expect(t, "dropped", f.dropped(), 300-174)
 }
+
+func TestEveryQueueThatStopsItsPublisherIsListedAsFull(t *testing.T) {
+	for name, begin := range bounded { // order-free: independent cases
+		f := begin()
+		full := func() (names []string) {
+			for _, s := range f.LargestFull(10, f.now) {
+				names = append(names, s.ClientID+s.Shared.Group)
+			}
+			slices.Sort(names)
+			return names
+		}
+		f.away("gone", Filter{Pattern: "gone"})
+		f.away("member", Filter{Pattern: "jobs", Group: "group"})
+		f.away("short", Filter{Pattern: "short"})
+		f.stall(1, Filter{Pattern: "slow"}, 1, NeverExpires)
+		f.offer(1, "short")
+		expect(t, name+": before any refusal", len(full()), 0)
+
+		f.offer(300, "gone")
+		taken := f.offer(300, "slow")
+		f.offer(300, "jobs")
+		expect(t, name+": full", full(), []string{"gone", "group", "stalled1"})
+		expect(t, name+": series", f.RefusalSeries(), 3)
+		expect(t, name+": after the first series", f.RefusingSince(1, 1)[0].ClientID, "stalled1")
+
+		f.take(1, taken)
+		expect(t, name+": after catching up", full(), []string{"gone", "group"})
+		f.now += int64(time.Hour)
+		expect(t, name+": without further publishes", full(), []string{"gone", "group"})
+
+		f.bound, f.queuedMax = func(*Batch) {}, QueuedMax
+		expect(t, name+": accepted under a higher limit", f.offer(1, "gone"), 1)
+		expect(t, name+": under a higher limit", full(), []string{"group"})
+	}
+}

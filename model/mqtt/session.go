@@ -42,6 +42,8 @@ type Session struct {
 
 	slot     int
 	deadline timer
+	// refusal is nil unless a publish is known to have been refused for its queue.
+	refusal *Refusal
 	// hash is its share of Table.sum. parts adds up the hashes of its will, subscriptions, packet ids and messages.
 	hash, parts uint64
 	// ended is set once it has given up its client id, and removed once it has given up its queue and its slot too.

@@ -211,6 +211,29 @@ func TestProblemsNameTheLargestOfManyMQTTQueuesThatFillTheStoreTogether(t *testi
 	c.expectProblems("mqtt_abandoned $G > d")
 }
 
+func TestProblemsNameEveryMQTTQueueThatStopsPublishers(t *testing.T) {
+	c := newClusterOf(t, 1, func(config *engine.Config) {
+		config.Limits.Connections, config.JetStream.Limits.ServerMaxStore = 1000, 100_000
+	})
+	var want []string
+	for i, messages := range []int{20, 6, 4, 3} {
+		device := string(rune('a' + i))
+		c.visitByMQTT(device, mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte(device), QoS: 1}}})
+		c.visitByMQTT(device, mqttwire.Packet{Type: mqttwire.DISCONNECT})
+		for range messages {
+			c.visitByMQTT(device+"-sender", mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte(device), Payload: make([]byte, 3000)})
+		}
+		want = append(want, "mqtt_abandoned $G > "+device)
+	}
+
+	c.runFor(61 * time.Second) // until the limit mqtt_state is no longer a problem
+	for _, p := range c.expectProblems(want...) {
+		if !strings.Contains(p.What, "and its queue is full") {
+			t.Errorf("%s: %s", p.About, p.What)
+		}
+	}
+}
+
 // Each case publishes a burst of messages every five seconds, and then lets a worker take its turn.
 func TestProblemsCountHowMessagesEnd(t *testing.T) {
 	const (

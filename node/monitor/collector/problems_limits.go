@@ -94,8 +94,9 @@ func (d *diagnosis) checkEpisodes() {
 		case l == limits.MQTTQueue:
 			d.addEpisode(episode, monitor.Problem{
 				Kind: monitor.ProblemMQTTDrops, Account: episode.Where[0], Session: episode.Where[1],
-				What:    "messages for MQTT sessions are dropped because too many wait or storage is short",
-				Remedy:  "Reconnect the device or let it read faster, or raise the limits for sessions (see weir help mqtt). " + endSession,
+				What: "messages for MQTT sessions are dropped because too many wait, storage is short, or a clean session is closed as a slow consumer",
+				Remedy: "Reconnect the device or let it read faster, or raise the limits for sessions (see weir help mqtt). " +
+					keepSession + " " + endSession,
 				Command: "weir mqtt sessions",
 			})
 		default:

@@ -32,7 +32,7 @@ func TestLimitsThatDropAreProblemsForAMinute(t *testing.T) {
 	if p := all[0]; p.Item != "pending_writes" || p.Since != began || !strings.HasSuffix(p.What, "(3 times, last 40s ago for A > S)") {
 		t.Errorf("got %+v", p)
 	}
-	if p := all[1]; p.Kind != monitor.ProblemMQTTDrops || p.Account != "A" || p.Session != "laptop" {
+	if p := all[1]; p.Kind != monitor.ProblemMQTTDrops || p.Account != "A" || p.Session != "laptop" || !strings.Contains(p.Remedy, "persistent") {
 		t.Errorf("got %+v", p)
 	}
 
