@@ -11,9 +11,13 @@ import (
 // No list of filters can say "every key but these", yet that is what a user with a deny rule may read of a bucket. Withholding single
 // deliveries would not do, because client libraries count the pending messages to find the end of a list, and take a gap for a loss. So the
 // server writes the denied patterns into the consumer's metadata, and the consumer does not select the messages that they match.
+//
+// A stream has the same key for another purpose. It can receive subjects that no configuration shows, such as those of the deliveries that
+// it captures, and a new name would take such a message out of the reach of deny rules. So the stream's subject transform and republish
+// skip the messages that the patterns match, unless the subject is one of the stream's own.
 
-// MetadataHidden lists the patterns that a consumer leaves out, with spaces between them. The server sets it. It is not an option for
-// users, so an update that does not name the key removes it.
+// MetadataHidden lists the patterns that a consumer leaves out, or that a stream does not rename, with spaces between them. The server sets
+// it. An update that does not name the key removes it from a consumer, and keeps it in a stream.
 const MetadataHidden = "weir.hidden_subjects"
 
 // Hidden returns the patterns of MetadataHidden.
@@ -26,16 +30,35 @@ func (c *ConsumerConfig) Hidden() []string {
 
 // Hide adds patterns to MetadataHidden. It replaces the map of the metadata instead of changing it.
 func (c *ConsumerConfig) Hide(patterns []string) {
-	if len(patterns) == 0 {
-		return
+	if len(patterns) > 0 {
+		c.Metadata = withHidden(c.Metadata, slices.Concat(c.Hidden(), patterns))
 	}
-	hidden := slices.Concat(c.Hidden(), patterns)
-	slices.Sort(hidden)
+}
 
-	metadata := map[string]string{}
-	maps.Copy(metadata, c.Metadata)
-	metadata[MetadataHidden] = strings.Join(slices.Compact(hidden), " ")
-	c.Metadata = metadata
+// Hidden returns the valid patterns of MetadataHidden. A stored configuration can have others, because a stream accepts any metadata.
+func (c *StreamConfig) Hidden() []string {
+	if list := c.Metadata[MetadataHidden]; list != "" {
+		return slices.DeleteFunc(subject.SplitList(list), func(pattern string) bool { return !ValidPattern(pattern) })
+	}
+	return nil
+}
+
+// Hiding returns a shallow copy with patterns added to MetadataHidden, or c itself if there are none.
+func (c *StreamConfig) Hiding(patterns []string) *StreamConfig {
+	if len(patterns) == 0 {
+		return c
+	}
+	hiding := *c
+	hiding.Metadata = withHidden(c.Metadata, slices.Concat(c.Hidden(), patterns))
+	return &hiding
+}
+
+// withHidden returns a copy of some metadata in which MetadataHidden lists the patterns.
+func withHidden(metadata map[string]string, patterns []string) map[string]string {
+	own := map[string]string{}
+	maps.Copy(own, metadata)
+	own[MetadataHidden] = strings.Join(slices.Compact(slices.Sorted(slices.Values(patterns))), " ")
+	return own
 }
 
 // hiddenMark precedes a hidden pattern in a selection. No subject contains it.

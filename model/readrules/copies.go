@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -33,8 +34,7 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, cluster Cluste
 		}
 	}
 
-	gainsInput := !containsAll(old.Subjects, config.Subjects) ||
-		slices.ContainsFunc(config.Copied(), func(source *jsapi.StreamSource) bool { return !hasSource(old, source) })
+	gainsInput := !hasInputs(old, config)
 	if transform := config.SubjectTransform; transform != nil && (gainsInput || !reflect.DeepEqual(transform, old.SubjectTransform)) {
 		t := s.tracer(cluster)
 		t.traced[config.Name] = nil
@@ -73,6 +73,54 @@ func (t *tracer) checkOverheard(parts []part, republish *jsapi.Republish) string
 
 // unseenOrigin ends the refusal of a copy whose origin is in another domain or account.
 const unseenOrigin = ", and this server cannot see the subjects of the origin; give the mirror or source a filter"
+
+// HiddenIn returns the patterns that a configuration which has passed CheckConfig needs in jsapi.MetadataHidden. CheckConfig sees only the
+// subjects that configurations show, but a stream also stores the deliveries that it captures, and whatever its origins have captured. Any
+// subject can be a deliver subject, so refusing the streams that could rename a denied delivery would refuse ordinary ones.
+func (s *Subscriber) HiddenIn(config, old *jsapi.StreamConfig, cluster Cluster) []string {
+	if !s.deniesData || !cluster.Version.Has(rules.StreamsHideSubjects) {
+		return nil
+	}
+	old = cmp.Or(old, &jsapi.StreamConfig{})
+	hidden := old.Hidden() // the user may not remove any
+	sameRenames := reflect.DeepEqual(config.SubjectTransform, old.SubjectTransform) && reflect.DeepEqual(config.Republish, old.Republish)
+	if sameRenames && hasInputs(old, config) {
+		return hidden
+	}
+
+	var sources []string
+	if transform := config.SubjectTransform; transform != nil {
+		sources = append(sources, cmp.Or(transform.Source, ">"))
+	}
+	if config.Republish != nil {
+		sources = append(sources, config.Republish.Source)
+	}
+
+	before, after := s.renamedParts(old, cluster), s.renamedParts(config, cluster)
+	for _, entry := range s.deny().overlappingAny(sources) {
+		// If the stream is seen to rename denied subjects already, somebody who may read them has set that up, and relies on it.
+		overlaps := func(p part) bool { return p.overlaps(entry) }
+		intended := slices.ContainsFunc(before, overlaps) && slices.ContainsFunc(after, overlaps)
+		if isData(entry) && !intended {
+			hidden = append(hidden, entry)
+		}
+	}
+	return hidden
+}
+
+// renamedParts returns what the configurations show that a stream's subject transform and republish select.
+func (s *Subscriber) renamedParts(config *jsapi.StreamConfig, cluster Cluster) (parts []part) {
+	if transform := config.SubjectTransform; transform != nil {
+		t := s.tracer(cluster)
+		t.traced[config.Name] = nil
+		parts = t.selected(t.inputs(config), cmp.Or(transform.Source, ">"))
+	}
+	if config.Republish != nil {
+		t := s.tracer(cluster)
+		parts = append(parts, t.selected(t.stored(config), cmp.Or(config.Republish.Source, ">"))...)
+	}
+	return parts
+}
 
 // checkSource is CheckConfig for a new mirror or source.
 func (s *Subscriber) checkSource(source *jsapi.StreamSource, cluster Cluster) string {
@@ -123,9 +171,13 @@ func (r *Rules) within(other *Rules) bool {
 
 // keepsInputs reports whether a configuration still describes all that a stream has stored under an old one.
 func keepsInputs(config, old *jsapi.StreamConfig) bool {
-	dropped := func(source *jsapi.StreamSource) bool { return !hasSource(config, source) }
-	return containsAll(config.Subjects, old.Subjects) && !slices.ContainsFunc(old.Copied(), dropped) &&
-		reflect.DeepEqual(config.SubjectTransform, old.SubjectTransform)
+	return hasInputs(config, old) && reflect.DeepEqual(config.SubjectTransform, old.SubjectTransform)
+}
+
+// hasInputs reports whether a configuration has all subjects and sources of another.
+func hasInputs(config, other *jsapi.StreamConfig) bool {
+	lacks := func(source *jsapi.StreamSource) bool { return !hasSource(config, source) }
+	return containsAll(config.Subjects, other.Subjects) && !slices.ContainsFunc(other.Copied(), lacks)
 }
 
 // containsAll reports whether each of the patterns is contained in one of the wider ones.

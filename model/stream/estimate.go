@@ -190,7 +190,7 @@ func (e *Estimator) sizeWithInheritedTTL(to, hdr, payload []byte) uint64 {
 
 // storedSubject predicts the result of the stream's subject transform. It is valid until the next call.
 func (e *Estimator) storedSubject(to []byte) []byte {
-	if t := e.transforms.published; t != nil {
+	if t := e.transforms.published; t != nil && !e.transforms.skips(to, e.head.version) {
 		if mapped, applies := t.Append(e.subject[:0], to, 0); applies {
 			e.subject, to = mapped, mapped
 		}

@@ -210,3 +210,18 @@ func TestRestartOfAMirrorForgetsItsUploadsFromVersion15(t *testing.T) {
 		return r.uploads.Len()
 	})
 }
+
+func TestHiddenSubjectsKeepTheirNamesFromVersion17(t *testing.T) {
+	config := plainConfig().Hiding([]string{"*.secret", "not..valid"})
+	config.SubjectTransform = &jsapi.SubjectTransform{Source: ">", Destination: "T.>"}
+	for subject, after := range map[string]string{"O.secret": "O.secret", "O.open": "T.O.open", "S.secret": "T.S.secret"} { // order-free: cases
+		acrossChange(t, 17, config, "T."+subject, after, func(r *ruleRun) string {
+			predicted := string(r.Estimator().CertainSubject([]byte(subject)))
+			r.do(command.Command{Kind: command.Publish, Subject: []byte(subject)})
+			if r.index.Subjects.Last([]byte(predicted)) != 1 {
+				t.Errorf("version %v: %s is not stored under %s, as was predicted", r.Version(), subject, predicted)
+			}
+			return predicted
+		})
+	}
+}

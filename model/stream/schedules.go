@@ -117,7 +117,7 @@ func (w *writer) setDue(scheduler []byte, due int64) {
 func (w *writer) transformScheduler(p *admit.Message) {
 	if f := &p.Fields; len(f.Scheduler) > 0 && w.entry.Rules.Has(rules.CopiedSchedulesEnd) && subject.ValidLiteral(f.Scheduler) {
 		f.Scheduler, _ = w.transform(f.Scheduler, w.transforms.mirrored...)
-		f.Scheduler, _ = w.transform(f.Scheduler, w.transforms.published)
+		f.Scheduler = w.rename(f.Scheduler)
 	}
 }
 

@@ -2,9 +2,11 @@ package stream
 
 import (
 	"errors"
+	"slices"
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/model/subject"
 )
@@ -14,6 +16,9 @@ type transforms struct {
 	published *subject.Mapping   // applies to every incoming message
 	mirrored  []*subject.Mapping // apply to a mirror's messages, before published; the first match wins
 	republish *subject.Mapping
+	// hidden has the patterns of jsapi.MetadataHidden, and own has the stream's subjects; see skips.
+	hidden *subject.Patterns
+	own    []string
 	// arena holds the subjects produced during the current entry. Effects refer to it.
 	arena []byte
 }
@@ -35,7 +40,26 @@ func compileTransforms(config *jsapi.StreamConfig) (t transforms, err error) {
 	if c := config.Republish; c != nil {
 		t.republish = compile(c.Source, c.Destination)
 	}
+	if hidden := config.Hidden(); len(hidden) > 0 {
+		t.hidden, t.own = subject.NewPatterns(hidden), config.Subjects
+	}
 	return t, err
+}
+
+// skips reports whether published and republish must leave a message alone, because a user who has configured them may not read it. The
+// stream's own subjects are exempt: whoever adds one has been allowed to have it renamed.
+func (t *transforms) skips(text []byte, version rules.Version) bool {
+	return t.hidden != nil && version.Has(rules.StreamsHideSubjects) && t.hidden.Matches(text) &&
+		!slices.ContainsFunc(t.own, func(pattern string) bool { return subject.Matches(text, pattern) })
+}
+
+// rename applies the stream's own subject transform.
+func (w *writer) rename(from []byte) []byte {
+	if w.transforms.published == nil || w.transforms.skips(from, w.entry.Rules) {
+		return from
+	}
+	to, _ := w.transform(from, w.transforms.published)
+	return to
 }
 
 // transform applies the first matching transform to a subject. Without a match it returns the subject unchanged.
@@ -61,6 +85,9 @@ func (w *writer) random() uint32 {
 // republish emits a newly stored message for republishing if the configuration selects it. previous is the sequence of the preceding
 // message on its subject, or 0.
 func (w *writer) republish(p *admit.Message, seq, previous uint64, time int64) {
+	if w.transforms.skips(p.Subject, w.entry.Rules) {
+		return
+	}
 	to, selected := w.transform(p.Subject, w.transforms.republish)
 	if !selected {
 		return

@@ -15,7 +15,7 @@ import (
 // A bucket that holds no hidden key admits every read, and a session screens only what reaches its own client. So the first two tests store
 // the first hidden key later, and have the server copy the deliveries under other subjects.
 
-func TestAHiddenKeyThatIsStoredLaterReachesNoStreamOfTheUser(t *testing.T) {
+func TestAHiddenKeyThatIsStoredLaterReachesNoStreamThatTheUserReads(t *testing.T) {
 	const newOnly = `,"deliver_policy":"new"`
 	reads := map[string]func(r *reading){
 		"a waiting pull request": func(r *reading) {
@@ -35,7 +35,7 @@ func TestAHiddenKeyThatIsStoredLaterReachesNoStreamOfTheUser(t *testing.T) {
 	for name, read := range reads {
 		t.Run(name, func(t *testing.T) {
 			r := newBucket(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.*.rpc.>"}}})
-			r.ask("STREAM.CREATE.RELAY", `{"name":"RELAY","subjects":["relay"],"no_ack":true,"subject_transform":{"src":">","dest":"copy.>"}}`)
+			r.mustAPI("STREAM.CREATE.RELAY", `{"name":"RELAY","subjects":["relay"],"no_ack":true,"subject_transform":{"src":">","dest":"copy.>"}}`)
 			r.send(clerkConn, "SUB relay r\r\n") // a consumer sends only to a subject that has a subscriber
 			read(r)
 
@@ -45,7 +45,7 @@ func TestAHiddenKeyThatIsStoredLaterReachesNoStreamOfTheUser(t *testing.T) {
 			r.received()
 			r.getAll("STREAM.MSG.GET.RELAY")
 			if got, _ := r.received(); !slices.Equal(got, r.subjects[:1]) {
-				t.Errorf("the user's stream holds %v", got)
+				t.Errorf("the relay holds %v", got)
 			}
 		})
 	}

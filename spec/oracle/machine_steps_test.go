@@ -80,6 +80,9 @@ func drawTransforms(t *rapid.T, c *jsapi.StreamConfig) {
 			jsapi.Republish{Source: "S.b", Destination: "R"})
 		c.Republish = &republish
 	}
+	if c.SubjectTransform != nil || c.Republish != nil {
+		c.Metadata = c.Hiding(oneOf(t, "hidden", nil, []string{"S.b", "S.a.>"}, []string{"*.*", "T.>"})).Metadata
+	}
 }
 
 // step draws one thing to do. Commands gather in a batch; time passes between batches.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Republished is a message that a stream publishes again.
@@ -42,9 +43,15 @@ func transformed(subject string, transforms ...jsapi.SubjectTransform) (string, 
 	return subject, false
 }
 
+// keepsName says whether a subject is neither renamed nor republished: a hidden pattern matches it, and none of the stream's subjects does.
+func (s *Stream) keepsName(subject string) bool {
+	matchesOne := func(patterns []string) bool { return len(patterns) > 0 && matchesAny(subject, patterns) }
+	return s.Version.Has(rules.StreamsHideSubjects) && matchesOne(s.Config.Hidden()) && !matchesOne(s.Config.Subjects)
+}
+
 // rename applies the transform of the stream itself.
 func (s *Stream) rename(subject string) string {
-	if t := s.Config.SubjectTransform; t != nil {
+	if t := s.Config.SubjectTransform; t != nil && !s.keepsName(subject) {
 		subject, _ = transformed(subject, *t)
 	}
 	return subject
@@ -52,7 +59,7 @@ func (s *Stream) rename(subject string) string {
 
 // republish notes that a message which is about to be stored is published again.
 func (s *Stream) republish(m Message) {
-	if s.Config.Republish == nil {
+	if s.Config.Republish == nil || s.keepsName(m.Subject) {
 		return
 	}
 	r := s.Config.Republish

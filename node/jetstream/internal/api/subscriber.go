@@ -218,7 +218,8 @@ func Origins(catalog *meta.Machine, account, domain string) func(*jsapi.StreamSo
 	}
 }
 
-// restrictConfig refuses a normalized configuration with which a stream would copy what a user of the request may not read.
+// restrictConfig refuses a normalized configuration with which a stream would copy what a user of the request may not read. It also
+// sets c.hidden. The caller adds those patterns, because a request that only declares an existing stream must not differ from it by them.
 func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 	for _, user := range c.requesters {
 		var old *jsapi.StreamConfig
@@ -229,6 +230,12 @@ func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 		if refusal := user.subscriber.CheckConfig(config, old, c.readCluster(0)); refusal != "" {
 			return readrules.Error(refusal)
 		}
+		c.hidden = append(c.hidden, user.subscriber.HiddenIn(config, old, c.readCluster(0))...)
+	}
+
+	if len(c.hidden) > 0 && config.Hiding(c.hidden).CheckMetadataSize() != nil {
+		return readrules.Error(readrules.Violation + ": the metadata has no room for the user's deny rules, which the stream must record; " +
+			"narrow the source of the subject transform or of republish, or combine the rules with wildcards")
 	}
 	return nil
 }
