@@ -187,7 +187,7 @@ var irrelevantOptions = map[string][]string{
 		"Nats-Pending-Messages", "Nats-Pending-Bytes", "Nats-Pin-Id", "Nats-Response-Type", "Nats-Trace-Hop", "Nats-Trace-Origin-Account",
 		"Weir-Stream-Shared", "Weir-Resume-After", "Weir-Stream-Lineage", "Weir-Release", "Weir-Chunks-Sent", "Weir-Unserved",
 		"Weir-Selection-End", "Weir-Captured",
-		"Weir-Limited-Client",
+		"Weir-Limited-Client", "Weir-Guarded-Response",
 	},
 }
 
