@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,6 +64,20 @@ func (l longRules) pipeline(server, count int, subject, body string) {
 	l.rigs[server].send(longRulesConn, requests.String())
 }
 
+// useUpSharedHeaders has a follower forward so many different headers that it has no room for the clerk's own for some seconds.
+func (l longRules) useUpSharedHeaders(server int) {
+	const sharedHeadersBytes, large, smallOnes = 16 << 20, 512 << 10, 20
+	// The server makes room once. The small headers fill the gap that the large ones leave.
+	paddings := append(slices.Repeat([]int{large}, 2*sharedHeadersBytes/large), make([]int, smallOnes)...)
+
+	l.login(server)
+	for i, padding := range paddings {
+		hdr := fmt.Sprintf("NATS/1.0\r\nTrace: %d%s\r\n\r\n", i, strings.Repeat("x", padding))
+		l.rigs[server].send(longRulesConn, fmt.Sprintf("HPUB $JS.API.DIRECT.GET.S.%s _INBOX.clerk.0 %d %[2]d\r\n%s\r\n", l.own, len(hdr), hdr))
+		l.settle()
+	}
+}
+
 // expectGets checks that the clerk gets its own message each time, and never the other one.
 func (l longRules) expectGets(server, count int) {
 	l.t.Helper()
@@ -121,6 +136,8 @@ func TestLongRulesSurviveReturnsAndNewSessions(t *testing.T) {
 	})
 	l.stepDown("S", "n2")
 	l.run(5)
+	l.useUpSharedHeaders(0)
+	l.rigs[2].read(longRulesConn)
 	l.sentBytes = 0
 	l.arrive(held)
 	l.run(20)

@@ -27,7 +27,7 @@ type sessionHeaders struct {
 	peer *peers.Peer
 	// The values of sent are 1 to len(sent), and received[i] has the number i+1. Each direction has at most api.SharedHeadersBytes.
 	sent                     map[*api.SharedHeader]uint64
-	received                 [][]byte
+	received                 []*api.SharedHeader
 	sentBytes, receivedBytes int
 
 	encoded [binary.MaxVarintLen64]byte // scratch space for Frame.Queue
@@ -65,25 +65,26 @@ func (s *sessionHeaders) noteSent(shared *api.SharedHeader) {
 	s.sentBytes += len(shared.Bytes)
 }
 
-// expand undoes abbreviate. After an error the session has to end.
-func (s *sessionHeaders) expand(f *peerwire.Frame) error {
+// expand undoes abbreviate, and returns the header. After an error the session has to end.
+func (s *sessionHeaders) expand(f *peerwire.Frame) (*api.SharedHeader, error) {
 	number, _ := binary.Uvarint(f.Queue) // 0 if it is invalid
 	if len(f.Header) > 0 {
 		if number == 1 {
 			s.received, s.receivedBytes = nil, 0
 		}
 		if number != uint64(len(s.received))+1 || s.receivedBytes+len(f.Header) > api.SharedHeadersBytes {
-			return fmt.Errorf("%w: a header of %d bytes cannot have the number %d", peerwire.ErrMalformed, len(f.Header), number)
+			return nil, fmt.Errorf("%w: a header of %d bytes cannot have the number %d", peerwire.ErrMalformed, len(f.Header), number)
 		}
-		s.received = append(s.received, bytes.Clone(f.Header))
+		s.received = append(s.received, &api.SharedHeader{Bytes: bytes.Clone(f.Header)})
 		s.receivedBytes += len(f.Header)
 	}
 
 	if number == 0 || number > uint64(len(s.received)) {
-		return fmt.Errorf("%w: no header has the number %d", peerwire.ErrMalformed, number)
+		return nil, fmt.Errorf("%w: no header has the number %d", peerwire.ErrMalformed, number)
 	}
-	f.Header, f.Queue = s.received[number-1], nil
-	return nil
+	shared := s.received[number-1]
+	f.Header, f.Queue = shared.Bytes, nil
+	return shared, nil
 }
 
 func (fw *Forwarder) headersOf(p *peers.Peer) *sessionHeaders {
@@ -106,10 +107,10 @@ func (fw *Forwarder) abbreviateHeader(p *peers.Peer, f *peerwire.Frame, shared *
 	return s
 }
 
-// expandHeader gives a received frame its whole header. After an error the session has to end.
-func (fw *Forwarder) expandHeader(p *peers.Peer, f *peerwire.Frame) error {
+// expandHeader gives a received frame its whole header, and returns that header if it was numbered. After an error the session has to end.
+func (fw *Forwarder) expandHeader(p *peers.Peer, f *peerwire.Frame) (*api.SharedHeader, error) {
 	if len(f.Queue) == 0 {
-		return nil
+		return nil, nil
 	}
 	return fw.headersOf(p).expand(f)
 }

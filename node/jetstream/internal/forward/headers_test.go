@@ -34,7 +34,7 @@ func TestEachRequestArrivesWithItsOwnHeader(t *testing.T) {
 			continue
 		}
 		sender.noteSent(shared)
-		if err := receiver.expand(&f); err != nil || !bytes.Equal(f.Header, shared.Bytes) {
+		if _, err := receiver.expand(&f); err != nil || !bytes.Equal(f.Header, shared.Bytes) {
 			t.Fatalf("frame %d arrives with the header %.5q, and the error %v", i, f.Header, err)
 		}
 	}
@@ -45,8 +45,8 @@ func TestAWrongNumberOfAHeaderEndsTheSession(t *testing.T) {
 		{Queue: []byte{0}}, {Queue: []byte{2}}, {Queue: []byte{0x80}}, {Queue: []byte{3}, Header: []byte("b")},
 		{Queue: []byte{2}, Header: make([]byte, api.SharedHeadersBytes)},
 	} {
-		receiver := sessionHeaders{received: [][]byte{[]byte("a")}, receivedBytes: 1}
-		if err := receiver.expand(&f); !errors.Is(err, peerwire.ErrMalformed) {
+		receiver := sessionHeaders{received: []*api.SharedHeader{{Bytes: []byte("a")}}, receivedBytes: 1}
+		if _, err := receiver.expand(&f); !errors.Is(err, peerwire.ErrMalformed) {
 			t.Errorf("frame %d gives %v", i, err)
 		}
 	}
