@@ -68,6 +68,7 @@ func (r *run) plugIn(s step) {
 	if former := r.devices[s.name]; former != nil {
 		r.unplug(s)
 		r.record(func() { former.ended = true })
+		time.Sleep(stepGap) // or the new login could overtake the disconnect
 	}
 	d := &device{receiver: r.receive(s, r.clientOf(s))}
 	r.devices[s.name] = d

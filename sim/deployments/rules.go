@@ -204,7 +204,10 @@ func (v *verdict) judgeRequest(q *request) {
 			v.demand("admitted", q.denial == "", "%q is refused: %s", q.step, q.denial)
 		}
 	case "device":
-		v.demand("logged-in", q.denial == "", "%q is refused: %s", q.step, q.denial)
+		// Under faults, the former user of the client id can still be connected as far as the servers know.
+		if v.calmAt(q.asked) {
+			v.demand("logged-in", q.denial == "", "%q is refused: %s", q.step, q.denial)
+		}
 	case "inspect":
 		if v.mayManage(q.client, q.stream.site) && !v.forgot(q.stream) {
 			v.demand("consumers-listed", q.denial == "" && (q.listed == nil || containsAll(q.listed, q.want)),
