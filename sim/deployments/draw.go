@@ -277,6 +277,9 @@ func (d *drawer) stream() {
 		origins := []string{earlier[d.below(len(earlier))].name, earlier[0].name}
 		options["from"] = "[" + strings.Join(slices.Compact(origins[:1+d.below(3)/2]), ",") + "]"
 		d.fill(options, originOptions)
+		if options["from.consumer"] != "" {
+			delete(options, "from.rename") // the client's consumer, and not the transform, selects the messages then
+		}
 		delete(options, "allow_msg_schedules")
 	}
 	if options["from"] == "" || options["mirror"] == "" && d.below(6) == 0 {
