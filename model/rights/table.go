@@ -46,7 +46,7 @@ var otherFields = [...][]string{
 		header.StreamIdentity, header.StreamShared, header.ResumeAfter, header.Release,
 
 		// A sender can only restrict itself with these.
-		header.LimitedClient, header.MQTTRequester, header.HideLastMsgID,
+		header.LimitedClient, header.MQTTRequester, header.MQTTGuarded, header.HideLastMsgID,
 
 		// Servers remove or replace a sender's value wherever a receiver would trust it.
 		header.RequestInfo, header.ConsumerStalled, header.Captured,
