@@ -208,7 +208,7 @@ func TestOnlyNewCopiesOfUnreadableSubjectsAreRefused(t *testing.T) {
 		}
 		for _, user := range users {
 			if refusal := user.CheckConfig(config(t, c.config), old, latest); (refusal != "") != c.refused {
-				t.Errorf("%s changes {%s} into {%s}, and gets %q", user, c.old, c.config, refusal)
+				t.Errorf("%+v changes {%s} into {%s}, and gets %q", user, c.old, c.config, refusal)
 			}
 		}
 	}
