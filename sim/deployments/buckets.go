@@ -26,7 +26,11 @@ func (r *run) createBucket(s step) {
 	who := r.clientOf(s)
 	js := r.jetStream(who, who.site, "owner")
 	config := jetstream.KeyValueConfig{Bucket: bucketName, History: uint8(s.number("history")), Replicas: r.servers(who.site)}
-	if r.bucket == nil && r.persist(func(ctx context.Context) error { return second(js.CreateOrUpdateKeyValue(ctx, config)) }) == nil {
+	if r.bucket != nil {
+		return
+	}
+	q := r.ask(s, who, nil)
+	if r.conclude(q, r.persist(func(ctx context.Context) error { return second(js.CreateOrUpdateKeyValue(ctx, config)) })) {
 		r.record(func() { r.bucket = &bucket{client: who} })
 	}
 }
@@ -37,7 +41,8 @@ func (r *run) openBucket(who client, name string) (kv jetstream.KeyValue) {
 		return nil
 	}
 	js := r.jetStream(who, r.bucket.site, name)
-	if r.persist(func(ctx context.Context) (err error) { kv, err = js.KeyValue(ctx, bucketName); return err }) != nil {
+	q := r.ask(step{verb: "open", name: bucketName}, who, nil)
+	if !r.conclude(q, r.persist(func(ctx context.Context) (err error) { kv, err = js.KeyValue(ctx, bucketName); return err })) {
 		return nil
 	}
 	return kv
@@ -51,7 +56,7 @@ func (r *run) write(s step) {
 	}
 	writeAll := func() {
 		for i := range min(max(s.number("keys"), 1), keysMax) {
-			w := &write{key: keyName(i), sent: time.Now()}
+			w, q := &write{key: keyName(i), sent: time.Now()}, r.ask(s, r.clientOf(s), nil)
 			r.record(func() {
 				if r.bucket.writes = append(r.bucket.writes, w); s.verb == "put" {
 					w.value = strconv.Itoa(len(r.bucket.writes))
@@ -63,7 +68,7 @@ func (r *run) write(s step) {
 			} else {
 				_, err = kv.PutString(context.Background(), w.key, w.value)
 			}
-			if err != nil {
+			if !r.conclude(q, err) {
 				return
 			}
 			r.record(func() { w.acked = time.Now() })
@@ -131,7 +136,7 @@ func (r *run) watch(s step) {
 // uploadObject replaces the object, in a store at the hub.
 func (r *run) uploadObject(s step) {
 	u := &upload{client: r.clientOf(s), sent: fmt.Sprint(time.Now().UnixNano(), strings.Repeat(".", s.number("size")))}
-	js := r.jetStream(u.client, "hub", "uploader")
+	js, q := r.jetStream(u.client, "hub", "uploader"), r.ask(s, u.client, nil)
 	err := r.persist(func(ctx context.Context) error {
 		store, err := js.CreateOrUpdateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: storeName, Replicas: r.servers("hub")})
 		if err != nil {
@@ -140,7 +145,8 @@ func (r *run) uploadObject(s step) {
 		meta := jetstream.ObjectMeta{Name: objectName, Opts: &jetstream.ObjectMetaOptions{ChunkSize: chunkBytes}}
 		return second(store.Put(ctx, meta, strings.NewReader(u.sent)))
 	})
-	r.record(func() { r.upload, u.acked = u, err == nil })
+	u.acked = r.conclude(q, err)
+	r.record(func() { r.upload = u })
 }
 
 func (r *run) surveyBucket() {

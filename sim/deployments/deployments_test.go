@@ -13,7 +13,7 @@ import (
 
 	"weir/spec/gate"
 	"weir/spec/soak"
-	_ "weir/spec/testseed"
+	"weir/spec/testseed"
 )
 
 var (
@@ -35,20 +35,27 @@ func player(t *testing.T) func(story) *verdict {
 	return func(s story) *verdict { return play(t, s, patiently) }
 }
 
-// shrunk returns a finding together with a short story that breaks the same rule.
-func shrunk(t *testing.T, s story, f finding) string {
+// shrunk returns a failure with a short story that breaks the same rule, in a way for which no open bug is a suspect.
+func shrunk(t *testing.T, f failure, bugs []openBug) string {
 	breaks := func(how manner) func(story) bool {
-		return func(s story) bool { return play(t, s, how).breaks(f.rule) }
+		return func(s story) bool {
+			v := play(t, s, how)
+			return v != nil && slices.ContainsFunc(v.findings, func(g finding) bool {
+				same := g.rule == f.rule && !slices.ContainsFunc(bugs, func(b openBug) bool { return b.mayExplain(g, s) })
+				if same && how == patiently {
+					f = failure{g, s}
+				}
+				return same
+			})
+		}
 	}
-	if short := shrink(s, breaks(hastily)); breaks(patiently)(short) {
-		s = short
-	} else {
-		s = shrink(s, breaks(patiently))
+	if f.detail != stoodStill.detail {
+		breaksPatiently := breaks(patiently)
+		if !breaksPatiently(shrink(f.story, breaks(hastily))) {
+			shrink(f.story, breaksPatiently)
+		}
 	}
-	if v := play(t, s, patiently); v.breaks(f.rule) {
-		f = v.findings[slices.IndexFunc(v.findings, func(g finding) bool { return g.rule == f.rule })]
-	}
-	return fmt.Sprintf("%v\n\nbreaks %s\n%v", f, f.rule, s)
+	return fmt.Sprintf("%v\n%s\n\nbreaks %s\n%v", f.finding, promises[f.rule], f.rule, f.story)
 }
 
 // setDefaultChecks sets the number of cases, unless the command line has done so.
@@ -63,9 +70,11 @@ func setDefaultChecks(t *testing.T, n uint64) {
 	}
 }
 
+const fixedCases = 100
+
 func TestDeployments(t *testing.T) {
 	gate.Only(t, "plays whole deployments")
-	setDefaultChecks(t, soak.Cases(100, 2000))
+	setDefaultChecks(t, soak.Cases(fixedCases, 2000))
 	bugs, failures := openBugs(t), 0
 	cases, skipped := 0, 0
 	applied, excepted, met := map[string]int{}, map[string]int{}, map[string]int{}
@@ -78,8 +87,10 @@ func TestDeployments(t *testing.T) {
 		s := stories.Draw(rt, "story")
 		v := play(t, s, patiently)
 		if cases++; v == nil {
+			// No other story takes its place, so that the fixed cases are the same in every run.
 			skipped++
-			rt.Skip("a mutex of nats.go has stopped virtual time")
+			t.Logf("a mutex of nats.go has stopped virtual time in story %d", cases)
+			return
 		}
 		for rule := range v.applied {
 			applied[rule]++
@@ -87,19 +98,38 @@ func TestDeployments(t *testing.T) {
 		for e := range v.excepted {
 			excepted[e.words]++
 		}
-		names, s, unexplained := explain(s, v, bugs, player(t))
+		names, unexplained := explain(s, v, bugs, player(t))
 		for _, name := range names {
 			met[name]++
 		}
-		if unexplained == nil {
+		if len(unexplained) == 0 {
 			return
 		}
 		// This bypasses rapid, which would shrink the story a second time.
-		t.Errorf("in story %d, %s", cases, shrunk(t, s, *unexplained))
+		for _, f := range unexplained {
+			t.Errorf("in story %d, %s", cases, shrunk(t, f, bugs))
+		}
 		if failures++; failures == *failuresMax {
 			t.Fatal("save these lines in a file, and see the timelines with: go test ./sim/deployments -run TestStory -story FILE")
 		}
 	})
+
+	// Up to one story in 100 stands still.
+	if skipped > 3+cases/50 {
+		t.Errorf("virtual time has stood still in %d of %d stories", skipped, cases)
+	}
+	for _, rule := range slices.Sorted(maps.Keys(applied)) {
+		if promises[rule] == "" {
+			t.Errorf("the rule %s is not among the promises in rules.go", rule)
+		}
+	}
+	// With another seed, a rare rule can be missing by chance.
+	hasFixedCases := testseed.Get() == 1 && cases >= fixedCases
+	for _, rule := range slices.Sorted(maps.Keys(promises)) {
+		if applied[rule] == 0 && hasFixedCases {
+			t.Errorf("the rule %s has applied to none of %d stories", rule, cases)
+		}
+	}
 }
 
 func counts(m map[string]int) string {
@@ -127,11 +157,12 @@ func TestStory(t *testing.T) {
 	if v == nil {
 		t.Fatal("a mutex of nats.go has stopped virtual time")
 	}
-	for _, f := range v.findings {
+	_, failures := explain(s, v, nil, nil)
+	for _, f := range failures {
 		if *shrinkStory {
-			t.Error(shrunk(t, s, f))
+			t.Error(shrunk(t, f, nil))
 		} else {
-			t.Error(f)
+			t.Error(f.finding)
 		}
 	}
 }
@@ -144,8 +175,12 @@ func TestOpenBugsAreStillOpen(t *testing.T) {
 			if len(bug.rules) == 0 || len(bug.needs) == 0 || !bug.mayCause(bug.rules[0], bug.story) {
 				t.Fatal(`the file needs a line "breaks", and lines "needs" that its own story matches`)
 			}
-			if v := play(t, bug.story, patiently); !slices.ContainsFunc(bug.rules, v.breaks) {
-				t.Fatalf("the story breaks none of %v any more; if the bug is fixed, move its file to testdata/fixed", bug.rules)
+			v := play(t, bug.story, patiently)
+			if v == nil {
+				t.Fatal("a mutex of nats.go has stopped virtual time")
+			}
+			if !slices.ContainsFunc(v.findings, func(f finding) bool { return bug.mayExplain(f, bug.story) }) {
+				t.Fatalf("the story breaks none of %v as its file says; if the bug is fixed, move its file to testdata/fixed", bug.rules)
 			}
 			if v := play(t, bug.avoid(bug.story), patiently); v == nil || slices.ContainsFunc(bug.rules, v.breaks) {
 				t.Errorf("the story does not pass without its trigger %v", bug.needs[0])

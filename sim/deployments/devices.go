@@ -79,6 +79,12 @@ func (r *run) plugIn(s step) {
 	token := d.connection.Subscribe(topic, byte(s.number("qos")), nil)
 	if complete(token) == nil && token.(*paho.SubscribeToken).Result()[topic] == byte(s.number("qos")) {
 		r.record(func() { d.since = time.Now() })
+		r.subscriptions[d.receiver] = func() error {
+			if d.connection == nil {
+				return paho.ErrNotConnected
+			}
+			return complete(d.connection.Unsubscribe(topic))
+		}
 	}
 	if s.has("away") {
 		r.unplug(s)
@@ -124,7 +130,12 @@ func (r *run) plugInAgain() {
 // send publishes messages in the background, each when the one before is complete.
 func (r *run) send(s step) {
 	batch := r.compose(s)
-	connection, err := r.connectMQTT(batch[0].client, fmt.Sprint("sender", batch[0].id), false, nil, func() { batch[0].resent = true })
+	connection, err := r.connectMQTT(batch[0].client, fmt.Sprint("sender", batch[0].id), false, nil, func() {
+		// The message in flight is sent again. Between two messages, that is true of the next, which may meet the reconnect.
+		if i := slices.IndexFunc(batch, func(m *message) bool { return m.confirmed.IsZero() }); i >= 0 && s.number("qos") > 0 {
+			batch[i].resent = true
+		}
+	})
 	if err != nil {
 		return
 	}

@@ -22,6 +22,7 @@
 //	run.go                  the steps, which streams.go, readers.go, messages.go, devices.go and buckets.go carry out
 //	ledger.go               what the clients have sent, asked for and received
 //	rules.go                what must hold, and the exceptions that the manual makes
+//	reasons.go              the reasons for which a server may refuse a request
 //	verdict.go              the findings of the rules
 //	paths.go                the ways that a message can take, according to the configuration
 //	known.go                the bugs that are known: the stories in testdata/open fail, and those in testdata/fixed pass
@@ -31,4 +32,6 @@
 //
 //	go test ./sim/deployments -run TestDeployments -rapid.seed=7 -rapid.checks=500
 //	go test ./sim/deployments -run TestStory -v -story FILE
+//
+// If an assertion of a server fails, the first line of the traceback has the story, in a form that TestStory reads too.
 package deployments

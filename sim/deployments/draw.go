@@ -19,6 +19,7 @@ var stories = rapid.Custom(func(t *rapid.T) story {
 	d := &drawer{t: t, rates: map[string]int{}}
 	d.deployment()
 	d.activities()
+	d.withdrawals()
 	return d.story
 })
 
@@ -145,6 +146,19 @@ func (d *drawer) activities() {
 	}
 	for range steps {
 		urn[d.below(len(urn))].draw(d)
+	}
+}
+
+// withdrawals lets some subscribers unsubscribe at a later point of the story, and some workers cancel their fetches. Only explicit acks
+// without max_deliver promise to repeat what a cancelled fetch has missed.
+func (d *drawer) withdrawals() {
+	for i, s := range slices.Backward(slices.Clone(d.story)) {
+		switch {
+		case (s.verb == "listen" || s.verb == "device") && d.maybe("unsubscribe", 6):
+			d.story = slices.Insert(d.story, i+1+d.below(len(d.story)-i), step{"unsubscribe", s.name, map[string]string{}})
+		case s.text("mode") == "fetch" && !s.has("ack_policy", "max_deliver") && d.maybe("cancel", 2):
+			d.story[i] = s.marked("cancel", true)
+		}
 	}
 }
 

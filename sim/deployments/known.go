@@ -13,13 +13,15 @@ import (
 //	needs stream retention=interest from
 //	needs stream retention=workqueue
 //
-// Each line "needs" is a pattern for a step, in which | separates alternatives. The first is the bug's trigger. A drawn story that breaks one
-// of the rules and has all those steps is played again without the trigger, and must then pass. So an open bug excuses no story, and hides
-// only what needs its trigger too.
+// The lines "needs" and "about" are patterns for a step, in which | separates alternatives. The bug is a suspect for a finding if that breaks
+// one of its rules, the story has all the steps that it needs, and the finding concerns all the steps that it is about. A finding without a
+// suspect fails the test. For any other finding, the story is played again without the bug's trigger, which is its first line "needs". So an
+// open bug hides only a bug that breaks the same rule about such steps, and that goes away with the trigger too.
 type openBug struct {
 	name  string
 	rules []string
 	needs []pattern
+	about []pattern
 	story story
 }
 
@@ -45,6 +47,8 @@ func parseOpenBug(name, text string) openBug {
 			bug.rules = alternatives(strings.TrimSpace(rules))
 		} else if words, found := strings.CutPrefix(line, "needs "); found {
 			bug.needs = append(bug.needs, strings.Fields(words))
+		} else if words, found := strings.CutPrefix(line, "about "); found {
+			bug.about = append(bug.about, strings.Fields(words))
 		} else {
 			bug.story = append(bug.story, parseStory(line)...)
 		}
@@ -72,7 +76,16 @@ func matching(word string, s step) []string {
 
 // mayCause reports whether a story has all that the bug needs to break a rule.
 func (b openBug) mayCause(rule string, s story) bool {
-	return slices.Contains(b.rules, rule) && !slices.ContainsFunc(b.needs, func(p pattern) bool { return !slices.ContainsFunc(s, p.matches) })
+	return slices.Contains(b.rules, rule) && s.matchesAll(b.needs)
+}
+
+// mayExplain reports whether the bug is a suspect for a finding of a story.
+func (b openBug) mayExplain(f finding, s story) bool {
+	return b.mayCause(f.rule, s) && f.about.matchesAll(b.about)
+}
+
+func (s story) matchesAll(patterns []pattern) bool {
+	return !slices.ContainsFunc(patterns, func(p pattern) bool { return !slices.ContainsFunc(s, p.matches) })
 }
 
 // avoid returns a story without the bug's trigger. A step that matches loses the first option of the pattern, or else is left out.
@@ -91,25 +104,73 @@ func (b openBug) avoid(s story) (rest story) {
 	return rest
 }
 
-// explain avoids one open bug after another, until a story passes or has a finding that no open bug can cause. It returns the bugs whose
-// avoidance has ended a finding, the last story, and that finding. v is the verdict of the first story.
-func explain(s story, v *verdict, bugs []openBug, play func(story) *verdict) (met []string, _ story, unexplained *finding) {
-	for v != nil && len(v.findings) > 0 {
-		f := v.findings[0]
-		suspects := slices.DeleteFunc(slices.Clone(bugs), func(b openBug) bool { return !b.mayCause(f.rule, s) })
+// stoodStill is the finding of a replay in which virtual time has stopped, so that it could not confirm an open bug.
+var stoodStill = finding{rule: "playable", detail: "a mutex of nats.go has stopped virtual time in the replay without an open bug's trigger"}
+
+// failure is a finding that no open bug explains, with its story.
+type failure struct {
+	finding
+	story story
+}
+
+// inquiry blames the findings of one story on open bugs.
+type inquiry struct {
+	bugs []openBug
+	play func(story) *verdict
+	// replays has the verdicts of the stories without a trigger, by their text. examined has those whose own findings have been followed.
+	replays  map[string]*verdict
+	examined map[string]bool
+
+	met      []string
+	failures []failure
+}
+
+// explain returns the open bugs whose avoidance has ended a finding of a story, and a failure for each rule that is broken for another
+// reason. v is the verdict of the story.
+func explain(s story, v *verdict, bugs []openBug, play func(story) *verdict) (met []string, failures []failure) {
+	q := inquiry{bugs: bugs, play: play, replays: map[string]*verdict{}, examined: map[string]bool{}}
+	q.examine(s, v)
+	slices.Sort(q.met)
+	return slices.Compact(q.met), q.failures
+}
+
+func (q *inquiry) examine(s story, v *verdict) {
+	if v == nil {
+		q.fail(stoodStill, s)
+		return
+	}
+	for _, f := range v.findings {
+		suspects := slices.DeleteFunc(slices.Clone(q.bugs), func(b openBug) bool { return !b.mayExplain(f, s) })
 		if len(suspects) == 0 {
-			return met, s, &f
+			q.fail(f, s)
+			continue
 		}
 		// If no suspect alone is to blame, several may be, and the search goes on without the last.
 		var avoided story
 		for _, b := range suspects {
 			avoided = b.avoid(s)
-			if v = play(avoided); v != nil && !v.breaks(f.rule) {
-				met = append(met, b.name)
+			if again := q.replay(avoided); again != nil && !again.breaks(f.rule) {
+				q.met = append(q.met, b.name)
 				break
 			}
 		}
-		s = avoided
+		if text := avoided.String(); !q.examined[text] {
+			q.examined[text] = true
+			q.examine(avoided, q.replay(avoided))
+		}
 	}
-	return met, s, nil
+}
+
+func (q *inquiry) replay(s story) *verdict {
+	text := s.String()
+	if _, played := q.replays[text]; !played {
+		q.replays[text] = q.play(s)
+	}
+	return q.replays[text]
+}
+
+func (q *inquiry) fail(f finding, s story) {
+	if !slices.ContainsFunc(q.failures, func(earlier failure) bool { return earlier.rule == f.rule }) {
+		q.failures = append(q.failures, failure{f, s})
+	}
 }

@@ -50,7 +50,7 @@ type permissions struct {
 type fault struct {
 	step
 	client
-	begins time.Time
+	begins, ends time.Time
 }
 
 // message is one publish of a NATS or MQTT client.
@@ -67,7 +67,7 @@ type message struct {
 	refusal string
 	// confirmed is when an MQTT client got its PUBACK or PUBCOMP.
 	confirmed time.Time
-	// resent is set in the first message of a step if its MQTT client has reconnected, and so may have sent some message again.
+	// resent is set if its MQTT client has lost the connection before the message was confirmed, and so may have sent it again.
 	resent bool
 	// cancelled is set if a reader has acknowledged the message while it was a pending schedule.
 	cancelled bool
@@ -89,8 +89,9 @@ type stream struct {
 	// configs are the declarations that have been confirmed, the oldest first.
 	configs []step
 	readers []*receiver
-	feeds   []string  // the streams for whose sources a client has created a consumer
-	purged  time.Time // when the latest purge ended
+	feeds   []string // the streams for whose sources a client has created a consumer
+	// purged is when the latest purge was confirmed, and purgePending until when one without an answer may have taken effect.
+	purged, purgePending time.Time
 
 	// sealedWith is what the stream held when it was sealed, and holds what it holds at the end. The latter is nil if it does not answer.
 	sealedWith, holds contents
@@ -107,6 +108,9 @@ func (s *stream) config() step { return s.configs[len(s.configs)-1] }
 func (s *stream) ever(options ...string) bool {
 	return slices.ContainsFunc(s.configs, func(c step) bool { return c.has(options...) })
 }
+
+func (s *stream) discardsNew() bool { return s.ever("discard") }
+func (s *stream) inMemory() bool    { return s.ever("storage") }
 
 func (s *stream) everRetains(policy string) bool {
 	return slices.ContainsFunc(s.configs, func(c step) bool { return c.text("retention") == policy })
@@ -126,7 +130,9 @@ type receiver struct {
 	stream *stream // of a worker
 	// asked is when it began to subscribe, and since when that was confirmed. since stays zero after a refusal.
 	asked, since time.Time
-	// ended is set if a later step has deleted or replaced it, and reconnected if its connection has ever broken.
+	// left is when the server had confirmed that it has unsubscribed.
+	left time.Time
+	// ended is set if a later step has unsubscribed, deleted or replaced it, and reconnected if its connection has ever broken.
 	ended, reconnected bool
 	// refused is set if its consumer certainly does not exist.
 	refused bool
@@ -145,10 +151,14 @@ type request struct {
 	step
 	client
 	stream *stream
-	// answered is set only for a list of keys.
+	// answered is when a list of keys was complete, or when a request that changes something had its outcome.
 	asked, answered time.Time
 	// denial is the error if the answer is that the user has no permission.
 	denial string
+	// refusal is any other error with which a server has answered a change, and silence the error of a change that has got no answer.
+	refusal, silence string
+	// config is the whole configuration that a declaration or an update asks for.
+	config step
 
 	// got is the message that a get has returned.
 	got *message
@@ -209,30 +219,69 @@ func (b *bucket) lastWrite(key string, from, to time.Time) (last *write) {
 	return last
 }
 
-// calm reports whether no fault has begun until a second after a message was sent.
-func (l *ledger) calm(m *message) bool { return l.calmAt(m.sent) }
+const (
+	// transit is more than a message needs to reach any server or client, unless a fault is in its way.
+	transit = time.Second
+	// recovery is more than servers and clients need after a fault to connect again and to elect leaders.
+	recovery = 10 * time.Second
+	// pingTimeout is how long an idle connection can take to notice that its server has lost power silently.
+	pingTimeout = 6 * time.Minute
+)
 
-func (l *ledger) calmAt(t time.Time) bool {
-	return l.faults == nil || l.faults[0].begins.Sub(t) > time.Second
-}
-
-// sentOnce reports whether a message has certainly left its client only once.
-func (l *ledger) sentOnce(m *message) bool { return !m.fromMQTT() || l.calm(m) && !m.first().resent }
-
-// hit reports whether a fault of a kind may have hit the server to which a client has first connected.
-func (l *ledger) hit(c client, kind string) bool {
-	return slices.ContainsFunc(l.faults, func(f fault) bool {
-		return f.name == kind && f.site == c.site && (f.server == c.server || f.has("all"))
+// faultsAt returns the faults that can be in the way from one site to another, and whose effects can last until a time or longer.
+func (l *ledger) faultsAt(a, b string, since time.Time) faults {
+	return slices.DeleteFunc(slices.Clone(l.faults), func(f fault) bool {
+		over := f.ends.Add(recovery)
+		if a != b && f.name == "silent-power-off" {
+			over = f.ends.Add(pingTimeout)
+		}
+		onTheWay := f.site == a || f.site == b || (a != b && f.site == "hub")
+		return !onTheWay || over.Before(since)
 	})
 }
 
-// struck reports whether a site has had a fault of one of the kinds.
-func (l *ledger) struck(site string, kinds ...string) bool {
-	return slices.ContainsFunc(l.faults, func(f fault) bool { return f.site == site && slices.Contains(kinds, f.name) })
+type faults []fault
+
+// include reports whether a fault is of one of the kinds.
+func (fs faults) include(kinds ...string) bool {
+	return slices.ContainsFunc(fs, func(f fault) bool { return slices.Contains(kinds, f.name) })
 }
 
-func (l *ledger) restarted(site string) bool {
-	return l.struck(site, "power-off", "silent-power-off", "shutdown")
+// calmDuring reports whether no fault was in the way from one site to another between two times.
+func (l *ledger) calmDuring(a, b string, from, to time.Time) bool {
+	return !slices.ContainsFunc(l.faultsAt(a, b, from), func(f fault) bool { return f.begins.Sub(to) <= transit })
+}
+
+// calm reports whether no fault was in the way of a message to a site.
+func (l *ledger) calm(m *message, site string) bool {
+	return l.calmDuring(m.site, site, m.sent, m.sent)
+}
+
+// stranded reports whether a subscriber may not yet have noticed that its server has lost power, when a message was sent.
+func (l *ledger) stranded(r *receiver, m *message) bool {
+	return slices.ContainsFunc(l.faultsAt(r.site, r.site, r.asked), func(f fault) bool {
+		return f.name == "silent-power-off" && f.begins.Before(m.sent) && m.sent.Sub(f.ends) < pingTimeout
+	})
+}
+
+// restartedSince reports whether a server of a site may have restarted after a time.
+func (l *ledger) restartedSince(site string, t time.Time) bool {
+	return l.faultsAt(site, site, t).include("power-off", "silent-power-off", "shutdown")
+}
+
+// endOfFaults returns when the last fault of one of the kinds ends, or of any kind if none is given.
+func (l *ledger) endOfFaults(kinds ...string) (end time.Time) {
+	for _, f := range l.faults {
+		if kinds == nil || slices.Contains(kinds, f.name) {
+			end = latest(end, f.ends)
+		}
+	}
+	return end
+}
+
+// filledBy reports whether a message that is meant to fill the storage was sent before a time.
+func (l *ledger) filledBy(t time.Time) bool {
+	return slices.ContainsFunc(l.messages, func(m *message) bool { return m.has("size") && !m.sent.IsZero() && m.sent.Sub(t) < transit })
 }
 
 // storageIsShort reports whether the story has messages that are meant to fill the storage.
@@ -254,7 +303,7 @@ func (l *ledger) mayReplace(other, m *message) bool {
 	}
 	samePublisher := other.id < m.id && other.first() == m.first()
 	over := cmp.Or(other.confirmed, other.sent)
-	return !samePublisher && (other.confirmed.IsZero() && !l.calm(other) || !known(over, m))
+	return !samePublisher && (other.confirmed.IsZero() && !l.calm(other, m.site) || !known(over, m))
 }
 
 func (m *message) first() *message {

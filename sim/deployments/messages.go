@@ -3,6 +3,7 @@ package deployments
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -105,6 +106,21 @@ func (r *run) publish(s step) {
 	})
 }
 
+// publishAfterFaults sends a last message to each stream that captures subjects, when no fault can excuse its loss any more.
+func (r *run) publishAfterFaults() {
+	if r.faults == nil {
+		return
+	}
+	time.Sleep(time.Until(r.endOfFaults().Add(recovery + transit)))
+	for _, s := range r.streams {
+		if subjects := s.config().list("subjects"); len(subjects) > 0 {
+			r.publish(step{"publish", subjects[0][:2] + "x", map[string]string{"at": s.site, "as": s.user}})
+			time.Sleep(stepGap)
+		}
+	}
+	r.tasks.Wait()
+}
+
 // receive adds a receiver to the ledger.
 func (r *run) receive(s step, who client) *receiver {
 	added := &receiver{
@@ -117,7 +133,8 @@ func (r *run) receive(s step, who client) *receiver {
 // listen subscribes to the subject that is the name of the step.
 func (r *run) listen(s step) {
 	listener := r.receive(s, r.clientOf(s))
-	_, err := r.connect(listener.client, "listener").QueueSubscribe(s.name, s.text("queue"), func(got *nats.Msg) {
+	nc := r.connect(listener.client, "listener")
+	subscription, err := nc.QueueSubscribe(s.name, s.text("queue"), func(got *nats.Msg) {
 		r.record(func() {
 			m := r.identify(got.Subject, got.Header, got.Data)
 			switch {
@@ -131,5 +148,18 @@ func (r *run) listen(s step) {
 	})
 	if err == nil {
 		r.record(func() { listener.since = time.Now() })
+		r.subscriptions[listener] = func() error { return errors.Join(subscription.Unsubscribe(), nc.FlushTimeout(requestTimeout)) }
+	}
+}
+
+// unsubscribe ends the subscriptions of the NATS or MQTT subscribers that have the name of the step. They stay connected.
+func (r *run) unsubscribe(s step) {
+	for _, subscriber := range r.receivers {
+		if end := r.subscriptions[subscriber]; end != nil && subscriber.name == s.name && !subscriber.ended {
+			r.record(func() { subscriber.ended = true })
+			if end() == nil {
+				r.record(func() { subscriber.left = time.Now() })
+			}
+		}
 	}
 }

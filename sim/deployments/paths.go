@@ -65,6 +65,11 @@ func (l *ledger) unhindered(a, b string) bool {
 	return l.adjoin(a, b) && !slices.ContainsFunc([]string{"a.y", "b.x"}, func(name string) bool { return !l.crosses(a, b, name) || !l.crosses(b, a, name) })
 }
 
+// narrow reports whether a link between two sites has an allow list, which has neither renamed subjects nor those of objects.
+func (l *ledger) narrow(a, b string) bool {
+	return a != b && !l.site("hub").has("link_users") && (l.site(a).has("narrow_link") || l.site(b).has("narrow_link"))
+}
+
 // arrives returns the subject under which a publish is allowed to reach the clients and streams at a place, or "" if it is not.
 func (l *ledger) arrives(m *message, at client) string {
 	account, name := l.story.find("account", "A"), m.subject
@@ -201,6 +206,9 @@ func (l *ledger) entitled(who client, s *stream, filters []string) bool {
 			}
 		}
 		subjects, renames = append(subjects, u.config().list("subjects")...), renames || u.ever("from.rename", "subject_transform")
+	}
+	if renames && l.narrow(who.site, s.site) {
+		return false
 	}
 	return l.unhindered(who.site, s.site) && l.always(who.user, func(p permissions) bool {
 		allowed := func(filters []string) bool {

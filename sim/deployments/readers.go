@@ -42,8 +42,9 @@ func (r *run) consume(s step) {
 		fetched, err = w.start(ctx, js, config)
 		return err
 	})
+	r.conclude(q, err)
 	r.record(func() {
-		if q.denial = denial(err); err == nil {
+		if err == nil {
 			w.since = time.Now()
 		}
 		w.refused = err != nil && refused(err)
@@ -102,6 +103,8 @@ func (w *worker) keep(consuming jetstream.ConsumeContext, err error) error {
 const (
 	batchSize = 5
 	fetchWait = 2 * time.Second
+	// patience is how long a worker with the option "cancel" waits before it cancels a fetch.
+	patience = 700 * time.Millisecond
 )
 
 func (w *worker) fetchUntil(ctx context.Context, consumer jetstream.Consumer) {
@@ -123,6 +126,10 @@ func (w *worker) fetch(consumer jetstream.Consumer) (jetstream.MessageBatch, err
 	switch {
 	case w.has("priority_policy"):
 		return consumer.Fetch(batchSize, jetstream.FetchMaxWait(fetchWait), jetstream.FetchPriorityGroup(priorityGroup))
+	case w.has("cancel"):
+		ctx, cancel := context.WithTimeout(context.Background(), fetchWait)
+		time.AfterFunc(patience, cancel)
+		return consumer.Fetch(batchSize, jetstream.FetchContext(ctx))
 	case w.text("mode") == "nowait":
 		return consumer.FetchNoWait(batchSize)
 	}
@@ -142,7 +149,7 @@ func (w *worker) handle(delivery jetstream.Msg) {
 		switch {
 		case m == nil:
 		case strings.Contains(delivery.Subject(), pendingToken):
-			m.cancelled = true
+			m.cancelled = m.cancelled || w.stream.everRetains("workqueue") || w.stream.everRetains("interest")
 		default:
 			fails = w.has("nak") && w.ackPolicy() == "explicit" && w.got[m.id] == 0
 			w.got[m.id]++

@@ -6,21 +6,111 @@ import (
 )
 
 // This file says what the users of any deployment may expect: who may get a message, who must get it, what may remove it, and that nobody
-// is refused who is within all limits and rights. It knows nothing of the server. It sees only the configuration (paths.go), and what the
-// clients have sent and received (ledger.go).
+// is refused who is within all limits and rights. It sees only the configuration (paths.go), and what the clients have sent and received.
 //
-// Each rule is one call of demand. A rule has only the exceptions below, and a test looks up their words in the manual. If a rule fails and
-// the server is not fixed, the story goes into testdata/open, and the rule stays as it is.
+// # Terms
+//
+//   - A story is one test case: a deployment, and the steps of its clients. A site is the hub or a leaf node, and a link connects the two.
+//   - The ledger has what the clients have sent, asked for and received, and what each stream holds at the end, long after the last fault.
+//   - A way is a path by which the configuration lets a message into a stream: the stream captures its subject, or copies it from an origin.
+//   - A worker is the one client of a consumer. A subscriber has a subscription of NATS or MQTT. Both are receivers.
+//   - A message is calm if no fault was in its way. A fault is in the way at its own site, from just before it begins until ten seconds
+//     after it ends. A fault of the hub is also in the way between two leaf nodes.
+//   - A stream or a subscription is known for a message if it was confirmed early enough for all servers to have learned of it.
+//   - Two sites are unhindered if no rule of a link denies anything between them. A user is entitled to all that it has always been allowed.
+//
+// # An example
+//
+//	stream S0 subjects=[a.>] retention=workqueue
+//	stream S1 from=[S0]
+//	publish a.x
+//
+// The message has one way into each stream. It is calm, so S0 must send a PubAck (the rule "acknowledged"). At the end, S0 may be empty,
+// because it is a work queue, but only if S1 holds the message ("kept"), and S1 may hold it only once ("stored-once"). Had S1 a max_age, both
+// could be empty, by the exception limitsRemove. Had the server lost power just after the publish, no PubAck would be due (coreIsLossy). But
+// if one had come, "kept" would hold all the same.
+//
+// # What is left out
+//
+//   - Whether a get returns the latest value, and the order of deliveries. The checkers in the directory linearizability cover both.
+//   - How long anything takes, and whether the limits of a stream remove as much as they should.
+//   - That anything arrives between sites that are not unhindered, except for publishes. That nothing forbidden arrives is demanded everywhere.
+//   - That a user or a link with an allow list is admitted to a stream that renames subjects, or a user under check_reads to any stream.
+//   - That a mirror or source gets the messages of a work queue that has other readers, because a work queue gives a subject to only one.
+//   - That an ordered consumer or a watcher gets everything under max_consumers, because its library needs further consumers.
+//   - That an MQTT subscriber gets a message only once if its own connection has broken. Paho passes on every repetition, even at QoS 2.
+//   - Exact sizes. Near max_bytes or a full disk, verdict.go estimates in the server's favour.
+//
+// # Rules and exceptions
+//
+// Each rule is a call of demand, and has only the exceptions below, whose words a test looks up in the manual. If a rule fails and the
+// server is not fixed, the story goes into testdata/open, and the rule stays as it is.
+
+// promises says in one sentence what each rule demands. A test checks that each of them applies to some story.
+var promises = map[string]string{
+	// Who may get a message.
+	"stored-by-right":       "A stream has only messages that have a way into it.",
+	"stored-once":           "A stream has a message at most once for each way.",
+	"stored-in-order":       "A stream has the messages of one publisher in the order of sending.",
+	"read-by-right":         "A user reads only stored messages whose subjects its permissions allow.",
+	"read-by-right-of-link": "Nobody reads a stored message through a link that is denied its subject.",
+	"revoked":               "Losing an entry of an allow list gives a user no new right.",
+	"heard-by-right":        "A subscriber gets only what accounts, links and permissions allow.",
+	"overheard-by-right":    "That also holds for a message inside a delivery or an answer for somebody else.",
+	"heard-once":            "A subscriber gets a message at most once.",
+	"unsubscribed":          "A subscriber gets nothing that is sent after it has unsubscribed.",
+	"ack-is-final":          "A message never comes again after its ack was confirmed.",
+
+	// Who must get it.
+	"copied":                    "A mirror or source takes each message that it selects.",
+	"delivered":                 "A worker gets each message that its consumer selects.",
+	"fired":                     "That includes the message of a schedule.",
+	"heard":                     "A subscriber gets each message that it selects.",
+	"heard-by-group":            "Some member of a queue group gets it.",
+	"session":                   "A lasting MQTT session gets each acknowledged message, even after faults.",
+	"retained":                  "Each site retains the last retained message of a topic.",
+	"retained-for-first-client": "So does a site that has had no MQTT client yet.",
+	"watched":                   "A watcher ends with the last value of each key.",
+	"keys-listed":               "A list has exactly the keys that have a value.",
+	"consumers-listed":          "A list of consumers has all that exist.",
+
+	// What may remove it.
+	"kept":       "An accepted message stays until a client, the retention policy or a limit removes it.",
+	"sealed":     "Nothing removes a message from a sealed stream.",
+	"put":        "A key ends with the value that was last written.",
+	"downloaded": "An object ends as it was last uploaded.",
+	"replicas":   "A declaration that names no number of replicas removes none.",
+
+	// Nobody is refused without a reason.
+	"acknowledged":       "A publish gets its ack.",
+	"admitted":           "A user may read what it is entitled to.",
+	"logged-in":          "An MQTT client may connect.",
+	"answered":           "A request that creates or writes something gets an answer.",
+	"refused-for-reason": "It is refused only for an option or a limit that the story has.",
+	"declared-again":     "A stream accepts the configuration that it reports.",
+	"available":          "After the faults, each stream answers, and its replicas are current.",
+	"settles":            "No client and server answer each other for ever.",
+}
+
 var (
 	coreIsLossy     = limitation("Core NATS delivers at most once.")
 	rulesAreSilent  = limitation("It can read or capture all subjects that its subscribe rules do not mention")
-	allIsLossy      = limitation("Under the ack policy `all`, a reader can miss messages if its own process or connection fails")
+	allIsLossy      = limitation("a reader can miss messages if its own process or connection fails, if it is behind a leaf node")
 	attemptsAreLost = limitation("A message can reach `max_deliver` although no worker has received it")
 	linksReorder    = limitation("publishes on the new link can overtake those on the old link")
+	qos0Reorders    = limitation("Publish at QoS 1 where order matters.")
+	resendsReorder  = limitation("An MQTT message that is sent again after a disconnect can be stored after later messages.")
+	retriesRepeat   = limitation("A retry can therefore store a message twice")
+	writesAreLate   = limitation("A write can take effect after its timeout.")
+	storageFills    = limitation("Messages from leaf nodes and other accounts then displace queued ones (`mqtt_drops`), and on a full disk they can be lost")
+	publishersStop  = limitation("An abandoned or slow session can stop the publishers of its topics")
 	newStreamsMiss  = limitation("A new stream misses acknowledged messages until the publisher's server or the leader of the sessions knows it.")
-	noneIsLossy     = guarantee("Under the ack policy `none`, the promise holds while the reader stays connected and subscribed")
+	faultsFail      = guarantee("Without a majority, a request fails")
+	noneIsLossy     = guarantee("the promise holds while the reader stays connected and subscribed, and its server reaches the stream's leader")
 	limitsRemove    = guarantee("Limits such as `max_age` and `max_msgs` remove messages whether or not anyone has read them.")
 	memoryForgets   = guarantee("Memory storage on a single server loses all messages at a restart, and consumers with `mem_storage` lose their state.")
+	consumersGo     = quote("streams.md", "After a restart, the stream is empty, its sequence numbers start again, and its consumers are gone.")
+	mirrorsStop     = quote("mirrors.md", "A mirror has to stop, because one sequence number would otherwise stand for two messages.")
 	asyncForgets    = guarantee("`persist_mode: async` does the same for the publishes to one stream, which can then lose its newest messages")
 )
 
@@ -36,9 +126,11 @@ func judge(l *ledger) *verdict {
 	}
 	for _, m := range l.messages {
 		for _, s := range l.streams {
+			v.concernMessage(m, s.site, s)
 			v.judgeStorage(s, m)
 		}
 		for _, r := range l.receivers {
+			v.concernMessage(m, r.site, r.stream, r.step)
 			if r.stream != nil {
 				v.judgeWorker(r, m)
 			} else {
@@ -50,8 +142,11 @@ func judge(l *ledger) *verdict {
 		}
 	}
 	for _, q := range l.requests {
+		v.concernRequest(q)
 		v.judgeRequest(q)
+		v.judgeOutcome(q)
 	}
+	v.concern()
 	v.judgeBucket()
 	return v
 }
@@ -62,28 +157,37 @@ func (v *verdict) judgeStorage(s *stream, m *message) {
 	if len(stored) > 0 {
 		v.demand("stored-by-right", len(ways) > 0, "%s has %v, which nothing allows to get there", s.name, m)
 	}
-	if len(stored) > 0 && len(ways) > 0 && v.sentOnce(m) && !slices.ContainsFunc(v.upstream(s), v.forgot) {
+	if len(stored) > 0 && len(ways) > 0 && v.sentOnce(m) && !v.forgotUpstream(s, m) {
 		v.demand("stored-once", len(stored) <= len(ways), "%s has %v %d times", s.name, m, len(stored))
 	}
 	if len(stored) == 1 && len(ways) == 1 && m.previous != nil && len(s.holds[m.previous.id]) == 1 && v.keepsOrder(s, m) {
 		v.demand("stored-in-order", s.holds[m.previous.id][0] < stored[0], "%s has %v before the one that was sent first", s.name, m)
 	}
 
-	// No PubAck returns through the import of a stream, and only the first answer through that of a service.
-	imported := m.account() != s.account() && (s.account() == "B" || len(m.ackedBy) > 0 || m.refusal != "")
-	answers := !m.fromMQTT() && !s.ever("no_ack") && !imported
+	answers := answers(s, m)
 	if v.mustCapture(s, m) && answers {
 		v.demand("acknowledged", m.ackedBy[s.name], "%s has not acknowledged %v: %q", s.name, m, m.refusal)
 	}
 	switch {
-	case m.ackedBy[s.name] || v.mustCapture(s, m) && !answers:
-		v.demand("kept", v.accountsFor(s, m, false), "%s has accepted %v, and nobody has it", s.name, m)
+	case m.ackedBy[s.name] || (v.mustCapture(s, m) && !answers):
+		v.demand("kept", v.accountsFor(s, m), "%s has accepted %v, and nobody has it", s.name, m)
 	case v.mustCopy(s, m):
-		v.demand("copied", v.accountsFor(s, m, false), "%s has not copied %v, or has lost it", s.name, m)
+		v.demand("copied", v.accountsFor(s, m), "%s has not copied %v, or has lost it", s.name, m)
 	}
-	if acksRemove := s.everRetains("workqueue") || s.everRetains("interest") && v.taken(s, m); len(s.sealedWith[m.id]) > 0 && !acksRemove {
-		v.demand("sealed", len(stored) > 0 || v.forgot(s), "%s has lost %v after it was sealed", s.name, m)
+	acksRemove := s.everRetains("workqueue") || (s.everRetains("interest") && v.taken(s, m))
+	if len(s.sealedWith[m.id]) > 0 && !acksRemove {
+		v.demand("sealed", len(stored) > 0 || v.forgot(s, m.sent), "%s has lost %v after it was sealed", s.name, m)
 	}
+}
+
+// answers reports whether the PubAck of a stream can reach a publisher. None returns through the import of a stream, which is how messages
+// get into the account B, and only the first answer returns through the import of a service.
+func answers(s *stream, m *message) bool {
+	if m.fromMQTT() || s.ever("no_ack") {
+		return false
+	}
+	answeredByAnother := len(m.ackedBy) > 0 || m.refusal != ""
+	return m.account() == s.account() || (s.account() != "B" && !answeredByAnother)
 }
 
 // judgeWorker says what the worker of a consumer may get, and what it must get.
@@ -91,25 +195,39 @@ func (v *verdict) judgeWorker(w *receiver, m *message) {
 	s := w.stream
 	if w.got[m.id] > 0 {
 		v.judgeRead(w.client, w.asked, s, m)
-		v.demand("ack-is-final", !w.revived[m.id] || v.forgot(s) || v.forgotConsumer(w), "%s got %v again after its confirmed ack", w.name, m)
+		v.demand("ack-is-final", !w.revived[m.id] || v.forgot(s, m.sent) || v.forgotConsumer(w), "%s got %v again after its confirmed ack", w.name, m)
 	}
 
-	if !v.wants(w, m) || w.ended || v.forgot(s) || v.forgotConsumer(w) {
+	if !v.mustDeliver(w, m) {
 		return
 	}
-	later := m.sent.After(w.since)
-	// An ordered consumer holds nothing back, but its library fetches again what it has missed, through a new consumer.
-	ordered := w.text("mode") == "ordered"
-	stillThere := len(s.holds[m.id]) > 0 && (later || !w.startsLate()) && (ordered && !v.limitsConsumers(s) || !ordered && !v.mayMiss(w))
-	// max_age gives an idle worker ten seconds from the time at which a schedule fires.
-	passedThrough := later && !ordered && !v.mayMiss(w) && v.mustHave(s, m) && !v.mayRemove(s, m, m.scheduled() && m.ackedBy[s.name] && v.faults == nil)
-	switch {
-	case !stillThere && !passedThrough:
-	case m.scheduled():
+	if m.scheduled() {
 		v.demand("fired", w.done[m.id], "%s has not got the scheduled %v from %s", w.name, m, s.name)
-	default:
+	} else {
 		v.demand("delivered", w.done[m.id], "%s has not got %v from %s", w.name, m, s.name)
 	}
+}
+
+// mustDeliver reports whether a worker must get a message: one that its stream still holds, or that only its ack can have removed.
+func (v *verdict) mustDeliver(w *receiver, m *message) bool {
+	s, later := w.stream, m.sent.After(w.since)
+	if !v.wants(w, m) || w.ended || (w.startsLate() && !later) || v.forgot(s, m.sent) || v.forgotConsumer(w) {
+		return false
+	}
+	stillThere := len(s.holds[m.id]) > 0
+	if w.text("mode") == "ordered" {
+		// An ordered consumer holds nothing back, but its library fetches again what it has missed, through a new consumer.
+		return stillThere && !v.limitsConsumers(s)
+	}
+	if v.mayMiss(w, m) {
+		return false
+	}
+	if stillThere {
+		return true
+	}
+	// max_age gives an idle worker ten seconds from the time at which a schedule fires.
+	young := m.scheduled() && m.ackedBy[s.name] && v.faults == nil
+	return later && v.mustHave(s, m) && !v.mayRemoveEarly(s, m) && (young || !v.except(limitsRemove, s.ever("max_age")))
 }
 
 // judgeRead says who may read a stored message: those whose link and whose own rules allow its subject.
@@ -136,18 +254,24 @@ func (v *verdict) judgeSubscriber(r *receiver, m *message) {
 		return name != "" && slices.ContainsFunc(v.rightsSince(r.user, latest(r.asked, m.sent)), func(p permissions) bool { return p.mayGet(name) })
 	}
 	switch name := v.arrives(m, r.client); {
-	case r.got[m.id] > 0 || r.overheard[m.id] && r.verb == "device":
+	case r.got[m.id] > 0 || (r.overheard[m.id] && r.verb == "device"):
 		v.demand("heard-by-right", mayGet(name), "%v has got %v, which nothing allows to get there", r.client, m)
 	case r.overheard[m.id]:
 		v.demand("overheard-by-right", slices.ContainsFunc(v.storedNames(m, r.account()), mayGet) || mayGet(name),
 			"%v has got %v inside a message for somebody else, although it may not read it", r.client, m)
 	}
 
-	undisturbed := v.calm(m) && !r.reconnected && !r.ended && !v.sharesSession(r)
+	if !r.left.IsZero() && m.sent.After(r.left) && !v.sharesSession(r) {
+		v.demand("unsubscribed", r.got[m.id] == 0, "%v has got %v after it has unsubscribed", r.client, m)
+	}
+
+	undisturbed := v.calm(m, r.site) && !v.stranded(r, m) && !r.reconnected && !r.ended && !v.sharesSession(r)
 	if r.got[m.id] > 0 && v.sentOnce(m) && (undisturbed || r.verb == "listen") {
 		v.demand("heard-once", r.got[m.id] == 1, "%v has got %v %d times", r.client, m, r.got[m.id])
 	}
-	if !v.listens(r, m) || m.fromMQTT() && v.storageIsShort() {
+	// What is queued for a session or delayed by a fault can still meet a full disk later.
+	full := m.fromMQTT() && (v.filledBy(m.sent) || (v.storageIsShort() && !undisturbed))
+	if !v.listens(r, m) || r.ended || v.except(storageFills, full) {
 		return
 	}
 	switch {
@@ -157,10 +281,12 @@ func (v *verdict) judgeSubscriber(r *receiver, m *message) {
 		for _, member := range members {
 			got += member.got[m.id]
 		}
-		if !slices.ContainsFunc(members, func(member *receiver) bool { return !v.listens(member, m) }) && !v.except(coreIsLossy, !v.calm(m)) {
+		absent := slices.ContainsFunc(members, func(member *receiver) bool { return !v.listens(member, m) || member.ended })
+		cutOff := slices.ContainsFunc(members, func(member *receiver) bool { return !v.calm(m, member.site) || v.stranded(member, m) })
+		if !absent && !v.except(coreIsLossy, cutOff) {
 			v.demand("heard-by-group", got > 0, "no member of the queue group of %v has got %v", r.client, m)
 		}
-	case !m.confirmed.IsZero() && r.number("qos") > 0 && !r.has("clean") && !r.ended:
+	case !m.confirmed.IsZero() && r.number("qos") > 0 && !r.has("clean"):
 		v.demand("session", r.got[m.id] > 0, "the lasting session %s of %v has not got the acknowledged %v", r.name, r.client, m)
 	case !v.except(coreIsLossy, !undisturbed):
 		v.demand("heard", r.got[m.id] > 0, "%v has not got %v", r.client, m)
@@ -169,15 +295,18 @@ func (v *verdict) judgeSubscriber(r *receiver, m *message) {
 
 // judgeMQTT says that a publisher gets its ack, and that all sites retain the latest value of a topic.
 func (v *verdict) judgeMQTT(m *message) {
-	full := slices.ContainsFunc(v.streams, func(s *stream) bool { return s.ever("discard") && len(v.ways(s, m)) > 0 })
-	if m.number("qos") > 0 && !m.sent.IsZero() && v.faults == nil && !full && !v.storageIsShort() {
+	full := slices.ContainsFunc(v.streams, func(s *stream) bool { return s.discardsNew() && len(v.ways(s, m)) > 0 })
+	v.concernMessage(m, m.site, nil)
+	due := m.number("qos") > 0 && !m.sent.IsZero() && !full
+	if due && !v.except(faultsFail, !v.calmDuring(m.site, m.site, m.first().sent, m.sent)) && !v.except(publishersStop, v.filledBy(m.sent)) {
 		v.demand("acknowledged", !m.confirmed.IsZero(), "the MQTT client has no ack for %v", m)
 	}
 	replaces := func(other *message) bool { return v.mayReplace(other, m) }
-	if !m.has("retain") || m.confirmed.IsZero() || v.storageIsShort() || slices.ContainsFunc(v.messages, replaces) {
+	if !m.has("retain") || m.confirmed.IsZero() || slices.ContainsFunc(v.messages, replaces) || v.except(storageFills, v.filledBy(m.confirmed)) {
 		return
 	}
 	for _, site := range v.sites() {
+		v.concernMessage(m, site, nil)
 		rule := "retained"
 		if !v.hadMQTT(site, m) {
 			rule = "retained-for-first-client"
@@ -205,11 +334,11 @@ func (v *verdict) judgeRequest(q *request) {
 		}
 	case "device":
 		// Under faults, the former user of the client id can still be connected as far as the servers know.
-		if v.calmAt(q.asked) {
+		if v.calmDuring(q.site, q.site, time.Time{}, q.asked) {
 			v.demand("logged-in", q.denial == "", "%q is refused: %s", q.step, q.denial)
 		}
 	case "inspect":
-		if v.mayManage(q.client, q.stream.site) && !v.forgot(q.stream) {
+		if v.mayManage(q.client, q.stream.site) && !v.lostConsumers(q.stream, q.stream.created) {
 			v.demand("consumers-listed", q.denial == "" && (q.listed == nil || containsAll(q.listed, q.want)),
 				"%q shows %v instead of %v %s", q.step, q.listed, q.want, q.denial)
 		}
@@ -220,9 +349,28 @@ func (v *verdict) judgeRequest(q *request) {
 		v.demand("keys-listed", q.denial == "", "%q is refused: %s", q.step, q.denial)
 		for i := 0; i < keysMax && q.listed != nil; i++ {
 			if last := v.bucket.lastWrite(keyName(i), q.asked, q.answered); last != nil {
-				v.demand("keys-listed", slices.Contains(q.listed, last.key) == (last.value != ""), "%q shows %v, which is wrong about %s", q.step, q.listed, last.key)
+				shown := slices.Contains(q.listed, last.key)
+				v.demand("keys-listed", shown == (last.value != ""), "%q shows %v, which is wrong about %s", q.step, q.listed, last.key)
 			}
 		}
+	}
+}
+
+// judgeOutcome says that a request that creates or writes something succeeds, unless the story has a reason why it cannot.
+func (v *verdict) judgeOutcome(q *request) {
+	site := v.siteAsked(q)
+	if q.answered.IsZero() || q.verb == "list" || !v.unhindered(q.site, site) {
+		return
+	}
+	if !v.except(faultsFail, !v.calmDuring(q.site, site, q.asked, q.answered)) {
+		v.demand("answered", q.silence == "" || v.hasReason(q), "%q fails: %s", q.step, q.silence)
+	}
+	refusal := q.refusal
+	if v.rights[q.user] == nil && q.verb != "consume" {
+		refusal += q.denial // this user has all permissions, and judgeRequest says who may read
+	}
+	if refusal != "" {
+		v.demand("refused-for-reason", v.hasReason(q), "%q is refused: %s", q.step, refusal)
 	}
 }
 
@@ -250,12 +398,18 @@ func (v *verdict) judgeBucket() {
 
 // mustHave reports whether a stream must have stored a message at some time.
 func (v *verdict) mustHave(s *stream, m *message) bool {
-	return m.ackedBy[s.name] && !m.cancelled || v.mustCapture(s, m) && m.fromMQTT() || v.mustCopy(s, m)
+	return (m.ackedBy[s.name] && !m.cancelled) || (m.fromMQTT() && v.mustCapture(s, m)) || v.mustCopy(s, m)
 }
 
 // mustCapture reports whether a publish must reach a stream, and is within all its limits. Only MQTT promises that under faults.
 func (v *verdict) mustCapture(s *stream, m *message) bool {
-	promised := !m.confirmed.IsZero() && !v.except(newStreamsMiss, !v.calmAt(s.since)) || !m.fromMQTT() && !v.except(coreIsLossy, !v.calm(m))
+	var promised bool
+	if m.fromMQTT() {
+		stillNew := !v.calmDuring(m.site, s.site, s.since, s.since) && !v.calm(m, s.site)
+		promised = !m.confirmed.IsZero() && !v.except(newStreamsMiss, stillNew)
+	} else {
+		promised = !v.except(coreIsLossy, !v.calm(m, s.site))
+	}
 	understood := !m.scheduled() && (!m.has("ttl") || s.config().has("allow_msg_ttl"))
 	name := v.due(m, s.client)
 	return promised && understood && name != "" && matchesAny(name, s.config().list("subjects")) && known(s.since, m) && v.hasRoom(s, m)
@@ -265,70 +419,124 @@ func (v *verdict) mustCapture(s *stream, m *message) bool {
 func (v *verdict) mustCopy(s *stream, m *message) bool {
 	return slices.ContainsFunc(v.ways(s, m), func(w way) bool {
 		o := w.origin
-		if o == nil || !v.unhindered(o.site, s.site) || !v.hasRoom(s, m) || v.forgot(o) || v.competes(o) {
+		if o == nil || !v.unhindered(o.site, s.site) || !v.hasRoom(s, m) || v.forgot(o, m.sent) || v.competes(o) {
 			return false
 		}
-		stillThere := len(o.holds[m.id]) > 0 && v.nowSelects(s, o, m)
-		keptForIt := len(o.configs) == 1 && len(s.configs) == 1 && o.everRetains("interest") && known(s.since, m) && v.nowSelects(s, o, m) &&
-			(o.site == s.site || v.faults == nil) && v.mustHave(o, m) && !v.mayRemove(o, m, false)
-		return stillThere || keptForIt
+		if !v.nowSelects(s, o, m) || (s.ever("from.consumer") && v.lostConsumers(o, s.created)) {
+			return false
+		}
+		if v.except(mirrorsStop, s.ever("mirror") && v.forgot(o, s.created)) {
+			return false
+		}
+		if len(o.holds[m.id]) > 0 {
+			return true
+		}
+		// An interest stream keeps a message for a mirror or source once that has reached it.
+		unchanged := len(o.configs) == 1 && len(s.configs) == 1
+		reached := known(s.since, m) && (o.site == s.site || v.calmDuring(o.site, s.site, s.since, m.sent))
+		return o.everRetains("interest") && unchanged && reached && v.mustHave(o, m) && !v.mayRemove(o, m)
 	})
 }
 
-// accountsFor reports whether somebody has a message that a stream has taken, or whether it was right to remove the message. A job is a
-// message that has left a work queue for this stream, so that nobody else has it.
-func (v *verdict) accountsFor(s *stream, m *message, job bool) bool {
-	switch {
-	case len(s.holds[m.id]) > 0 || v.mayRemove(s, m, false):
+// accountsFor reports whether somebody has a message that a stream has taken, or whether it was right to remove the message. For an interest
+// stream, mustDeliver and mustCopy say who has to have it.
+func (v *verdict) accountsFor(s *stream, m *message) bool {
+	if len(s.holds[m.id]) > 0 || v.mayRemove(s, m) || s.everRetains("interest") {
 		return true
-	case s.everRetains("interest"):
-		// judgeWorker and mustCopy speak for the readers. But a job is lost if nobody who has asked for it gets it.
-		return !job || len(s.configs) > 1 || len(v.copiesOf(s)) > 0 || v.taken(s, m) ||
-			slices.ContainsFunc(s.readers, func(w *receiver) bool { return !w.refused && (!v.wants(w, m) || w.ended || w.startsLate()) })
-	case s.everRetains("workqueue"):
-		return v.taken(s, m) || slices.ContainsFunc(v.copiesOf(s), func(c *stream) bool { return len(v.ways(c, m)) > 0 && v.accountsFor(c, m, true) })
 	}
-	return false
+	tookIt := func(c *stream) bool { return len(v.ways(c, m)) > 0 && v.accountsForJob(c, m) }
+	return s.everRetains("workqueue") && (v.taken(s, m) || slices.ContainsFunc(v.copiesOf(s), tookIt))
+}
+
+// accountsForJob is accountsFor for a message that has left a work queue for this stream, so that nobody else has it. An interest stream has
+// lost such a message if nobody who has asked for it gets it.
+func (v *verdict) accountsForJob(s *stream, m *message) bool {
+	if !s.everRetains("interest") {
+		return v.accountsFor(s, m)
+	}
+	declines := func(w *receiver) bool { return !w.refused && (!v.wants(w, m) || w.ended || w.startsLate()) }
+	passedOn := len(v.copiesOf(s)) > 0 || v.taken(s, m) || slices.ContainsFunc(s.readers, declines)
+	return len(s.holds[m.id]) > 0 || v.mayRemove(s, m) || len(s.configs) > 1 || passedOn
 }
 
 // taken reports whether a worker has got a message from a stream, or may have acknowledged it unseen.
 func (v *verdict) taken(s *stream, m *message) bool {
 	return slices.ContainsFunc(s.readers, func(w *receiver) bool {
-		unseen := v.mayMiss(w) || w.ackPolicy() != "explicit" && (w.ended || !v.entitled(w.client, s, w.filters())) || w.has("headers_only") && m.fromMQTT()
-		return w.got[m.id] > 0 || unseen && !w.refused
+		if w.got[m.id] > 0 {
+			return true
+		}
+		skips := w.ackPolicy() != "explicit" && (w.ended || !v.entitled(w.client, s, w.filters()))
+		unrecognized := w.has("headers_only") && m.fromMQTT() // only its payload says which message it is
+		return !w.refused && (skips || unrecognized || v.mayMiss(w, m))
 	})
 }
 
 // mayRemove reports whether a client, a limit or the loss of memory may have removed a message, or kept a schedule from firing.
-// With prompt, it cannot have grown old.
-func (v *verdict) mayRemove(s *stream, m *message, prompt bool) bool {
-	expires := s.ever("max_age") && !prompt || m.has("ttl") && s.ever("allow_msg_ttl", "subject_delete_marker_ttl")
-	unfired := m.cancelled || m.scheduled() && !v.hasRoom(s, m)
-	return unfired || m.sent.Before(s.purged) || v.except(limitsRemove, expires || v.overflows(s)) || v.forgot(s)
+func (v *verdict) mayRemove(s *stream, m *message) bool {
+	return v.mayRemoveEarly(s, m) || v.except(limitsRemove, s.ever("max_age"))
 }
 
-// mayMiss reports whether faults may cost a worker some messages.
-func (v *verdict) mayMiss(w *receiver) bool {
-	remote := w.site != w.stream.site && v.faults != nil
-	ownConnection := w.reconnected && v.struck(w.site, "disconnect", "thin-link") || v.hit(w.client, "thin-link")
-	return v.except(attemptsAreLost, w.has("max_deliver") && v.faults != nil) ||
-		v.except(allIsLossy, w.ackPolicy() == "all" && (remote || ownConnection)) ||
-		v.except(noneIsLossy, w.ackPolicy() == "none" && (remote || ownConnection || w.reconnected || v.struck(w.site, "partition", "pause")))
+// mayRemoveEarly is mayRemove for a message that has not reached max_age.
+func (v *verdict) mayRemoveEarly(s *stream, m *message) bool {
+	expires := m.has("ttl") && s.ever("allow_msg_ttl", "subject_delete_marker_ttl")
+	unfired := m.cancelled || (m.scheduled() && !v.hasRoom(s, m))
+	purged := m.sent.Before(s.purged) || v.except(writesAreLate, m.sent.Before(s.purgePending))
+	return unfired || purged || v.except(limitsRemove, expires || v.displaced(s, m)) || v.forgot(s, m.sent)
 }
 
-// forgot reports whether a restart may have emptied a stream, or taken its newest messages.
-func (v *verdict) forgot(s *stream) bool {
-	return v.except(memoryForgets, s.ever("storage") && v.servers(s.site) == 1 && v.restarted(s.site)) ||
-		v.except(asyncForgets, s.ever("persist_mode") && v.restarted(s.site))
+// mayMiss reports whether a fault may have cost a worker a message. A fault that was over before the message or the worker came has not.
+func (v *verdict) mayMiss(w *receiver, m *message) bool {
+	since := latest(m.sent, w.asked)
+	onTheWay, atHome := v.faultsAt(w.site, w.stream.site, since), v.faultsAt(w.site, w.site, since)
+	if len(onTheWay) == 0 {
+		return false
+	}
+	behindLink := w.site != w.stream.site
+	ownConnection := w.reconnected && atHome.include("disconnect", "thin-link")
+	withoutLeader := atHome.include("partition", "pause", "thin-link")
+	return v.except(attemptsAreLost, w.has("max_deliver")) ||
+		v.except(allIsLossy, w.ackPolicy() == "all" && (behindLink || ownConnection)) ||
+		v.except(noneIsLossy, w.ackPolicy() == "none" && (behindLink || w.reconnected || withoutLeader))
 }
 
+// forgot reports whether a restart may have taken from a stream what was sent to it at a time.
+func (v *verdict) forgot(s *stream, sent time.Time) bool {
+	since := latest(sent, s.created)
+	return v.except(memoryForgets, s.inMemory() && v.servers(s.site) == 1 && v.restartedSince(s.site, since)) ||
+		v.except(asyncForgets, s.ever("persist_mode") && v.faultsAt(s.site, s.site, since).include("power-off", "silent-power-off"))
+}
+
+func (v *verdict) forgotUpstream(s *stream, m *message) bool {
+	return slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return v.forgot(u, m.sent) })
+}
+
+// forgotConsumer reports whether a restart may have deleted the consumer of a worker, or its state.
 func (v *verdict) forgotConsumer(w *receiver) bool {
-	return v.except(memoryForgets, w.has("mem_storage") && v.restarted(w.stream.site))
+	restarted := v.servers(w.stream.site) == 1 && v.restartedSince(w.stream.site, w.asked)
+	return v.except(memoryForgets, restarted && w.has("mem_storage")) || v.lostConsumers(w.stream, w.asked)
 }
 
-// keepsOrder reports whether a stream must store a message after the one that its publisher has sent before.
+// lostConsumers reports whether a restart may have deleted the consumers that were created on a stream at a time.
+func (v *verdict) lostConsumers(s *stream, created time.Time) bool {
+	return v.except(consumersGo, s.inMemory() && v.servers(s.site) == 1 && v.restartedSince(s.site, created))
+}
+
+// sentOnce reports whether a message has certainly left its client only once. Only an MQTT client sends one again, after a reconnect.
+func (v *verdict) sentOnce(m *message) bool {
+	return !v.except(retriesRepeat, m.resent)
+}
+
+// keepsOrder reports whether a stream must store a message after the one that its publisher has sent before. Schedules fire in any order.
 func (v *verdict) keepsOrder(s *stream, m *message) bool {
-	changed := slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return len(u.configs) > 1 && u.ever("from") || v.forgot(u) })
-	elsewhere := slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return u.site != m.site })
-	return !m.scheduled() && !m.fromMQTT() && !changed && !v.except(linksReorder, elsewhere && v.faults != nil)
+	if m.scheduled() || v.forgotUpstream(s, m.previous) || v.except(resendsReorder, m.previous.resent) {
+		return false
+	}
+	// Only the way to the stream that captures the message can reorder it. Mirrors and sources keep the order of that stream.
+	return !slices.ContainsFunc(v.upstream(s), func(u *stream) bool {
+		if !slices.ContainsFunc(v.ways(u, m), func(w way) bool { return w.origin == nil }) {
+			return false
+		}
+		across, disturbed := u.site != m.site, !v.calmDuring(m.site, u.site, m.previous.sent, m.sent)
+		return v.except(linksReorder, across && disturbed) || v.except(qos0Reorders, m.fromMQTT() && m.number("qos") == 0 && (across || disturbed))
+	})
 }

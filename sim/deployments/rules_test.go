@@ -31,7 +31,7 @@ func TestExceptionsQuoteTheManual(t *testing.T) {
 func TestStoriesKeepTheirTextForm(t *testing.T) {
 	for seed := range 10 {
 		text := stories.Example(seed).String()
-		if again := parseStory(text).String(); again != text {
+		if again := parseStory(parseStory(text).oneLine()).String(); again != text {
 			t.Errorf("the story\n%s\nis read as\n%s", text, again)
 		}
 	}
@@ -58,15 +58,28 @@ func TestShrinkingLeavesWhatTheFailureNeeds(t *testing.T) {
 	}
 }
 
-func TestOpenBugHidesNoOtherBugOfItsRule(t *testing.T) {
-	bugs := []openBug{parseOpenBug("aging", "breaks kept\nneeds stream max_age\nneeds publish delay")}
-
-	play := breaksWith("stream max_age", "publish delay")
-	if met, _, f := explain(longStory, play(longStory), bugs, play); f != nil || !slices.Equal(met, []string{"aging"}) {
-		t.Errorf("the open bug gives the finding %v, and has met %v", f, met)
-	}
-	play = breaksWith("fault name=pause")
-	if met, _, f := explain(longStory, play(longStory), bugs, play); f == nil || met != nil {
-		t.Errorf("another bug gives the finding %v, and has met %v", f, met)
+func TestOpenBugExplainsOnlyItsOwnFindings(t *testing.T) {
+	bugs := []openBug{parseOpenBug("aging", "breaks kept\nneeds stream max_age\nabout publish delay")}
+	own, plain := finding{rule: "kept", about: longStory.all("publish")}, finding{rule: "kept", about: parseStory("publish a.x")}
+	found := func(findings ...finding) *verdict { return &verdict{findings: findings} }
+	for _, c := range []struct {
+		name          string
+		first, replay *verdict
+		failures      []string
+	}{
+		{"its own finding", found(own), found(), nil},
+		{"another rule", found(own, finding{rule: "stored-once"}, finding{rule: "sealed"}), found(), []string{"stored-once", "sealed"}},
+		{"another message", found(own, plain), found(), []string{"kept"}},
+		{"a finding that outlasts the trigger", found(own), found(own), []string{"kept"}},
+		{"a replay that stands still", found(own), nil, []string{"playable"}},
+	} {
+		_, failures := explain(longStory, c.first, bugs, func(story) *verdict { return c.replay })
+		var rules []string
+		for _, f := range failures {
+			rules = append(rules, f.rule)
+		}
+		if !slices.Equal(rules, c.failures) {
+			t.Errorf("with %s, the failures are %v, want %v", c.name, rules, c.failures)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
@@ -40,11 +41,12 @@ var verbs = map[string]func(*run, step){
 	"consume": (*run).consume,
 	"delete":  (*run).deleteConsumer,
 
-	"publish": (*run).publish,
-	"listen":  (*run).listen,
-	"send":    (*run).send,
-	"device":  (*run).plugIn,
-	"unplug":  (*run).unplug,
+	"publish":     (*run).publish,
+	"listen":      (*run).listen,
+	"unsubscribe": (*run).unsubscribe,
+	"send":        (*run).send,
+	"device":      (*run).plugIn,
+	"unplug":      (*run).unplug,
 
 	"bucket": (*run).createBucket,
 	"put":    (*run).write,
@@ -67,6 +69,8 @@ type run struct {
 	busyUntil time.Time
 	stops     map[*receiver]func()
 	devices   map[string]*device
+	// subscriptions has a function for each subscriber that ends its subscription, and returns when the server has confirmed that.
+	subscriptions map[*receiver]func() error
 
 	mu sync.Mutex // never held while waiting
 	ledger
@@ -102,7 +106,7 @@ func play(t *testing.T, s story, how manner) (result *verdict) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	r := &run{t: t, dir: dir, stops: map[*receiver]func(){}, devices: map[string]*device{}}
+	r := &run{t: t, dir: dir, stops: map[*receiver]func(){}, devices: map[string]*device{}, subscriptions: map[*receiver]func() error{}}
 	r.story, r.rights = s, map[string][]permissions{}
 	for _, user := range []string{"alice", "bob"} {
 		r.rights[user] = []permissions{{step: s.find("user", user)}}
@@ -118,6 +122,8 @@ func play(t *testing.T, s story, how manner) (result *verdict) {
 	standstill := bubble.Run(deadline, func(w *bubble.Watch) {
 		synctest.Test(t, func(t *testing.T) {
 			w.Enter(t)
+			// A failed assertion of a server ends the process on a goroutine that inherits this label, and the traceback prints it.
+			pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("story", s.oneLine())))
 			defer func() {
 				switch failure := recover().(type) {
 				case nil:
@@ -152,7 +158,7 @@ func play(t *testing.T, s story, how manner) (result *verdict) {
 type findingT struct{ weirtest.T }
 
 func (findingT) Fatalf(format string, args ...any) {
-	panic(&verdict{findings: []finding{{"playable", fmt.Sprintf(format, args...)}}})
+	panic(&verdict{findings: []finding{{rule: "playable", detail: fmt.Sprintf(format, args...)}}})
 }
 
 func sizes(site step) []weirtest.Option {
@@ -178,6 +184,7 @@ func (r *run) playSteps(how manner) *verdict {
 	r.tasks.Wait()
 	time.Sleep(time.Until(r.busyUntil))
 	r.plugInAgain()
+	r.publishAfterFaults()
 
 	if v := r.judgeAfter(shortQuiet); len(v.findings) == 0 || how == hastily {
 		return v
@@ -312,6 +319,20 @@ func (r *run) ask(s step, who client, about *stream) *request {
 	return q
 }
 
+// conclude notes the outcome of a request that changes something, and reports whether it has succeeded.
+func (r *run) conclude(q *request, err error) bool {
+	r.record(func() {
+		switch q.answered, q.denial = time.Now(), denial(err); {
+		case err == nil || q.denial != "":
+		case refused(err):
+			q.refusal = err.Error()
+		default:
+			q.silence = err.Error()
+		}
+	})
+	return err == nil
+}
+
 func (r *run) wait(s step) {
 	d, _ := time.ParseDuration(s.name)
 	time.Sleep(d)
@@ -330,8 +351,8 @@ func (r *run) writeConfig(site string) (file string) {
 func (r *run) reload(s step) {
 	r.record(func() {
 		history := r.rights[s.name]
-		// A server that is paused applies the file when it resumes.
-		history[len(history)-1].until = time.Now().Add(max(time.Until(r.busyUntil), 0) + time.Millisecond)
+		// A server that is paused applies the file when it resumes, and one that is shutting down when it starts again.
+		history[len(history)-1].until = latest(time.Now(), r.endOfFaults("pause", "shutdown")).Add(time.Millisecond)
 		r.rights[s.name] = append(history, permissions{step: s})
 	})
 	for _, site := range r.sites() {
@@ -371,7 +392,7 @@ func (r *run) inject(s step) {
 		f.Aim = weirtest.Aim{Message: aims[s.text("aim")], Skip: s.number("skip"), Lasts: f.For}
 		f.For += aimWindow
 	}
-	r.record(func() { r.faults = append(r.faults, fault{s, where, time.Now()}) })
+	r.record(func() { r.faults = append(r.faults, fault{s, where, time.Now(), time.Now().Add(f.For)}) })
 	r.stayUntil(time.Now().Add(f.For))
 	r.cluster(where.site).Play(weirtest.Schedule{f})
 }

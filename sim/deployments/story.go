@@ -18,11 +18,13 @@ type step struct {
 	options    map[string]string
 }
 
-// parseStory reads the text of a story. A line that begins with # is a comment.
+// parseStory reads the text of a story. A line that begins with # is a comment, and the word ; ends a step as a line break does.
 func parseStory(text string) (s story) {
 	for line := range strings.Lines(text) {
-		if words := strings.Fields(line); len(words) > 0 && words[0] != "#" {
-			s = append(s, parseStep(words))
+		for part := range strings.SplitSeq(line, " ; ") {
+			if words := strings.Fields(part); len(words) > 0 && words[0] != "#" {
+				s = append(s, parseStep(words))
+			}
 		}
 	}
 	return s
@@ -48,6 +50,10 @@ func (s story) String() string {
 		fmt.Fprintln(&text, step)
 	}
 	return text.String()
+}
+
+func (s story) oneLine() string {
+	return strings.ReplaceAll(strings.TrimSpace(s.String()), "\n", " ; ")
 }
 
 // all returns the steps with a verb.

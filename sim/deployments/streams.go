@@ -65,6 +65,7 @@ func (r *run) update(s step) {
 func (r *run) configure(s *stream, config, cause step) bool {
 	js, q := r.jetStream(s.client, s.site, "owner"), r.ask(cause, s.client, s)
 	defer js.Conn().Close()
+	r.record(func() { q.config = config })
 	var before, after jetstream.Stream
 	if len(s.configs) > 0 && r.persist(func(ctx context.Context) (err error) { before, err = js.Stream(ctx, s.name); return err }) != nil {
 		return false
@@ -73,7 +74,7 @@ func (r *run) configure(s *stream, config, cause step) bool {
 		after, err = js.CreateOrUpdateStream(ctx, r.streamConfig(s, config))
 		return err
 	})
-	if err != nil {
+	if !r.conclude(q, err) {
 		return false
 	}
 	r.record(func() { s.configs = append(s.configs, config) })
@@ -111,10 +112,13 @@ func (r *run) purge(s step) {
 	}
 	_ = r.withStream(purged.client, purged, "owner", func(ctx context.Context, handle jetstream.Stream) error {
 		err := handle.Purge(ctx)
-		if err == nil || !refused(err) {
-			// A purge without an answer may take effect until the faults are over.
-			r.record(func() { purged.purged = time.Now().Add(max(time.Until(r.busyUntil), 0)) })
-		}
+		r.record(func() {
+			if err == nil {
+				purged.purged = time.Now()
+			} else if !refused(err) {
+				purged.purgePending = latest(time.Now(), r.endOfFaults())
+			}
+		})
 		return err
 	})
 }

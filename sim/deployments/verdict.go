@@ -12,10 +12,11 @@ type exception struct{ page, words string }
 // exceptions has all that rules.go declares.
 var exceptions []exception
 
-func limitation(words string) exception { return declare(exception{"limitations.md", words}) }
-func guarantee(words string) exception  { return declare(exception{"guarantees.md", words}) }
+func limitation(words string) exception { return quote("limitations.md", words) }
+func guarantee(words string) exception  { return quote("guarantees.md", words) }
 
-func declare(e exception) exception {
+func quote(page, words string) exception {
+	e := exception{page, words}
 	exceptions = append(exceptions, e)
 	return e
 }
@@ -24,16 +25,22 @@ func declare(e exception) exception {
 type verdict struct {
 	*ledger
 	now time.Time
-	// findings has the first breach of each rule.
+	// findings has the first breach of each rule for each set of steps, and about has the steps that the rules are being applied to.
 	findings []finding
+	about    func() story
 	// applied counts how often each rule had something to demand, and excepted how often each exception held.
 	applied  map[string]int
 	excepted map[exception]int
-	// load has what each stream may have been sent.
-	load map[*stream]load
+	// loads has what each stream may have been sent, by the id of the message.
+	loads map[*stream][]load
 }
 
-type finding struct{ rule, detail string }
+type finding struct {
+	rule, detail string
+	// about has the steps that the finding concerns. Two options are added to that of a message or a request: "across" if it has to cross a
+	// link, and "disturbed" if a fault may have been in its way.
+	about story
+}
 
 func (f finding) String() string { return fmt.Sprintf("the rule %s is broken: %s", f.rule, f.detail) }
 
@@ -43,14 +50,13 @@ type load struct{ messages, bytes int }
 const overheadBytes = 300
 
 func newVerdict(l *ledger) *verdict {
-	v := &verdict{ledger: l, now: time.Now(), applied: map[string]int{}, excepted: map[exception]int{}, load: map[*stream]load{}}
+	v := &verdict{ledger: l, now: time.Now(), applied: map[string]int{}, excepted: map[exception]int{}, loads: map[*stream][]load{}}
+	v.concern()
 	for _, s := range l.streams {
-		var sum load
 		for _, m := range l.messages {
 			n := len(l.ways(s, m))
-			sum.messages, sum.bytes = sum.messages+n, sum.bytes+n*(m.number("size")+overheadBytes)
+			v.loads[s] = append(v.loads[s], load{n, n * (m.number("size") + overheadBytes)})
 		}
-		v.load[s] = sum
 	}
 	return v
 }
@@ -58,10 +64,57 @@ func newVerdict(l *ledger) *verdict {
 // demand records a breach of a rule unless it holds, and returns holds.
 func (v *verdict) demand(rule string, holds bool, format string, args ...any) bool {
 	v.applied[rule]++
-	if !holds && !v.breaks(rule) {
-		v.findings = append(v.findings, finding{rule, fmt.Sprintf(format, args...)})
+	if holds {
+		return true
 	}
-	return holds
+	about := v.about()
+	if !slices.ContainsFunc(v.findings, func(f finding) bool { return f.rule == rule && f.about.String() == about.String() }) {
+		v.findings = append(v.findings, finding{rule, fmt.Sprintf(format, args...), about})
+	}
+	return false
+}
+
+// concern says which steps the next findings are about.
+func (v *verdict) concern(steps ...step) { v.about = func() story { return steps } }
+
+// concernMessage says that the next findings are about a message on its way to a site. It goes through a stream unless that is nil, and then
+// they are about the origins of the stream too, and about all their workers unless a receiver is given.
+func (v *verdict) concernMessage(m *message, site string, s *stream, receivers ...step) {
+	v.about = func() story {
+		about, sites := story(slices.Clone(receivers)), []string{site}
+		if s != nil {
+			for _, u := range v.upstream(s) {
+				about, sites = append(about, u.config()), append(sites, u.site)
+				for _, w := range u.readers {
+					if receivers == nil {
+						about = append(about, w.step)
+					}
+				}
+			}
+		}
+		across := slices.ContainsFunc(sites, func(site string) bool { return site != m.site })
+		disturbed := slices.ContainsFunc(sites, func(site string) bool { return !v.calm(m, site) })
+		return append(about, m.step.marked("across", across).marked("disturbed", disturbed))
+	}
+}
+
+// concernRequest says that the next findings are about a request and its stream.
+func (v *verdict) concernRequest(q *request) {
+	site := v.siteAsked(q)
+	disturbed := !v.calmDuring(q.site, site, q.asked, latest(q.asked, q.answered))
+	about := story{q.step.marked("across", site != q.site).marked("disturbed", disturbed)}
+	if q.stream != nil {
+		about = append(about, q.stream.configs...)
+	}
+	v.concern(about...)
+}
+
+// marked returns the step with a further switch, if that is on.
+func (s step) marked(option string, on bool) step {
+	if on {
+		return s.with(map[string]string{option: "true"})
+	}
+	return s
 }
 
 // breaks reports whether a rule is broken. The verdict of a story that could not be played is nil, and breaks none.
@@ -77,26 +130,67 @@ func (v *verdict) except(e exception, applies bool) bool {
 	return applies
 }
 
-// overflows reports whether a stream may have been sent more than a limit on its messages or bytes. Each message can cause a second one: a
-// schedule its firing, an expiry its marker, a failure its dead letter.
+// load returns what a stream may have been sent of the messages that count, which are all with nil.
+func (v *verdict) load(s *stream, counts func(*message) bool) (sum load) {
+	for _, m := range v.messages {
+		if one := v.loads[s][m.id]; counts == nil || counts(m) {
+			sum.messages, sum.bytes = sum.messages+one.messages, sum.bytes+one.bytes
+		}
+	}
+	return sum
+}
+
+// exceeds reports whether an amount may be above a limit of a configuration. In some stories, each message can cause a second one: a schedule
+// its firing, an expiry its marker, a failure its dead letter, and a fault its repetition by an MQTT client.
+func (v *verdict) exceeds(config step, limit string, amount int) bool {
+	if !config.has(limit) {
+		return false
+	}
+	if slices.ContainsFunc(v.story, func(s step) bool {
+		return s.has("delay", "subject_delete_marker_ttl", "metadata.weir.dead_letter_subject") || s.verb == "send" && v.faults != nil
+	}) {
+		amount *= 2
+	}
+	return amount > config.number(limit)
+}
+
+// overflows reports whether a stream may have been sent more than a limit on its messages or bytes.
 func (v *verdict) overflows(s *stream) bool {
-	exceeds := func(c step, limit string, amount int) bool { return c.has(limit) && 2*amount > c.number(limit) }
+	all := v.load(s, nil)
 	return slices.ContainsFunc(s.configs, func(c step) bool {
-		return exceeds(c, "max_msgs", v.load[s].messages) || exceeds(c, "max_msgs_per_subject", v.load[s].messages) || exceeds(c, "max_bytes", v.load[s].bytes)
+		return v.exceeds(c, "max_msgs", all.messages) || v.exceeds(c, "max_msgs_per_subject", all.messages) || v.exceeds(c, "max_bytes", all.bytes)
+	})
+}
+
+// displaced reports whether a stream may have been sent so much after a message that a limit has removed the message.
+func (v *verdict) displaced(s *stream, m *message) bool {
+	if !s.ever("max_msgs", "max_msgs_per_subject", "max_bytes") {
+		return false
+	}
+	// The times of sending tell the order in a stream only if nothing has been copied or delayed.
+	unordered := s.ever("from") || v.faults != nil
+	newer := func(other *message) bool { return unordered || other.scheduled() || m.sent.Sub(other.sent) < transit }
+	// A transform can give two subjects the same first token.
+	all, alike := v.load(s, newer), v.load(s, func(other *message) bool { return newer(other) && other.subject[1:] == m.subject[1:] })
+	// A stream that discards new messages removes old ones only when an update lowers its limit.
+	dropsOldest := !s.discardsNew() || len(s.configs) > 1
+	return slices.ContainsFunc(s.configs, func(c step) bool {
+		full := v.exceeds(c, "max_msgs", all.messages) || v.exceeds(c, "max_bytes", all.bytes)
+		return (full && dropsOldest) || v.exceeds(c, "max_msgs_per_subject", alike.messages)
 	})
 }
 
 // hasRoom reports whether a message is within all that a stream and its server accept.
 func (v *verdict) hasRoom(s *stream, m *message) bool {
 	tooLarge := s.ever("max_msg_size", "max_bytes") && m.has("size")
-	return !s.ever("sealed", "allow_msg_counter") && !tooLarge && !(s.ever("discard") && v.overflows(s)) && !v.crowded()
+	return !s.ever("sealed", "allow_msg_counter") && !tooLarge && !(s.discardsNew() && v.overflows(s)) && !v.crowded()
 }
 
 // crowded reports whether the streams may have filled the storage. Sessions of MQTT clients have no right to do that.
 func (v *verdict) crowded() bool {
 	stored := 0
 	for _, other := range v.streams {
-		stored += v.load[other].bytes
+		stored += v.load(other, nil).bytes
 	}
 	return v.storageIsShort() && stored > smallStore/4
 }

@@ -1,7 +1,7 @@
 # A running consumer goes on after a reload has narrowed its user's allow list, if the user's server does not know the stream.
 breaks read-by-right
 needs reload
-needs consume as
+about consume as
 needs site name=shop|depot|plant
 
 site shop

@@ -1,8 +1,8 @@
 # An acknowledged MQTT message does not cross a link that is down.
 breaks session|kept|copied|delivered
-needs fault
 needs send
-needs site name=shop|depot|plant
+needs fault
+about send across disturbed
 
 site shop
 device D2 qos=2 subject=a.>

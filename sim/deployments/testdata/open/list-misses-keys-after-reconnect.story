@@ -1,7 +1,8 @@
 # A list of keys of nats.go is incomplete or out of date, without an error, if its connection breaks.
 breaks keys-listed
-needs fault
 needs list
+needs fault
+about list disturbed
 
 bucket K history=5
 put K keys=12

@@ -1,7 +1,7 @@
 # While anybody subscribes to >, a fetch that has ended still gets deliveries, which its reader misses.
 breaks delivered|kept|copied|fired
 needs listen name=>
-needs consume mode=fetch|nowait
+about consume mode=fetch|nowait
 
 site hub servers=3
 stream S0 subjects=[a.*]

@@ -1,7 +1,8 @@
 # A reader at another site gets subjects beyond its allow list from a stream that only copies an external origin.
 breaks read-by-right
 needs consume as
-needs stream from
+about stream from
+about consume as
 needs site name=shop|depot|plant
 
 site shop

@@ -1,8 +1,8 @@
 # A retained message from the time of a link's outage never reaches the other side.
 breaks retained
-needs fault
 needs send retain
-needs site name=shop|depot|plant
+needs fault
+about send across disturbed
 
 site shop
 fault stall-link at=shop for=7s

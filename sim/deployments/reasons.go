@@ -1,0 +1,118 @@
+package deployments
+
+import (
+	"slices"
+	"strings"
+)
+
+// Options are drawn independently, so a story can ask for what JetStream does not offer. This file lists such requests, and the limits that
+// a story can reach. A server may refuse them, and nothing else.
+
+// reasons has the steps that together are a reason to refuse a request, by the verb of the request. The steps are patterns, as in known.go.
+// They are matched against the request, the configuration of its stream, and the account.
+var reasons = map[string][]string{
+	"stream": {
+		"stream allow_msg_counter allow_msg_ttl|subject_delete_marker_ttl|allow_msg_schedules|retention|discard|mirror",
+		"stream allow_msg_schedules discard",
+		"stream allow_rollup_hdrs deny_purge|sealed",
+		"stream mirror first_seq|allow_atomic|allow_batched|subject_delete_marker_ttl",
+		"stream persist_mode num_replicas=3",
+		"stream persist_mode storage|allow_atomic",
+		"stream from.consumer from.filter_subject|from.opt_start_seq|from.opt_start_time",
+		"stream from.opt_start_seq from.opt_start_time",
+		"stream max_consumers ; account jetstream.max_consumers=1",
+		"account jetstream.max_bytes_required",
+	},
+	"consume": {
+		"consume ack_policy=none max_ack_pending",
+		"consume ack_policy=none mode=push ; stream consumer_limits.max_ack_pending",
+		"consume deliver_policy=last_per_subject",
+		"consume metadata.weir.dead_letter_subject",
+		"consume metadata.weir.nak_backoff",
+		"consume metadata.weir.order_per_subject mode=push",
+		"consume ack_policy|deliver_policy ; stream retention=workqueue",
+		"consume mode=ordered ; stream retention=workqueue",
+		"consume mode=ordered ; stream retention num_replicas=3",
+		"consume num_replicas ; stream retention num_replicas=3",
+	},
+	"bucket": {"account jetstream.max_bytes_required"},
+	"upload": {"account jetstream.max_bytes_required"},
+}
+
+// hasReason reports whether a server may refuse a request.
+func (v *verdict) hasReason(q *request) bool {
+	verb, steps := q.verb, story{q.step, v.story.find("account", "A")}
+	switch q.verb {
+	case "stream", "update":
+		verb, steps[0] = "stream", q.config
+		if v.mayRefuseStream(q) {
+			return true
+		}
+	case "consume":
+		steps = append(steps, q.stream.configs...)
+		if v.mayRefuseConsumer(q) {
+			return true
+		}
+	case "put", "remove", "upload":
+		full := v.filledBy(q.answered) && v.crowded()
+		if full || (q.verb == "upload" && v.narrow(q.site, "hub")) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(reasons[verb], func(reason string) bool {
+		var needs []pattern
+		for words := range strings.SplitSeq(reason, ";") {
+			needs = append(needs, strings.Fields(words))
+		}
+		return steps.matchesAll(needs)
+	})
+}
+
+// mayRefuseStream has the reasons that depend on the site, on other streams, or on the former configuration.
+func (v *verdict) mayRefuseStream(q *request) bool {
+	s, config := q.stream, q.config
+	tooManyReplicas := config.number("num_replicas") > v.servers(s.site)
+	// max_bytes reserves its storage.
+	noStorage := v.site(s.site).has("max_file_store", "volume") && (config.has("max_bytes") || v.filledBy(q.answered))
+	changesWorkQueue := q.verb == "update" && q.has("retention") && s.everRetains("workqueue")
+	changesMirror := q.verb == "update" && config.has("mirror") && q.has("from.filter_subject")
+	// JetStream takes an origin that is reached twice for a cycle.
+	var origins []*stream
+	for _, name := range originsOf(config) {
+		origins = append(origins, v.upstream(v.stream(name))...)
+	}
+	reachedTwice := slices.ContainsFunc(origins, func(o *stream) bool { return slices.Contains(origins[slices.Index(origins, o)+1:], o) })
+	overlaps := slices.ContainsFunc(v.streams, func(other *stream) bool {
+		taken := func(filter string) bool { return overlapsAny(filter, other.config().list("subjects")) }
+		return other != s && other.site == s.site && other.account() == s.account() && slices.ContainsFunc(config.list("subjects"), taken)
+	})
+	return tooManyReplicas || overlaps || noStorage || changesWorkQueue || changesMirror || reachedTwice
+}
+
+// mayRefuseConsumer has the reasons that depend on the other readers of the stream.
+func (v *verdict) mayRefuseConsumer(q *request) bool {
+	s := q.stream
+	others := len(s.feeds) + len(v.copiesOf(s))
+	for _, w := range s.readers {
+		if w.name != q.name && !w.refused && w.asked.Before(q.answered) {
+			others++
+		}
+	}
+	if q.text("mode") == "ordered" && v.faults != nil {
+		others++ // each attempt of nats.go creates a consumer with a new name
+	}
+	return others > 0 && (s.everRetains("workqueue") || v.limitsConsumers(s))
+}
+
+// siteAsked returns the site whose JetStream has to answer a request.
+func (l *ledger) siteAsked(q *request) string {
+	switch {
+	case q.stream != nil:
+		return q.stream.site
+	case q.verb == "upload":
+		return "hub"
+	case q.verb == "bucket" || q.verb == "device":
+		return q.site
+	}
+	return l.bucket.site
+}

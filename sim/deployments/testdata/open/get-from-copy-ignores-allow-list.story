@@ -1,0 +1,13 @@
+# A get returns subjects beyond its user's allow list from a stream that only copies an external origin.
+breaks read-by-right
+needs get as
+needs site name=shop|depot|plant
+about get as
+about stream from
+
+site shop
+user bob subscribe.allow=[a.x,b.x]
+stream S0 at=shop subjects=[b.>]
+publish b.y
+stream S1 from=[S0]
+get S1 as=bob subject=b.y
