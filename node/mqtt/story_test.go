@@ -34,6 +34,7 @@ import (
 //	NAME sub FILTER... [qos=] [nolocal] [rap] [handling=] [PROPERTY=]
 //	NAME unsub FILTER... | puback ID | pubrec ID | pubrel ID | pubcomp ID | ping | disconnect [reason=] | drop
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
+//	                                      LARGE is 5,000 bytes
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
 //	stall-next SERVER  its disk completes one more batch of operations, and then stalls
 //	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
@@ -117,6 +118,16 @@ func configure(t *testing.T, c *engine.Config, o options) {
 			{Kind: exports.Service, Account: "A", Subject: "exported"}, {Kind: exports.Stream, Account: "A", Subject: "feed.>", To: "a.feed.>"},
 		}},
 	}
+	if o.has("posts") {
+		a, b := &c.Shared[0], &c.Shared[1]
+		a.Exports = append(a.Exports, exports.Export{Kind: exports.Service, Subject: "$MQTT.msgs.lent.>"})
+		b.Imports = append(b.Imports, exports.Import{Kind: exports.Service, Account: "A", Subject: "$MQTT.msgs.lent.>"})
+		a.Mappings = []exports.Mapping{
+			{Subject: "open.alias", Destinations: []exports.Destination{{Subject: "closed.real", Weight: 100}}},
+			{Subject: "lent.alias", Destinations: []exports.Destination{{Subject: "lent.real", Weight: 100}}},
+			{Subject: "later.>", Destinations: []exports.Destination{{Subject: "$MQTT.msgs.later.>", Weight: 100}}},
+		}
+	}
 	if o.has("back") {
 		a, b := &c.Shared[0], &c.Shared[1]
 		b.Exports = []exports.Export{{Kind: exports.Stream, Subject: "s.back"}}
@@ -157,6 +168,8 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
 		{Name: "visitor", Password: "visitor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.secret.>"}}})},
 		{Name: "plumless", Password: "plumless", Account: "A"}, {Name: "buckeroo", Password: "buckeroo", Account: "A", Permissions: limited},
+		{Name: "live", Password: "live", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"$MQTT.>"}}})},
+		{Name: "prefix", Password: "prefix", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"$MQTT.>"}}})},
 		{Name: "sys", Password: "sys", Account: "$SYS"},
 	}})
 	if err != nil {
@@ -171,7 +184,7 @@ type options struct {
 	pairs [][2]string
 }
 
-var flags = []string{"v5", "v31", "bridge", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users", "back"}
+var flags = []string{"v5", "v31", "bridge", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users", "back", "posts"}
 
 func parseOptions(words []string) (o options) {
 	for _, word := range words {
@@ -531,7 +544,7 @@ func newNative(at *server, user string) *native {
 
 // send computes the lengths of PUB and HPUB, whose header and payload follow the first "|".
 func (n *native) send(text string) {
-	text = strings.ReplaceAll(strings.ReplaceAll(text, "REPLY", n.reply), "|", "\r\n")
+	text = strings.NewReplacer("REPLY", n.reply, "LARGE", strings.Repeat("x", 5000), "|", "\r\n").Replace(text)
 	line, body, _ := strings.Cut(text, "\r\n")
 	switch {
 	case strings.HasPrefix(line, "PUB"):

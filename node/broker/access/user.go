@@ -149,7 +149,7 @@ func (u *user) ofOtherUser(sub *subs.Sub) bool {
 // have permissions of their own.
 func (u *user) guardsReply(to, reply []byte) bool {
 	switch {
-	case u.conn.Table.Served(to):
+	case u.conn.Table.Served(to), u.conn.Protocol != LeafNode && subs.IsSessionCopy(to):
 		return true
 	case subject.IsInbox(reply), u.conn.Protocol == LeafNode && bytes.HasPrefix(reply, flowPrefix):
 		return false // the latter comes from a consumer behind the link

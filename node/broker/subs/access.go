@@ -69,13 +69,14 @@ func (ownerless) Capturer([]byte) *jsapi.StreamConfig                    { retur
 func (ownerless) TakesAck(jsapi.AckReply) bool                           { return false }
 func (ownerless) DomainAPI() string                                      { return "" }
 
-// LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject; see jsapi.IsRequest.
+// LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject, as a request (see
+// jsapi.IsRequest) or as a post.
 func (t *Table) LeadsToRequest(to []byte) bool {
 	// Nearly all reply subjects are inboxes, which need no search.
 	if len(to) == 0 || subject.IsInbox(to) {
 		return false
 	}
-	return jsapi.IsRequest(to) || t.Guard.AliasesRequest(to)
+	return jsapi.IsRequest(to) || IsSessionCopy(to) || t.Guard.AliasesRequest(to)
 }
 
 // AdmitReply returns the reply subject with which a message may enter the account from another account or from a leaf connection, or nil.

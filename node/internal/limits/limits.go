@@ -61,6 +61,7 @@ const (
 	MQTTUndeliverable
 	MQTTWindow
 	MQTTDeparted
+	MQTTPosts
 
 	// Count is the number of limits.
 	Count = iota
@@ -116,6 +117,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	MQTTWindow: {"mqtt_window", "an MQTT client gets no more messages until it acknowledges some; " +
 		"if it waits for a batch, raise max_ack_pending_bytes or max_ack_pending; if it ignores a topic that it no longer wants, unsubscribe it"},
 	MQTTDeparted: {"mqtt_departed", "messages of MQTT clients that have hung up before CONNACK are dropped because too many wait for a leader"},
+	MQTTPosts:    {"mqtt_posts", "publishes of NATS clients to $MQTT.msgs or $MQTT.rmsgs get no PubAck, because the sessions lack a leader or are too slow; see /healthz"},
 }
 
 // String returns the name that the log, /metrics and the manual use.

@@ -104,6 +104,9 @@ func tooNewOperation(ops []byte) string {
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
 		}
+		if op.Delivered {
+			return "the import of a retained message that has been delivered"
+		}
 	}
 	return ""
 }

@@ -1,7 +1,8 @@
 // Package forms recognizes the forms in which one MQTT message crosses a leaf connection; see subs.Form.
 //
-// They carry no common id, so they are matched by their content. A retained copy always comes first. nats-server then sends the ordinary
-// message before the queued copy, and Weir after it. Any form may be missing, and a device may send the same reading many times.
+// They carry no common id, so they are matched by their content. Weir sends the retained copy, the queued copy and the ordinary message, in
+// that order. nats-server sends the queued copy last, and the other two in either order; its copies can lag behind many ordinary messages.
+// Any form may be missing, and a device may send the same reading many times.
 package forms
 
 import (
@@ -59,6 +60,8 @@ type Matcher struct {
 type expected struct {
 	payload          uint64
 	ordinary, queued uint32
+	// retained counts the ordinary messages that a retained copy may follow. At QoS 0 it counts those of the topic, whatever their payloads.
+	retained uint32
 }
 
 // Advance precedes each arrival, and forgets old expectations. It ends one generation at most, so that no stall of a link, however long,
@@ -69,7 +72,8 @@ func (m *Matcher) Advance(now int64) {
 	}
 }
 
-// Repeats reports whether a form belongs to a message that has come in another, and expects it no longer.
+// Repeats reports whether a form belongs to a message that has come in another, and expects it no longer. A retained copy never does, since
+// no other form has the retain flag; see Follows.
 func (m *Matcher) Repeats(k Key, form subs.Form) bool {
 	if form == subs.RetainedCopy {
 		return false
@@ -84,8 +88,25 @@ func (m *Matcher) Repeats(k Key, form subs.Form) bool {
 	if repeats {
 		*count--
 	}
+	if k.queued {
+		e.retained = min(e.retained, e.queued) // nothing follows a queued copy
+	}
 	m.put(k, e)
 	return repeats
+}
+
+// Follows reports whether a retained copy of nats-server belongs to an ordinary message that has come, and expects it no longer.
+//
+// It may take the copy for that of an earlier message without the retain flag. That loses nothing, because the ordinary message of the copy
+// is then not expected, and is delivered when it comes.
+func (m *Matcher) Follows(k Key) bool {
+	e := m.take(k)
+	follows := e.retained > 0
+	if follows {
+		e.retained--
+	}
+	m.put(k, e)
+	return follows
 }
 
 // First notes the form in which a message has come first.
@@ -93,6 +114,7 @@ func (m *Matcher) First(k Key, form subs.Form) {
 	e := m.take(k)
 	switch {
 	case form == subs.Ordinary:
+		e.retained++
 	case k.queued:
 		e.ordinary++
 	default:
@@ -109,16 +131,17 @@ func (m *Matcher) take(k Key) expected {
 	for _, generation := range [...]map[Key]expected{m.young, m.old} {
 		if e, found := generation[k.slot()]; found {
 			delete(generation, k.slot())
-			if e.payload == k.payload {
-				return e
+			if e.payload != k.payload { // at QoS 0
+				return expected{payload: k.payload, retained: e.retained}
 			}
+			return e
 		}
 	}
 	return expected{payload: k.payload}
 }
 
 func (m *Matcher) put(k Key, e expected) {
-	if e.ordinary > 0 || e.queued > 0 {
+	if e.ordinary > 0 || e.queued > 0 || e.retained > 0 {
 		m.young[k.slot()] = e
 	}
 }

@@ -1,0 +1,64 @@
+package subs
+
+import "bytes"
+
+// A post is a message that a NATS client publishes to the subject of a session copy, such as $MQTT.msgs.door.open. It is not routed. The
+// MQTT sessions of the account take it as if an MQTT client had published it to door.open, and answer with a PubAck.
+
+// PostTaker is the owner of a table, as posts need it.
+type PostTaker interface {
+	// TakePost gives a post to the sessions, and answers it sooner or later. m.To is the subject with its prefix. TakePost reports false,
+	// and does nothing, if this server cannot keep sessions for the account.
+	TakePost(m *Message) bool
+}
+
+// IsSessionCopy reports whether a subject begins with QueuedPrefix or RetainedPrefix.
+func IsSessionCopy(to []byte) bool {
+	if !bytes.HasPrefix(to, []byte(mqttPrefix)) {
+		return false
+	}
+	form, _ := FormOf(to)
+	return form != Ordinary
+}
+
+// PostedSubject returns the subject for which a client's message on the subject to is a post, or nil if the message is no post. A service
+// import comes first, so that an account can leave its devices to another account.
+func (t *Table) PostedSubject(to []byte) []byte {
+	if !IsSessionCopy(to) || t.ImportsService(to) {
+		return nil
+	}
+	if _, posted := FormOf(to); len(posted) > 0 {
+		return posted
+	}
+	return nil
+}
+
+// MapPost applies the account's mappings to the subject within that of a post, as they apply to the topic of an MQTT client. It returns any
+// other subject as it is, and nil if a mapping drops the post.
+func (t *Table) MapPost(to []byte, rename func([]byte) (renamed []byte, changed bool)) []byte {
+	posted := t.PostedSubject(to)
+	if posted == nil {
+		return to
+	}
+
+	switch renamed, changed := rename(posted); {
+	case !changed:
+		return to
+	case len(renamed) == 0:
+		return nil
+	case IsSessionCopy(renamed): // the mapping turns plain publishes into posts
+		return renamed
+	default:
+		return append(bytes.Clone(to[:len(to)-len(posted)]), renamed...)
+	}
+}
+
+// Post gives a message to the sessions if it is a post, and reports whether they have taken it.
+func (t *Table) Post(to []byte, m *Message) bool {
+	onlyTraced := m.Trace != nil && m.Trace.Only
+	if t.PostedSubject(to) == nil || t.Posts == nil || onlyTraced {
+		return false
+	}
+	m.To = to
+	return t.Posts.TakePost(m)
+}
