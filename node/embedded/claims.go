@@ -13,6 +13,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/config"
 	"weir/node/embedded/internal/resolver"
+	"weir/node/embedded/translate"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host"
@@ -51,14 +52,8 @@ func (s *settings) mayStore(account string) bool {
 
 // addDefaultDomain adds the mappings of default_js_domain, unless the account has JetStream here or maps those subjects itself.
 func (s *settings) addDefaultDomain(a *exports.Account) {
-	mappings := s.JetStream.DefaultDomainMappings(a.Name)
-	if len(mappings) == 0 || s.JetStream.Enabled && s.mayStore(a.Name) {
-		return
-	}
-	for _, m := range mappings {
-		if !slices.ContainsFunc(a.Mappings, func(o exports.Mapping) bool { return o.Subject == m.Subject }) {
-			a.Mappings = append(slices.Clip(a.Mappings), m)
-		}
+	if s.JetStream.DefaultDomains[a.Name] != "" && !(s.JetStream.Enabled && s.mayStore(a.Name)) {
+		translate.AddDefaultDomain(&s.JetStream, a)
 	}
 }
 

@@ -50,5 +50,10 @@ func (b *begunFaults) lasted(now int64) []int64 {
 }
 
 // FaultsBegun returns how many faults have begun so far, from schedules or by calls such as PowerOff. It leaves out a fault of a schedule
-// that has lasted for no time.
-func (c *Cluster) FaultsBegun() int { return c.begun.count(c.elapsed()) }
+// that has lasted for no time. For a hub, it includes the faults of its sites.
+func (c *Cluster) FaultsBegun() (n int) {
+	for _, site := range c.withSites() {
+		n += site.begun.count(c.elapsed())
+	}
+	return n
+}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 
 	"weir/node/auth"
@@ -22,8 +24,28 @@ import (
 // Clients log in as they do in production, as in c.Connect(nats.UserInfo("shop", password)). A user who is known by a certificate there
 // gives only its name. A test that fails lists the operations that permissions have refused.
 func Config(file string) Option {
-	read := sync.OnceValues(func() (*configfile.Portable, error) { return configfile.ReadPortable(file) })
-	return func(o *options) { o.config = read }
+	f := &configFile{name: file}
+	return func(o *options) { o.config = f }
+}
+
+// Env sets an environment variable for the configuration file of the hub, or of the site among whose options it stands. So sites can share
+// a file that says "domain: $SITE":
+//
+//	weirtest.Site("shop", "site.conf", weirtest.Env("SITE", "shop"))
+func Env(name, value string) Option {
+	return func(o *options) { o.env = append(slices.Clip(o.env), name+"="+value) }
+}
+
+// configFile reads a file once for each environment, because a property starts hundreds of clusters from it. It is safe for concurrent use.
+type configFile struct {
+	name    string
+	results sync.Map // of func() (*configfile.Portable, error), by the environment
+}
+
+func (f *configFile) read(env []string) (*configfile.Portable, error) {
+	read := sync.OnceValues(func() (*configfile.Portable, error) { return configfile.ReadPortable(f.name, env...) })
+	first, _ := f.results.LoadOrStore(strings.Join(env, "\x00"), read)
+	return first.(func() (*configfile.Portable, error))()
 }
 
 // OnViolation calls f with the server's log line when permissions refuse an operation of a client. Servers do not log every repetition. The
@@ -56,37 +78,41 @@ type rules struct {
 	engine engine.Config
 	// accounts names the accounts that may have streams.
 	accounts []string
+	// mapsCertificates is set if leaf nodes log in by their certificates in production.
+	mapsCertificates bool
 
 	// handshakes is a second authenticator for admits, which runs outside the loop. It is nil if everybody gets in.
 	mu         sync.Mutex
 	handshakes *auth.Authenticator
 }
 
-// loadRules returns the rules of a configuration file, or the defaults of a server if read is nil.
-func (c *Cluster) loadRules(read func() (*configfile.Portable, error)) (_ *rules, err error) {
+// loadRules returns the rules of a configuration file, or the defaults of a server if file is nil.
+func (c *Cluster) loadRules(file *configFile) (_ *rules, err error) {
 	given := config.Default()
 	given.JetStream.Limits.MaxConsumers = 0 // a test without a configuration may create any number
 	given.Complete()
-	linked := c.site > 0 || len(c.options.sites) > 0
+	linked, mapsCertificates := c.site > 0 || len(c.options.sites) > 0, false
 	switch {
-	case read != nil:
-		portable, err := read()
+	case file != nil:
+		portable, err := file.read(c.options.env)
 		if err != nil {
 			return nil, err
 		}
 		if given = portable.Config; linked {
 			given = portable.Linked()
+			mapsCertificates = portable.MapsLeafCertificates()
 		}
 	case linked:
 		c.linkByDefault(&given)
 	}
-	if linked {
-		if err := c.checkLinks(&given.LeafNodes); err != nil {
-			return nil, err
-		}
-	}
 	if given.Trust.Enabled() || given.Authorization.Callout != nil {
 		return nil, errors.New("the option Config cannot apply operators or auth_callout; list the users in a copy of the file, or use `weir torture --config`")
+	}
+
+	if linked {
+		if err := c.checkLinks(&given); err != nil {
+			return nil, err
+		}
 	}
 
 	users := translate.Users(&given)
@@ -96,17 +122,24 @@ func (c *Cluster) loadRules(read func() (*configfile.Portable, error)) (_ *rules
 	for _, u := range users.Users {
 		c.secrets.add(u.Name, u.Password)
 	}
+	if users.LeafNodes != nil {
+		for _, u := range users.LeafNodes.Users {
+			c.secrets.add(u.Name, u.Password)
+		}
+	}
 	if volume := c.options.volumeBytes; volume > 0 && given.JetStream.MaxFileBytes == config.Dynamic {
 		given.JetStream.MaxFileBytes = volume / 4 * 3
 	}
 
-	r := &rules{given: given, accounts: []string{auth.GlobalAccount}, engine: engine.Config{
+	r := &rules{given: given, mapsCertificates: mapsCertificates, accounts: []string{auth.GlobalAccount}, engine: engine.Config{
 		Accounts: translate.Accounts(&given), SystemAccount: given.SystemAccount, Shared: given.Shared(),
 		Limits: translate.ClientLimits(&given), MQTT: translate.MQTT(&given), JetStream: translate.JetStream(&given.JetStream, dataDir),
 	}}
 	r.engine.JetStream.Scale = c.options.scale
 	if linked {
 		r.engine.Linked, r.engine.LeafNodes = true, translate.LeafNodes(&given)
+		r.engine.JetStream.Enabled = given.JetStream.Enabled || file == nil
+		r.addDefaultDomains()
 	}
 	for _, account := range given.Accounts {
 		r.accounts = append(r.accounts, account.Name)
@@ -115,6 +148,17 @@ func (c *Cluster) loadRules(read func() (*configfile.Portable, error)) (_ *rules
 		r.handshakes, err = auth.New(users)
 	}
 	return r, err
+}
+
+// addDefaultDomains applies default_js_domain to the accounts that have no JetStream on these servers.
+func (r *rules) addDefaultDomains() {
+	for i := range r.engine.Shared {
+		shared := &r.engine.Shared[i]
+		stores := func(a engine.Account) bool { return a.Name == shared.Name && a.JetStream != nil }
+		if !r.engine.JetStream.Enabled || !slices.ContainsFunc(r.engine.Accounts, stores) {
+			translate.AddDefaultDomain(&r.given.JetStream, shared)
+		}
+	}
 }
 
 // admits reports whether a server will accept the login in a client's CONNECT line. In virtual time the handshake ends before the server has

@@ -15,7 +15,7 @@
 // default. Everything is cleaned up when the test ends.
 //
 // MQTT clients connect to Cluster.MQTTAddress. The option Config applies the accounts, permissions and limits of your own configuration,
-// and the option Site adds leaf nodes, whose links can be cut and stalled.
+// and the option Site adds leaf nodes, whose links can be cut and stalled. Each site has its own file, clients and faults.
 //
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //

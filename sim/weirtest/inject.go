@@ -135,7 +135,7 @@ func (c *Cluster) checkFault(f Fault) {
 	c.t.Helper()
 	c.check(f.Servers)
 	if (f.Kind == CutLink || f.Kind == StallLink) && c.site == 0 {
-		c.t.Fatalf("weirtest: a link belongs to its site, so give the fault %q to c.Site(name) and not to the hub", f.Kind)
+		c.t.Fatalf("weirtest: a link belongs to its site, so give the fault %q to c.Site(name), or set its field Site", f.Kind)
 	}
 }
 

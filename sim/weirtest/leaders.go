@@ -59,6 +59,10 @@ func (c *Cluster) unserved() string {
 		if s.shutdown != nil {
 			return name(s.index) + " is still shutting down"
 		}
+		if s.node.Storage() == nil {
+			served[catalog] = true // a site without JetStream has nothing to wait for
+			continue
+		}
 		e := s.node.Engine()
 		if trouble := e.Snapshot((*clock)(s).Now(), monitor.Want{}).JetStream.Failure; trouble != "" {
 			return name(s.index) + " is not well: " + trouble

@@ -2,9 +2,11 @@ package weirtest
 
 import (
 	"cmp"
+	"fmt"
 	"reflect"
 	"slices"
 
+	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/embedded/translate"
 	"weir/node/event"
@@ -19,6 +21,7 @@ type remote struct {
 	link    *leafLink // nil while the server has no connection
 	dialAt  int64     // the earliest time of the next attempt
 	nextHub int       // the server of the hub that is tried next
+	refusal string    // why the last link has failed, unless another has come up since
 }
 
 // updateRemotes gives the server the remotes of its configuration, and closes the links of those that have changed.
@@ -88,16 +91,16 @@ func (s *server) connect(r *remote, hub *server) {
 // interestTime is what the ends of a new link get for exchanging their subscriptions, in nanoseconds.
 const interestTime = 10_000_000
 
-// linked reports whether all remotes of the cluster have working links.
-func (c *Cluster) linked() bool {
+// unlinked says which server lacks a working link, and why. It returns "" if all remotes of the cluster have one.
+func (c *Cluster) unlinked() string {
 	for _, s := range c.servers {
 		for _, r := range s.remotes {
 			if r.link == nil || r.link.closing || r.link.upSince == 0 || c.now < r.link.upSince+interestTime {
-				return false
+				return name(s.index) + " has no link to the hub: " + cmp.Or(r.refusal, "the timeline says why")
 			}
 		}
 	}
-	return true
+	return ""
 }
 
 // leafLink is one leaf connection, from a server of a site to a server of the hub. The loop owns it.
@@ -120,7 +123,27 @@ type chunk struct {
 }
 
 func (k *leafLink) name() string {
-	return "the link of " + k.site.c.options.siteName + "-" + name(k.site.index)
+	return fmt.Sprintf("the link from %s-%s to %s", k.site.c.options.siteName, name(k.site.index), name(k.accepted.server))
+}
+
+// typeAt returns the type of connection that an end sees, which allowed_connection_types may restrict.
+func (k *leafLink) typeAt(l *conn) auth.ConnType {
+	if l == k.accepted && k.remote.config.WebSocket {
+		return auth.LeafWebSocket
+	}
+	return auth.LeafNode
+}
+
+// noteClosed adds to the timeline that an end has noticed the close.
+func (k *leafLink) noteClosed(l *conn, reason wire.Reason) {
+	text := l.name + " is down"
+	if reason != wire.ClientClosed { // otherwise the other end or a fault has closed it
+		text += fmt.Sprint(": ", reason)
+		if l == k.accepted {
+			k.remote.refusal = fmt.Sprint("the hub has closed it: ", reason)
+		}
+	}
+	l.c.add(&l.c.timeline, &note{text: text, relevance: unusual})
 }
 
 // over reports whether nothing more can happen on the link.
@@ -147,10 +170,11 @@ func (k *leafLink) uplinkOf(l *conn) *event.Uplink {
 // obey carries out what the session at an end asks for.
 func (k *leafLink) obey(l *conn, order *event.LeafOrder) {
 	if order.Warning != "" {
-		l.c.note("%s: %s: %s", name(l.server), l.name, order.Warning)
+		l.c.add(&l.c.timeline, &note{text: l.name + ": " + order.Warning, relevance: unusual})
+		k.remote.refusal = l.c.secrets.hide(order.Warning)
 	}
 	if order.Linked {
-		k.upSince = l.c.now
+		k.upSince, k.remote.refusal = l.c.now, ""
 		l.c.note("%s is up", l.name)
 	}
 	if l == k.dialed {

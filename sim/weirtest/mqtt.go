@@ -60,14 +60,16 @@ func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
 			connect := packets[0].Connect
 			s.c.secrets.add(string(connect.Username), string(connect.Password))
 			l.name, l.label = fmt.Sprintf("MQTT client %q", connect.ClientID), cmp.Or(string(connect.ClientID), l.label)
-			s.c.note("%s connected to %s", l.name, name(s.index))
+			l.device = newDeviceLog(l, connect.Version)
 		}
 		aimable := func(p mqttwire.Packet) message {
 			p.Payload = s.c.secrets.beginning(p.Payload)
 			return l.conversation.fromMQTTClient(&p)
 		}
 		s.c.pass(l, describe(s.c, packets, aimable), func(from, to int) {
-			s.c.notePackets(l, packets[from:to])
+			for i := from; i < to && l.device != nil; i++ {
+				l.device.noteInput(&packets[i])
+			}
 			s.receive(l, event.Input{Kind: event.Packets, Conn: l.id, Packets: packets[from:to]})
 		})
 		if failure != nil && !l.broken {

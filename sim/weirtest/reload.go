@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/node/config"
-	"weir/node/embedded/configfile"
 	"weir/node/embedded/translate"
 	"weir/node/event"
 	"weir/sim/internal/sched"
@@ -14,7 +13,7 @@ import (
 // the change. A server that is paused or off applies the file when it runs again. A hub and each of its sites are reloaded separately.
 func (c *Cluster) Reload(file string) {
 	c.t.Helper()
-	next, err := c.loadRules(func() (*configfile.Portable, error) { return configfile.ReadPortable(file) })
+	next, err := c.loadRules(&configFile{name: file})
 	if err == nil {
 		_, err = config.Compare(&c.rules.Load().given, &next.given)
 	}

@@ -21,7 +21,7 @@ const (
 
 // mostRelevant reports for each note whether it is among the shownMax that are nearest to relevant ones. The cause of a failure often lies
 // long before the check that notices it, so the last lines would not do.
-func (l *timeline) mostRelevant() []bool {
+func (l snapshot) mostRelevant() []bool {
 	scores, order := make([]int, len(l.notes)), make([]int, len(l.notes))
 	for i, n := range l.notes {
 		scores[i], order[i] = n.relevance, i
@@ -50,13 +50,11 @@ type failureReport struct{ c *Cluster }
 
 // String saves the whole timeline in a file, and returns the most relevant lines with the name of that file.
 func (r failureReport) String() string {
-	c := r.c
-	c.mu.Lock()
-	shown := c.timeline.mostRelevant()
-	text := c.timeline.format(func(i int) bool { return shown[i] })
-	c.mu.Unlock()
+	all := r.c.timeline.snapshot()
+	shown := all.mostRelevant()
+	text := all.format(func(i int) bool { return shown[i] })
 
-	file, err := saveTemporary(c.Timeline())
+	file, err := saveTemporary(r.c.Timeline())
 	if err != nil {
 		return fmt.Sprintf("%sthe whole timeline could not be saved: %v", text, err)
 	}

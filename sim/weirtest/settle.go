@@ -19,8 +19,8 @@ func (c *Cluster) settle() {
 			if missing := site.unserved(); missing != "" {
 				return site.locate(missing)
 			}
-			if len(c.hub().faults) == 0 && !site.linked() {
-				return site.locate("a server has no link to the hub; the timelines say why")
+			if missing := site.unlinked(); missing != "" && len(c.hub().faults) == 0 {
+				return site.locate(missing)
 			}
 		}
 		return ""

@@ -98,8 +98,10 @@ func (s *server) exit() {
 			}
 		}
 	}
-	if err := s.node.Storage().Close(); err != nil {
-		s.c.note("%s: close the data directory: %v", name(s.index), err)
+	if storage := s.node.Storage(); storage != nil {
+		if err := storage.Close(); err != nil {
+			s.c.note("%s: close the data directory: %v", name(s.index), err)
+		}
 	}
 	s.endProcess((*network.Mesh).Ended)
 	s.disk = s.disk.Crash(memfs.KeepAll, 0)

@@ -1,18 +1,29 @@
 package weirtest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"iter"
+	"regexp"
 	"slices"
 	"time"
 
 	"weir/node/config"
+	"weir/node/embedded/translate"
 	"weir/sim/internal/keyed"
 	"weir/transport/wire"
 )
 
-// hubName is the name of the hub's cluster.
-const hubName = "weirtest"
+const (
+	// hubName is the name of the hub's cluster.
+	hubName = "weirtest"
+	// hubPlace is what the timeline calls the hub.
+	hubPlace = "hub"
+)
+
+// siteName matches the names that can serve as a JetStream domain, and as part of the names of servers.
+var siteName = regexp.MustCompile(`^[\w-]+$`)
 
 // Site adds a leaf node or a leaf cluster, whose hub is the cluster that Start returns. Cluster.Site returns the site, which has its own
 // clients, disks and faults:
@@ -22,8 +33,11 @@ const hubName = "weirtest"
 //	c.Site("shop").CutLink()
 //
 // The site's configuration file applies as with Config, and so do the leafnodes blocks of both sides. Each remote of the site leads to the
-// hub, whatever its address, and logs in with the user and password of its URL or with its nkey. Links have no TLS or compression. If file is
-// "", the site links the global account without a login, and its JetStream domain is its name. A hub without Config has the domain "hub".
+// hub, whatever its address, and logs in with the user and password of its URL or with its nkey. Links have no TLS or compression, so a site
+// that is known by its certificate in production needs that user's name in its URL. A remote with a credentials file is refused. A site
+// whose file has default_js_domain and no jetstream block runs without JetStream, as it does in production.
+//
+// If file is "", the site links the global account without a login, and its JetStream domain is its name. A hub without Config has the domain "hub".
 //
 // The site has one server, unless its options say otherwise. It takes only the seed and OnViolation from the options of the hub. Start
 // returns when every link is up.
@@ -32,6 +46,19 @@ func Site(name, file string, options ...Option) Option {
 		options = append([]Option{Config(file)}, options...)
 	}
 	return addingSite(siteOptions{name, options})
+}
+
+// Sites returns the name and the number of servers of each site that the options add. A generator of faults needs them before the cluster
+// starts.
+func Sites(options ...Option) iter.Seq2[string, int] {
+	return func(yield func(string, int) bool) {
+		hub := defaults.with(options)
+		for _, site := range hub.sites {
+			if !yield(site.name, hub.forSite(site).servers) {
+				return
+			}
+		}
+	}
 }
 
 // siteOptions is one use of the option Site.
@@ -44,13 +71,13 @@ func addingSite(site siteOptions) Option {
 	return func(o *options) { o.sites = append(slices.Clip(o.sites), site) }
 }
 
-// forSite returns the defaults for a site of the hub that has these options.
+// forSite returns the options of a site of the hub that has these options.
 func (o *options) forSite(site siteOptions) options {
 	given := defaults
 	given.siteName, given.onViolation = site.name, o.onViolation
 	// The seed also decides the identities of servers, which have to differ between sites.
 	given.seed = keyed.Key(o.seed).Draw("site " + site.name)
-	return given
+	return given.with(site.options)
 }
 
 // addSite lets a new cluster share the loop of a hub.
@@ -58,10 +85,13 @@ func (c *Cluster) addSite(site *Cluster) error {
 	switch name := site.options.siteName; {
 	case len(site.options.sites) > 0:
 		return fmt.Errorf("the site %q has sites of its own, but only the hub can have any", name)
-	case name == "" || name == hubName || c.findSite(name) != nil:
-		return fmt.Errorf("the name %q of a site is empty or taken; choose another", name)
+	case !siteName.MatchString(name):
+		return fmt.Errorf("the name %q of a site must consist of letters, digits, hyphens and underscores", name)
+	case name == hubPlace || name == hubName || c.findSite(name) != nil:
+		return fmt.Errorf("the name %q of a site is taken; choose another", name)
 	}
 	site.virtual, site.started, site.wake, site.ended, site.site = c.virtual, c.started, c.wake, c.ended, len(c.sites)
+	site.journal, site.secrets = c.journal, c.secrets
 	all := append(c.sites, site)
 	for _, member := range all {
 		member.sites = all
@@ -106,6 +136,18 @@ func (c *Cluster) locate(text string) string {
 	return fmt.Sprintf("at the site %s, %s", c.options.siteName, text)
 }
 
+// place returns the name of the hub or site for a column of the timeline, or "" if there are no sites.
+func (c *Cluster) place() string {
+	if len(c.sites) == 1 {
+		return ""
+	}
+	width := len(hubPlace)
+	for _, site := range c.sites {
+		width = max(width, len(site.options.siteName))
+	}
+	return fmt.Sprintf("%-*s", width, cmp.Or(c.options.siteName, hubPlace))
+}
+
 // linkByDefault completes the settings of a hub or site that has no configuration file.
 func (c *Cluster) linkByDefault(given *config.Config) {
 	l, off := &given.LeafNodes, wire.Compression{Mode: wire.CompressionOff}
@@ -117,17 +159,34 @@ func (c *Cluster) linkByDefault(given *config.Config) {
 	l.Remotes = []config.LeafRemote{{URLs: []config.LeafURL{{Address: "hub"}}, Compression: off}}
 }
 
-// checkLinks returns an error if a leafnodes block cannot link a site to the hub.
-func (c *Cluster) checkLinks(l *config.LeafNodes) error {
-	switch {
-	case c.site == 0 && l.Port == 0:
-		return errors.New("the hub has sites, but its configuration accepts no leaf nodes; add leafnodes { port: 7422 }")
-	case c.site == 0:
+// checkLinks returns an error if a configuration cannot link a site to the hub.
+func (c *Cluster) checkLinks(given *config.Config) error {
+	if c.site == 0 {
+		if given.LeafNodes.Port == 0 {
+			return errors.New("the hub has sites, but its configuration accepts no leaf nodes; add leafnodes { port: 7422 }")
+		}
 		return nil
-	case len(l.Remotes) == 0:
-		return errors.New(c.locate("the configuration names no hub; add it to the remotes of the leafnodes block"))
-	case slices.ContainsFunc(l.Remotes, func(r config.LeafRemote) bool { return r.Credentials != "" }):
-		return errors.New(c.locate("a remote has a credentials file, which needs an operator; give it a user and a password in a copy of the file"))
+	}
+	if len(given.LeafNodes.Remotes) == 0 {
+		return errors.New("the configuration names no hub; add it to the remotes of the leafnodes block")
+	}
+
+	linked := map[string]bool{}
+	for _, r := range given.LeafNodes.Remotes {
+		account := translate.LocalAccount(given, &r)
+		namesUser := r.Seed != "" || slices.ContainsFunc(r.URLs, func(u config.LeafURL) bool { return u.User != "" })
+		switch {
+		case r.Disabled:
+			continue
+		case r.Credentials != "":
+			return errors.New("a remote has a credentials file, which needs an operator; give it a user and a password in a copy of the file")
+		case c.hub().rules.Load().mapsCertificates && !namesUser:
+			return errors.New(`the hub knows leaf nodes by their certificates, which a test does not have; ` +
+				`in a copy of the file, write the certificate's user into the URL of the remote, as in "tls://USER@hub.example.com"`)
+		case linked[account]:
+			return errors.New("two remotes link the same account, but a test has only one hub; leave out one of them in a copy of the file")
+		}
+		linked[account] = true
 	}
 	return nil
 }

@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/nats-io/nkeys"
 
 	"weir/sim/weirtest"
 )
@@ -149,4 +153,123 @@ func TestVolumeBoundsStreams(t *testing.T) {
 		_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", MaxBytes: 47 << 20})
 		noError(t, err)
 	}, weirtest.Volume(64<<20))
+}
+
+func TestHubPlaysTheFaultsOfItsSitesInOneTimeline(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		sub := listen(t, c, "sales")
+		till, other := c.Site("shop").Connect(nats.Name("till")), c.Site("depot").Connect()
+		c.Play(weirtest.Schedule{{Kind: weirtest.CutLink, Site: "shop", Aim: weirtest.Aim{Message: weirtest.Request, Skip: 1, Lasts: 5 * time.Second}}})
+		for _, payload := range []string{"a", "b"} {
+			noError(t, till.Publish("sales", []byte(payload)))
+			time.Sleep(time.Second)
+			noError(t, other.Publish("sales", []byte("-")))
+			time.Sleep(time.Second)
+		}
+		wantHeard(t, sub, "a--")
+		time.Sleep(10 * time.Second)
+
+		if met, begun := c.FaultsMet(), c.FaultsBegun(); met != 1 || begun != 1 {
+			t.Errorf("the hub counts %d faults that met a message and %d that began, want 1 and 1", met, begun)
+		}
+		wantInOrder(t, c,
+			`shop   till      publish "a" to sales`,
+			`hub    client 1  receive "a" on sales`,
+			`shop   cut link of all servers`,
+			`hub    the link from shop-server-0 to server-0 is down`,
+			`shop   end of cut link`,
+			`shop   the link from shop-server-0 to server-0 is up`)
+	}, weirtest.Site("shop", ""), weirtest.Site("depot", ""))
+}
+
+// The files are those of production: the sites share one file, and the certificates and directories do not exist here.
+func TestSitesStartFromFilesAsPeopleWriteThem(t *testing.T) {
+	pair, err := nkeys.CreateUser()
+	noError(t, err)
+	public, err := pair.PublicKey()
+	noError(t, err)
+	seed, err := pair.Seed()
+	noError(t, err)
+
+	options := []weirtest.Option{weirtest.Servers(3), weirtest.Config("testdata/fleet/hub.conf"), weirtest.Env("KIOSK_NKEY", public),
+		weirtest.Site("kiosk", "testdata/fleet/kiosk.conf", weirtest.Servers(2), weirtest.Env("KIOSK_SEED", string(seed)))}
+	for site, url := range map[string]string{ // order-free: any order must work
+		"shop": "tls://shop:shop-k7-sesame@hub.example.com:7422", "depot": "wss://depot:depot-k7-sesame@hub.example.com/leaf",
+		"plant": "tls://plant@hub.example.com",
+	} {
+		options = append(options, weirtest.Site(site, "testdata/fleet/site.conf", weirtest.Env("SITE", site), weirtest.Env("HUB_URL", strconv.Quote(url))))
+	}
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		office := c.Connect(nats.UserInfo("office", "office-k7-sesame"))
+		for _, site := range []string{"shop", "depot", "plant"} {
+			js, err := jetstream.NewWithDomain(office, site)
+			noError(t, err)
+			info, err := js.AccountInfo(t.Context())
+			noError(t, err)
+			if info.Domain != site {
+				t.Errorf("the domain %s has answered for %s", info.Domain, site)
+			}
+		}
+
+		// The kiosk has no JetStream in production, and uses that of the hub.
+		c.Site("kiosk").Shutdown()
+		c.Heal()
+		js, err := jetstream.New(c.Site("kiosk").Connect())
+		noError(t, err)
+		info, err := js.AccountInfo(t.Context())
+		noError(t, err)
+		if info.Domain != "hub" {
+			t.Errorf("the domain %q has answered a client of the kiosk", info.Domain)
+		}
+
+		noError(t, c.Site("shop").Connect().Publish("gossip", []byte("depot-k7-sesame")))
+		time.Sleep(time.Second)
+		if timeline := c.Timeline(); strings.Contains(timeline, "-k7") {
+			t.Errorf("the timeline shows a secret:\n%s", timeline)
+		}
+	}, options...)
+}
+
+// stoppedTest keeps the reason for which weirtest has ended it.
+type stoppedTest struct {
+	*testing.T
+	reason string
+}
+
+func (s *stoppedTest) Fatalf(format string, args ...any) {
+	s.reason = fmt.Sprintf(format, args...)
+	panic(s)
+}
+
+func TestSiteThatCannotBeLinkedSaysWhy(t *testing.T) {
+	const hub = `leafnodes { port: 7422 }, authorization { users: [{user: shop, password: k7-sesame}] }`
+	remotes := func(list string) string { return "leafnodes { remotes: [" + list + "] }" }
+	good := `{url: "nats://shop:k7-sesame@hub"}`
+	for _, c := range []struct{ name, hub, site, want string }{
+		{name: "shop", hub: "port: 4222", site: remotes(good), want: "its configuration accepts no leaf nodes"},
+		{name: "shop", hub: hub, site: "port: 4222", want: "at the site shop, the configuration names no hub"},
+		{name: "shop", hub: hub, site: "include missing.conf", want: "missing.conf"},
+		{name: "shop", hub: hub, site: remotes(`{url: $NO_SUCH_URL}`), want: "NO_SUCH_URL"},
+		{name: "shop", hub: hub, site: remotes(`{url: "nats://hub", credentials: "/etc/shop.creds"}`), want: "at the site shop, a remote has a credentials file"},
+		{name: "shop", hub: hub, site: remotes(good + `, {url: "nats://shop:k7-sesame@other"}`), want: "two remotes link the same account"},
+		{name: "shop", hub: hub, site: remotes(`{url: "nats://shop:wrong@hub"}`), want: "the hub has closed it: Authentication Failure"},
+		{
+			name: "shop", hub: `leafnodes { port: 7422, tls { cert_file: c, key_file: k, verify_and_map: true } }, authorization { users: [{user: shop}] }`,
+			site: remotes(`{url: "tls://hub", tls { cert_file: c, key_file: k }}`), want: "write the certificate's user into the URL",
+		},
+		{name: "my.shop", hub: hub, site: remotes(good), want: "must consist of letters"},
+		{name: "hub", hub: hub, site: remotes(good), want: "is taken"},
+	} {
+		options := []weirtest.Option{weirtest.Config(configFile(t, c.hub)), weirtest.Site(c.name, configFile(t, c.site))}
+		synctest.Test(t, func(t *testing.T) {
+			stopped := &stoppedTest{T: t}
+			defer func() {
+				if value := recover(); value != stopped || !strings.Contains(stopped.reason, c.want) {
+					t.Errorf("the site %s\nends with %q (%v), want %q", c.site, stopped.reason, value, c.want)
+				}
+			}()
+			weirtest.Start(stopped, options...)
+		})
+	}
+	weirtest.DropTimers()
 }

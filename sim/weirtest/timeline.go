@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -14,28 +15,42 @@ import (
 // notesMax bounds a timeline; the oldest notes are dropped.
 const notesMax = 200_000
 
-// timeline is a log of what clients and servers have done.
-type timeline struct {
-	notes   []*note
-	dropped int
+// journal is what a hub and its sites record for the report of a failed test.
+type journal struct {
+	timeline timeline
+	messages timeline // what faults did to messages
+	denials  timeline // what permissions have refused
 }
 
-// note is a line of a timeline. Cluster.mu guards it, because the answer to a request is added later.
+// timeline is a log of what clients and servers have done. It is safe for concurrent use.
+type timeline struct {
+	mu      sync.Mutex // guards what follows, and the notes, because the answer to a request is added later
+	notes   []*note
+	dropped int
+	writes  writes
+}
+
+// note is a line of a timeline.
 type note struct {
 	at        time.Duration
+	place     string // the hub or a site, padded to the longest name; "" if there are no sites
 	client    string // "" unless the line is an operation of a client
 	text      string
-	answer    string // noAnswer while a request waits, and "" if there is no request
-	relevance int    // 0, unusual or likelyCause
+	answer    string  // noAnswer while a request waits, and "" if there is no request
+	content   content // 0 unless the line is a publish
+	relevance int     // 0, unusual or likelyCause
 }
 
 const noAnswer = "no answer"
 
 // String returns the line without its time.
-func (n *note) String() string {
+func (n note) String() string {
 	text := n.text
 	if n.client != "" {
 		text = fmt.Sprintf("%-8s  %s", n.client, text)
+	}
+	if n.place != "" {
+		text = n.place + "  " + text
 	}
 	if n.answer != "" {
 		text += ": " + n.answer
@@ -86,29 +101,41 @@ func (c *Cluster) noteIn(l *timeline, format string, args ...any) {
 
 // add appends a note with the present time, and without secrets.
 func (c *Cluster) add(l *timeline, n *note) {
-	n.at, n.client, n.text = time.Since(c.started), c.secrets.hide(n.client), c.secrets.hide(n.text)
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	n.at, n.place, n.client, n.text = time.Since(c.started), c.place(), c.secrets.hide(n.client), c.secrets.hide(n.text)
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if len(l.notes) == notesMax {
 		l.notes = slices.Delete(l.notes, 0, notesMax/2)
 		l.dropped += notesMax / 2
+		l.writes.forgetBefore(l.notes[0].at)
 	}
 	l.notes = append(l.notes, n)
 }
 
 // Timeline returns what has happened so far, a line for each event: seconds since Start, then what it was. It has the faults, what the
-// servers have logged, and the operations of each client with their answers. An operation stands at the time when it reached its server.
-// Passwords and tokens are left out. A test that fails prints the timeline by itself.
-func (c *Cluster) Timeline() string { return c.format(&c.timeline) }
+// servers have logged, and the operations of each client with their answers. An operation stands at the time when it reached its server. If
+// a publish or a write to a bucket has no answer but was stored, its line says when. Passwords and tokens are left out. A test that fails
+// prints the timeline by itself.
+//
+// A hub and its sites have one timeline, in which each line names its place. It also shows when links come up and go down.
+func (c *Cluster) Timeline() string { return c.timeline.format() }
 
-func (c *Cluster) format(l *timeline) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return l.format(func(int) bool { return true })
+func (l *timeline) format() string { return l.snapshot().format(func(int) bool { return true }) }
+
+// snapshot is a timeline as it is at one moment.
+type snapshot struct {
+	notes   []note
+	dropped int
+}
+
+func (l *timeline) snapshot() snapshot {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return snapshot{l.writes.explain(l.notes), l.dropped}
 }
 
 // format returns the notes whose indexes are shown, and says where others are left out.
-func (l *timeline) format(shown func(index int) bool) string {
+func (l snapshot) format(shown func(index int) bool) string {
 	var text strings.Builder
 	if l.dropped > 0 {
 		fmt.Fprintf(&text, "%d earlier lines were dropped\n", l.dropped)

@@ -81,6 +81,87 @@ func TestTimelineHasOperationsInWordsWithTheirAnswers(t *testing.T) {
 	})
 }
 
+// wantInOrder fails unless the timeline has the texts, one after the other.
+func wantInOrder(t *testing.T, c *weirtest.Cluster, texts ...string) {
+	t.Helper()
+	rest, found := c.Timeline(), false
+	for _, text := range texts {
+		if _, rest, found = strings.Cut(rest, text); !found {
+			t.Fatalf("the timeline lacks %q in its place:\n%s", text, c.Timeline())
+		}
+	}
+}
+
+func TestTimelineHasTheOperationsOfMQTTClients(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		received := make(chan string, 10)
+		lamp, button := device(t, c, "lamp", 0, received), device(t, c, "button", 0, nil)
+		succeed(t, lamp.Subscribe("cmd/#", 2, nil))
+		succeed(t, button.Publish("cmd/lamp", 1, true, "on"))
+		time.Sleep(time.Second)
+		succeed(t, lamp.Unsubscribe("cmd/#"))
+		lamp.Disconnect(1000)
+		time.Sleep(time.Second)
+		device(t, c, "lamp", 0, received)
+		c.HungDisk()
+		button.Publish("cmd/lamp", 2, false, "off")
+		time.Sleep(time.Second)
+
+		wantInOrder(t, c,
+			`lamp      connect to server-0 by MQTT, with a persistent session: the session is new`,
+			`lamp      subscribe to cmd/# at QoS 2: ok`,
+			`button    publish "on" to cmd/lamp at QoS 1, retained: acknowledged`,
+			`lamp      receive "on" on cmd/lamp at QoS 1`,
+			`lamp      ack the message on cmd/lamp`,
+			`lamp      unsubscribe from cmd/#: ok`,
+			`lamp      disconnect`,
+			`the session is resumed`,
+			`button    publish "off" to cmd/lamp at QoS 2: no answer`)
+	})
+}
+
+func TestTimelineSaysWhenARequestWithoutAnAnswerTookEffect(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		ctx := t.Context()
+		js, err := jetstream.New(c.Connect(nats.Name("worker-0")))
+		noError(t, err)
+		kv, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "STOCK"})
+		noError(t, err)
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "KV_STOCK"}})
+		noError(t, err)
+		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "SOURCED", Sources: []*jetstream.StreamSource{{Name: "KV_STOCK"}}})
+		noError(t, err)
+		put := func(value string) { _, _ = kv.Put(ctx, "sock", []byte(value)) } // the timeline has the result
+
+		// The first write is never read. Neither its retry nor the copies of the retry may be mistaken for it.
+		c.Play(weirtest.Schedule{{Kind: weirtest.Pause, Aim: weirtest.Aim{Message: weirtest.Request}}})
+		put("lost")
+		c.PowerOff()
+		c.Heal()
+		put("lost")
+		time.Sleep(10 * time.Second)
+
+		// The second write is stored long after its client has gone. A restart stores nothing anew.
+		c.HungDisk()
+		put("late")
+		js.Conn().Close()
+		time.Sleep(time.Second)
+		c.Heal()
+		time.Sleep(time.Second)
+		c.PowerCut()
+
+		wantInOrder(t, c,
+			`put STOCK sock = "lost", unconditional: no answer`+"\n",
+			`put STOCK sock = "lost", unconditional: revision 1`,
+			`put STOCK sock = "late", unconditional: no answer, but it was stored as revision 2 at `,
+			"heal",
+			`takes effect only now, as revision 2: put STOCK sock = "late"`)
+		if n := strings.Count(c.Timeline(), "takes effect"); n != 1 {
+			t.Errorf("%d requests take effect late, want 1:\n%s", n, c.Timeline())
+		}
+	})
+}
+
 // failedTest is a test that has failed, and keeps its log.
 type failedTest struct {
 	*testing.T

@@ -36,10 +36,14 @@ func ReadText(file string) ([]byte, error) {
 // Parse parses a configuration with the variables of the environment, and calls read for each file that it includes. The name of such a file
 // is relative to the including file, even if it begins with a slash, as in nats-server.
 func Parse(name, text string, read func(file string) (string, error)) (map[string]any, error) {
+	return parse(name, text, read, os.LookupEnv)
+}
+
+func parse(name, text string, read func(file string) (string, error), lookupEnv func(string) (string, bool)) (map[string]any, error) {
 	include := func(from, name string) (path, text string, err error) {
 		path = filepath.Join(filepath.Dir(from), name)
 		text, err = read(path)
 		return path, text, err
 	}
-	return syntax.Parse(name, text, syntax.Host{Include: include, LookupEnv: os.LookupEnv})
+	return syntax.Parse(name, text, syntax.Host{Include: include, LookupEnv: lookupEnv})
 }

@@ -3,6 +3,7 @@ package configfile
 import (
 	"errors"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -38,8 +39,16 @@ type Portable struct {
 }
 
 // ReadPortable reads a configuration file. A wrong option is an error even in the parts that are left out, but the certificates and
-// directories that the file names need not exist.
-func ReadPortable(file string) (*Portable, error) {
+// directories that the file names need not exist. The entries of env, such as "SITE=shop", take the place of environment variables.
+func ReadPortable(file string, env ...string) (*Portable, error) {
+	lookupEnv := func(name string) (string, bool) {
+		for _, entry := range slices.Backward(env) {
+			if value, found := strings.CutPrefix(entry, name+"="); found {
+				return value, true
+			}
+		}
+		return os.LookupEnv(name)
+	}
 	read := func(file string) (string, error) {
 		text, err := ReadText(file)
 		return string(text), err
@@ -48,7 +57,7 @@ func ReadPortable(file string) (*Portable, error) {
 	if err != nil {
 		return nil, err
 	}
-	tree, err := Parse(file, text, read)
+	tree, err := parse(file, text, read, lookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -73,9 +82,10 @@ func ReadPortable(file string) (*Portable, error) {
 }
 
 // Linked returns the configuration together with the file's leafnodes block and default domains, for a test that simulates the links. The
-// block has no TLS for its port, and no compression.
+// block has no TLS for its port, and no compression. JetStream stays off if the file has none and relies on that of another domain.
 func (p *Portable) Linked() config.Config {
 	c := p.Config
+	c.JetStream.Enabled = p.whole.JetStream.Enabled || len(p.whole.JetStream.DefaultDomains) == 0
 	c.LeafNodes, c.JetStream.DefaultDomains = p.whole.LeafNodes, p.whole.JetStream.DefaultDomains
 	l, off := &c.LeafNodes, wire.Compression{Mode: wire.CompressionOff}
 	l.TLS, l.Compression, l.Remotes = nil, off, slices.Clone(l.Remotes)
@@ -83,6 +93,11 @@ func (p *Portable) Linked() config.Config {
 		l.Remotes[i].Compression = off
 	}
 	return c
+}
+
+// MapsLeafCertificates reports whether leaf nodes log in by their certificates, which they cannot do with Linked.
+func (p *Portable) MapsLeafCertificates() bool {
+	return p.whole.LeafNodes.TLS != nil && p.whole.LeafNodes.TLS.VerifyAndMap
 }
 
 func apply(tree map[string]any) (config.Config, error) {

@@ -2,8 +2,10 @@ package translate
 
 import (
 	"cmp"
+	"slices"
 
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/config"
 	"weir/node/event"
 )
@@ -58,6 +60,15 @@ func LeafUsers(c *config.Config) *auth.LeafNodes {
 		return nil
 	}
 	return users
+}
+
+// AddDefaultDomain adds the mappings of default_js_domain to an account that has no JetStream here, unless it maps those subjects itself.
+func AddDefaultDomain(j *config.JetStream, a *exports.Account) {
+	for _, m := range j.DefaultDomainMappings(a.Name) {
+		if !slices.ContainsFunc(a.Mappings, func(o exports.Mapping) bool { return o.Subject == m.Subject }) {
+			a.Mappings = append(slices.Clip(a.Mappings), m)
+		}
+	}
 }
 
 // LocalAccount returns the account that a remote joins to its hub.

@@ -23,7 +23,11 @@ var (
 	delays = rapid.SampledFrom([]time.Duration{0, 0, 0, 0, 0, 10 * time.Microsecond, 500 * time.Microsecond, time.Millisecond})
 	// The lengths of outages are in percent of the window. Many must outlast an election or a client's timeout.
 	lengths = rapid.SampledFrom([]int{0, 10, 20, 30, 40, 60, 80, 100})
-	focuses = rapid.SampledFrom([]focus{noFocus, noFocus, onLatePhase, onNewSubjects, noFocus, onNewSubjects, noFocus, onLatePhase})
+	// The files of releases up to 0.13.0 name only the first eight entries, or "the last one".
+	focuses = rapid.SampledFrom([]focus{
+		noFocus, noFocus, onLatePhase, onNewSubjects, noFocus, onNewSubjects, noFocus, onLatePhase,
+		onLoneFault, onLoneFault, onLoneFault, onLoneFault, onLoneFault, onLoneFault, onNewSubjects, onLatePhase,
+	})
 	// A late phase begins after so many tenths of the window.
 	quietParts = rapid.SampledFrom([]int{5, 7, 6, 3, 2, 4, 9, 8})
 )
@@ -108,14 +112,15 @@ const (
 	noFocus       focus = "none"
 	onLatePhase   focus = "the first part of the window has no faults"
 	onNewSubjects focus = "aimed faults wait until the program does something that it has not done before"
+	onLoneFault   focus = "one long fault replaces all others; see drawLoneFault"
 )
 
-// drawFocus draws a focus, and changes the faults accordingly.
-func drawFocus(t *rapid.T, faults weirtest.Schedule, during time.Duration) {
+// drawFocus draws a focus, and changes the faults accordingly. It leaves a lone fault to the caller.
+func drawFocus(t *rapid.T, faults weirtest.Schedule, during time.Duration) focus {
 	focus := focuses.Draw(t, "focus")
 	quietTenths := quietParts.Draw(t, "quiet")
-	if focus == noFocus {
-		return
+	if focus == noFocus || focus == onLoneFault {
+		return focus
 	}
 
 	for i := range faults {
@@ -138,6 +143,7 @@ func drawFocus(t *rapid.T, faults weirtest.Schedule, during time.Duration) {
 			}
 		}
 	}
+	return focus
 }
 
 // postpone moves a fault to the corresponding time in the part of the window that is left after some tenths.

@@ -64,7 +64,7 @@ func TestExampleFindsTheMissingMessageIDAndShrinksTheCase(t *testing.T) {
 
 	// Shrinking ends when no smaller case fails. Its limit is high so that a busy machine reaches the same case.
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-run", "^TestEachOrderIsStoredOnce$",
-		"-rapid.seed=1", "-rapid.checks=100", "-rapid.shrinktime=8m").CombinedOutput()
+		"-rapid.seed=5", "-rapid.checks=100", "-rapid.shrinktime=8m").CombinedOutput()
 	if err == nil || !shrunkExample.Match(out) {
 		t.Errorf("want a failure with one order and one fault, got %v:\n%s", err, out)
 	}

@@ -28,8 +28,11 @@ func TestSavedFailuresReplayTheSameCase(t *testing.T) {
 		t.Run(strings.TrimPrefix(file, "testdata/saved/"), func(t *testing.T) {
 			setFlag(t, "rapid.failfile", file)
 			replay := replayWithCheck
-			if strings.HasPrefix(filepath.Base(file), "schedules") {
-				replay = replayWithSchedules
+			switch name := filepath.Base(file); {
+			case strings.HasPrefix(name, "schedules"):
+				replay = replayWith(faultgen.Schedules(3, during))
+			case strings.HasPrefix(name, "sites"):
+				replay = replayWith(faultgen.SchedulesWithSites(3, during, fleet...))
 			}
 
 			saved := savedCase.FindStringSubmatch(strings.ReplaceAll(read(t, file), "\n# ", "\n"))
@@ -49,12 +52,14 @@ func replayWithCheck(t *testing.T) (replayed string) {
 	return replayed
 }
 
-func replayWithSchedules(t *testing.T) (replayed string) {
-	rapid.Check(t, func(t *rapid.T) {
-		input := rapid.IntRange(1, 20).Draw(t, "input")
-		faults := faultgen.Schedules(3, during).Draw(t, "faults")
-		seed := rapid.Uint64().Draw(t, "seed")
-		replayed = fmt.Sprintf("%d %#v %#v", input, faults, seed)
-	})
-	return replayed
+func replayWith(schedules *rapid.Generator[weirtest.Schedule]) func(*testing.T) string {
+	return func(t *testing.T) (replayed string) {
+		rapid.Check(t, func(t *rapid.T) {
+			input := rapid.IntRange(1, 20).Draw(t, "input")
+			faults := schedules.Draw(t, "faults")
+			seed := rapid.Uint64().Draw(t, "seed")
+			replayed = fmt.Sprintf("%d %#v %#v", input, faults, seed)
+		})
+		return replayed
+	}
 }
