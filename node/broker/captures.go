@@ -60,6 +60,8 @@ type capture struct {
 	name string
 	// replies holds the patterns from AdvertiseReplies.
 	replies []string
+	// posts takes those of servers without JetStream, while this server leads the SessionStream. Otherwise it is nil.
+	posts *subs.Sub
 }
 
 // captureOf returns a stream's capture, creating it if necessary.
@@ -239,6 +241,9 @@ func (js *jetStreamSubs) forgetUnused(stream ident.Group, c *capture) {
 func (a *Account) Lead(stream ident.Group, name string) {
 	c := a.captureOf(stream)
 	c.name = name
+	if name == SessionStream {
+		c.posts = a.routes.AcceptRelayedPosts()
+	}
 	c.eachLed(1, a.broker.interest.changeHome)
 }
 
@@ -246,7 +251,10 @@ func (a *Account) Lead(stream ident.Group, name string) {
 func (js *jetStreamSubs) Resign(stream ident.Group) {
 	if c := js.captures[stream]; c != nil && c.name != "" {
 		c.eachLed(-1, js.interest.changeHome)
-		c.name = ""
+		if c.posts != nil {
+			c.account.routes.Unsubscribe(c.posts)
+		}
+		c.name, c.posts = "", nil
 		js.forgetUnused(stream, c)
 	}
 }
@@ -266,6 +274,9 @@ func (c *capture) eachLed(by int, change func(account, pattern string, by homeCo
 	}
 	for _, s := range leaderSubjects {
 		change(c.account.name, s.before+c.name+s.after, homeCount{Count: by, Led: by})
+	}
+	if c.posts != nil {
+		change(c.account.name, c.posts.Pattern, homeCount{Count: by, Led: by})
 	}
 }
 

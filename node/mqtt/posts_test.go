@@ -10,6 +10,7 @@ import (
 	"weir/node/event"
 	"weir/node/mqtt"
 	"weir/spec/gate"
+	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
@@ -31,6 +32,33 @@ func TestPostsBeginWithTheUpgrade(t *testing.T) {
 	c.wait(5 * time.Second)
 	if got := post(); !slices.Contains(got, `r {"stream":"$MQTT_weir","seq":0}`) {
 		t.Errorf("after the upgrade the client gets %q, want a PubAck", got)
+	}
+}
+
+func TestServerWithoutJetStreamRelaysPosts(t *testing.T) {
+	c := newCluster(t, 4, func(config *engine.Config) {
+		config.Cluster.Expected = 3
+		config.JetStream.Enabled = config.Seed < 3
+	})
+	d := connected(c.servers[0], "lamp", mqttwire.V311, "a", 1)
+	n, observer := newNative(c.servers[3], ""), newNative(c.servers[1], "")
+	n.send("SUB r 1")
+	observer.send("SUB $MQTT.> 1")
+	c.wait(time.Second)
+
+	d.got = nil
+	n.send("PUB $MQTT.msgs.a r|first")
+	n.send("PUB $MQTT.msgs.a r|second")
+	c.wait(time.Second)
+	if want := []string{`r {"stream":"$MQTT_weir","seq":1}`, `r {"stream":"$MQTT_weir","seq":2}`}; !slices.Equal(n.got, want) || len(observer.got) > 0 {
+		t.Errorf("the publisher gets %q, want %q; a subscriber to $MQTT.> gets %q", n.got, want, observer.got)
+	}
+
+	// A client cannot get around the check of its permissions by naming the subject of the relay.
+	n.send("PUB $MQTT.relay.$MQTT.msgs.a|direct")
+	c.wait(time.Second)
+	if want := []string{`PUBLISH a "first" qos=1 id=1`, `PUBLISH a "second" qos=1 id=2`}; !slices.Equal(d.got, want) {
+		t.Errorf("the device gets %q, want %q", d.got, want)
 	}
 }
 

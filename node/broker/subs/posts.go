@@ -60,5 +60,39 @@ func (t *Table) Post(to []byte, m *Message) bool {
 		return false
 	}
 	m.To = to
-	return t.Posts.TakePost(m)
+	return t.Posts.TakePost(m) || t.relayPost(m)
+}
+
+// A server without JetStream sends posts to the leader of the sessions, with relayPrefix before their subjects. No connection can give a
+// message the audience relayAudience on such a subject, so the leader knows that permissions have been checked.
+const (
+	relayPrefix   = mqttPrefix + "relay."
+	relayAudience = OnlySessions | NotLinks
+)
+
+// relayPost reports false unless this server has no JetStream, and another server of its cluster leads the sessions.
+func (t *Table) relayPost(m *Message) bool {
+	to := append([]byte(relayPrefix), m.To...)
+	if t.matchInternal(to).groupNamed(HomeGroup) == nil {
+		return false
+	}
+
+	relayed := Message{From: m.From, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Audience: relayAudience}
+	return t.Route(to, &relayed) > 0
+}
+
+// AcceptRelayedPosts subscribes Table.Posts to the posts of servers without JetStream. The caller announces the subscription to them.
+func (t *Table) AcceptRelayedPosts() *Sub {
+	sub := &Sub{Receiver: relayedPosts{t}, Pattern: relayPrefix + ">", Home: true, NoImports: true, Unannounced: true}
+	t.Subscribe(sub)
+	return sub
+}
+
+type relayedPosts struct{ table *Table }
+
+// Deliver implements Receiver.
+func (r relayedPosts) Deliver(_ *Sub, m *Message) bool {
+	post := *m
+	post.To = m.To[len(relayPrefix):]
+	return m.Audience == relayAudience && IsSessionCopy(post.To) && r.table.Posts.TakePost(&post)
 }
