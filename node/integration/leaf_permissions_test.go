@@ -67,11 +67,14 @@ func newLinkedSites(t *testing.T, users *auth.Authenticator, hold rules.Version,
 }
 
 // addSite links a new site to a server of the hub.
-func (f *linkedSites) addSite(server int, users *auth.Authenticator, uplink event.Uplink) *rig {
+func (f *linkedSites) addSite(server int, users *auth.Authenticator, uplink event.Uplink, options ...func(*engine.Config)) *rig {
 	name := fmt.Sprint("site", len(f.sites))
 	site := newRig(f.t, func(c *engine.Config) {
 		c.Auth, c.Linked, c.JetStream.Domain, c.ServerName, c.ServerID = users, true, name, name, "N"+name
 		c.Seed += uint64(len(f.sites) + 100)
+		for _, option := range options {
+			option(c)
+		}
 	}).withClient()
 	site.logged = func(line event.LogLine) { f.log.WriteString(line.Text + "\n") }
 	w := leafWire{hub: f.hub.rigs[server], site: site, conn: ident.Conn(500 + len(f.sites))}

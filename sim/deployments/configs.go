@@ -97,7 +97,7 @@ func inboxPrefix(user string) string {
 }
 
 // narrowLink is what the clients of a story need on a link, and what nats-server needs there for mirrors and sources.
-var narrowLink = strings.Fields(`a.> b.> _INBOX.> _INBOX_alice.> _INBOX_bob.> _R_.> deliver.> $MQTT.> $JS.*.API.> $JS.ACK.> $JS.FC.> $JSC.R.> $JS.S.>`)
+var narrowLink = strings.Fields(`a.> b.> _INBOX.> _INBOX_alice.> _INBOX_bob.> _R_.> deliver.> $MQTT.> $JS.*.API.> $JS.ACK.> $JS.FC.> $JSC.R.> $JS.S.> $JS.M.>`)
 
 // serverConfig returns the configuration file of a site. users has the present permissions of alice and bob.
 func serverConfig(s story, site string, users []step) []byte {

@@ -125,7 +125,9 @@ func (u *user) mayReceive(to, queue []byte) bool {
 	if !subject.Valid(to) || subject.TokenCount(to) > subject.TokensMax {
 		return false
 	}
-	if strings.IndexByte("$*>", to[0]) >= 0 || reservedReply(to) {
+	// A mirror or source beyond a link names such a subject for its messages, and nats-server asks only for the right to subscribe to it.
+	forCopy := u.conn.Protocol == LeafNode && jsapi.IsExternalDelivery(to)
+	if strings.IndexByte("$*>", to[0]) >= 0 && !forCopy || reservedReply(to) {
 		return false // other servers and systems may serve such subjects
 	}
 	partlyDenied := subject.HasWildcard(to) && u.permissions.Filters(to)
@@ -135,7 +137,10 @@ func (u *user) mayReceive(to, queue []byte) bool {
 	if slices.ContainsFunc(u.permissions.Config().Publish.Deny, func(denied string) bool { return subject.Overlaps(to, denied) }) {
 		return false
 	}
-	return !u.conn.Table.AnyOverlapping(to, func(sub *subs.Sub) bool { return sub.MayBeService(u.origin) || u.ofOtherUser(sub) })
+	return !u.conn.Table.AnyOverlapping(to, func(sub *subs.Sub) bool {
+		onlyListens := forCopy && sub.Origin != "" && subject.HasWildcard(sub.Pattern) // another copy would have the literal subject
+		return sub.MayBeService(u.origin) && !onlyListens || u.ofOtherUser(sub)
+	})
 }
 
 // ofOtherUser reports whether another user's client has subscribed to exactly one subject, as a service does. Patterns and queue groups do

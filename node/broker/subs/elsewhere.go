@@ -43,6 +43,18 @@ func (x *index) CrossesLink(to []byte) bool {
 	})
 }
 
+// OffersOverLinks returns the interest in a request that leaf connections have brought to any server of the cluster, as far as it spells
+// out the prefix of the request's API. So a subscriber of ">" does not count.
+func (x *index) OffersOverLinks(api, request string) (offers []*Sub) {
+	for _, s := range x.matchSome([]byte(request), math.MaxInt) {
+		linked := s.Origin != "" && s.Origin != importedOrigin && !s.shadow
+		if linked && !s.gone() && strings.HasPrefix(s.Pattern, api) {
+			offers = append(offers, s)
+		}
+	}
+	return offers
+}
+
 // AnnouncedSubjects returns the subjects of a stream that LeadsElsewhere has returned.
 func (x *index) AnnouncedSubjects(stream ident.Group) (subjects []string) {
 	x.searched += uint64(x.internal.Len())

@@ -25,6 +25,8 @@ type diagnosis struct {
 	away map[ident.Server]*absence
 	// view has the rules of placement and the room of the servers.
 	view meta.View
+	// links has the leaf connections of this server. It is nil until an external origin needs it.
+	links map[domainInAccount][]ident.Conn
 }
 
 // absence is what the streams lack while a server is away.
@@ -91,6 +93,7 @@ func (d *diagnosis) checkStream(g *Group) {
 		d.checkRedundancy(g.Entry)
 	}
 	d.checkImport(g.Entry)
+	d.checkSources(g)
 	if !g.runs() {
 		return
 	}
@@ -99,7 +102,6 @@ func (d *diagnosis) checkStream(g *Group) {
 	d.checkStorage(g)
 	if g.Leads && !g.Entry.Config.Restoring() {
 		d.checkStreamLimits(g)
-		d.checkSources(g)
 		d.checkInterest(g)
 		d.checkSessions(g)
 		d.checkQueue(g)
@@ -230,35 +232,5 @@ func (d *diagnosis) checkQuorum(g *Group) {
 			What:   "fewer than a majority of the stream's replicas are up to date, so writes wait for " + strings.Join(missing, " or "),
 			Remedy: monitor.ProblemNoQuorum.Remedy(),
 		})
-	}
-}
-
-func (d *diagnosis) checkSources(g *Group) {
-	entry := g.Entry
-	if entry.Config.Mirror == nil && len(entry.Config.Sources) == 0 {
-		return
-	}
-
-	var info jsapi.StreamInfo
-	d.env.FillStreamInfo(entry.Group, &info)
-	for _, source := range append(info.Sources, info.Mirror) {
-		if source == nil || source.Error == nil {
-			continue
-		}
-
-		p := monitor.Problem{Kind: monitor.ProblemSourceFailing, Account: entry.Account, Stream: entry.Name, Item: source.Name}
-		if source.External != nil {
-			p.Item += " at " + source.External.APIPrefix
-		}
-		p.What = fmt.Sprintf("the stream cannot copy messages from %s: %s", p.Item, source.Error.Description)
-		p.Remedy = monitor.ProblemSourceFailing.Remedy()
-
-		if g.MirrorDiverged {
-			p.Kind = monitor.ProblemMirrorStopped
-			p.What = fmt.Sprintf("the mirror has stopped, because its origin %s was recreated", p.Item)
-			p.Remedy = monitor.ProblemMirrorStopped.Remedy()
-			p.Command = monitor.ShellCommand("nats stream backup", entry.Name, "BACKUP")
-		}
-		d.add(p)
 	}
 }

@@ -208,7 +208,7 @@ func releaseRequest(copier *jsapi.Copier, origin *jsapi.StreamSource, span strea
 // tell sends a request of a departure. answered gets the response, unless that is an error which may pass.
 func (d *departure) tell(c *Copier, m bridge.Message, answered func(*consumerResponse)) {
 	if d.unsubscribe == nil {
-		d.inbox = "$JS.M." + c.token()
+		d.inbox = c.newInbox()
 		d.unsubscribe = c.env.Listen(d.group, d.inbox, func(m *bridge.Message) {
 			d.cancel()
 			var r consumerResponse

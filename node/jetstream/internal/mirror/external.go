@@ -44,6 +44,8 @@ type external struct {
 	ready       bool
 	// heard is the time of the API request or of the last delivery.
 	heard int64
+	// deliveredAt is the time of the last message, heartbeat or flow control request of any consumer.
+	deliveredAt int64
 	// began is the time of the first API request, and responseNanos how long the last one took.
 	began, responseNanos int64
 	probe                probe
@@ -158,6 +160,7 @@ func (c *Copier) reconnect(a *external) {
 // delivered handles a message, heartbeat or flow control request from the consumer.
 func (c *Copier) delivered(a *external, m *bridge.Message) {
 	a.f.heard = max(c.step.Mono, 1)
+	a.deliveredAt, a.probe.undelivered = c.step.Mono, false
 	if a.lag == 0 {
 		a.probe.fruitless = 0
 	}

@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"weir/model/header"
@@ -33,8 +32,7 @@ func anonymousIncarnation(s *jsapi.StreamSource) uint64 {
 
 // consumerAPI returns the subject of a consumer request to an external origin.
 func consumerAPI(s *jsapi.StreamSource, verb string, more ...string) []byte {
-	tokens := []string{strings.TrimSuffix(s.External.APIPrefix, "."), "CONSUMER", verb, s.Name}
-	return []byte(strings.Join(append(tokens, more...), "."))
+	return []byte(s.ConsumerAPI(verb, more...))
 }
 
 // attempt is a request to create or reset the consumer.
@@ -94,10 +92,10 @@ func (c *Copier) connect(a *external, q *request) {
 		m.Header = header.Set(m.Header, header.ResumeAfter, strconv.FormatUint(a.archivedThrough, 10))
 	}
 	a.probe.subject = m.Subject
-	m.Reply = []byte("$JS.M." + c.token())
+	m.Reply = []byte(c.newInbox())
 	a.unsubscribe = c.env.Listen(f.group, string(m.Reply), func(m *bridge.Message) { c.connected(a, &try, m) })
 	if !c.env.Publish(f.group, &m) {
-		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
+		c.failWithoutResponders(a)
 	}
 }
 
@@ -117,7 +115,7 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 	config.Durable, config.AckPolicy, config.MaxDeliver, config.Direct = "", jsapi.AckNone, 1, true
 	config.IdleHeartbeat, config.InactiveThreshold = time.Duration(heartbeatNanos), a.inactiveThreshold()
 	config.FlowControl = !a.withoutFlow
-	config.DeliverSubject = cmp.Or(strings.TrimSuffix(a.f.config.External.DeliverPrefix, "."), "$JS.M") + "." + token
+	config.DeliverSubject = jsapi.ExternalDeliverPrefix(a.f.config.External.DeliverPrefix, a.f.isMirror()) + token
 	if a.legacy {
 		config.Name, config.Sourcing = config.Name+"_"+token, false
 	}
@@ -145,12 +143,9 @@ func (a *external) inactiveThreshold() time.Duration {
 	return time.Duration(max(silenceNanos, 4*a.responseNanos))
 }
 
-// createRequest returns the request for a consumer. Its subject is the one that nats-server uses, since exports are written for that.
+// createRequest returns the request for a consumer.
 func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) bridge.Message {
-	m := bridge.Message{Subject: consumerAPI(origin, "CREATE"), Payload: jsapi.AppendJSON(nil, map[string]any{"stream_name": origin.Name, "config": config})}
-	if config.FilterSubject != "" {
-		m.Subject = consumerAPI(origin, "CREATE", config.Name, config.FilterSubject)
-	}
+	m := bridge.Message{Subject: []byte(origin.CreateSubject(config)), Payload: jsapi.AppendJSON(nil, map[string]any{"stream_name": origin.Name, "config": config})}
 	if config.Sourcing {
 		m.Header = header.Set(nil, header.RequiredAPILevel, sourcingAPILevel)
 	}
@@ -188,7 +183,7 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 
 	switch status, _ := header.Status(m.Header); {
 	case len(status) > 0:
-		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
+		c.failWithoutResponders(a)
 	case malformed != nil:
 		c.failExternal(a, "malformed response from "+f.config.External.APIPrefix)
 	case try.identity != "" && (jsapi.CodeConsumerStreamIdentityMismatch.Is(r.Error) || identity != "" && identity != try.identity):
@@ -277,9 +272,15 @@ func (c *Copier) originRecreated(a *external) {
 	c.reconnect(a)
 }
 
+// failWithoutResponders is failExternal for a request that nothing has taken. Permissions that forbid its subject look the same.
+func (c *Copier) failWithoutResponders(a *external) {
+	c.failExternal(a, "no responders on "+string(a.probe.subject))
+}
+
 // failExternal reports an error to the follower, which retries later.
 func (c *Copier) failExternal(a *external, reason string) {
 	a.disconnect()
+	a.probe.undelivered = false
 	a.legacy, a.withoutFlow = false, false // the origin may come back upgraded, or with other exports
 	if q := a.waiting; q != nil {
 		a.waiting = nil
@@ -341,3 +342,6 @@ func (c *Copier) deleteConsumer(f *follower, name string) {
 
 // token returns a unique subject token.
 func (c *Copier) token() string { return jsapi.EventID(c.step.Random.Uint64(), c.step.Random.Uint64()) }
+
+// newInbox returns a unique subject for the responses of an external origin.
+func (c *Copier) newInbox() string { return jsapi.ExternalReplyPrefix + c.token() }

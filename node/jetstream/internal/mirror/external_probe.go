@@ -31,6 +31,9 @@ type probe struct {
 	// fruitless counts the consumers that were replaced before they had brought a message, since the copy was last up to date. Between
 	// clusters a refusal can overtake a large message on another connection, so each of them doubles the patience.
 	fruitless int
+	// undelivered is set from when a probe has overtaken even the first heartbeat of a consumer, until one delivers. The origin can be
+	// reached then, but its deliveries do not get through.
+	undelivered bool
 }
 
 // cancel stops waiting for responses.
@@ -55,7 +58,7 @@ func (c *Copier) probeIfSilent(a *external) {
 	}
 
 	if p.unsubscribe == nil {
-		p.inbox = "$JS.M." + c.token()
+		p.inbox = c.newInbox()
 		p.unsubscribe = c.env.Listen(a.f.group, p.inbox, func(*bridge.Message) { c.probeAnswered(a) })
 	}
 	p.sentAt = now
@@ -66,7 +69,7 @@ func (c *Copier) probeIfSilent(a *external) {
 		m.Payload = jsapi.AppendJSON(nil, map[string]any{"stream_name": a.f.config.Name})
 	}
 	if !c.env.Publish(a.f.group, &m) {
-		c.failExternal(a, "no responders on "+a.f.config.External.APIPrefix)
+		c.failWithoutResponders(a)
 	}
 }
 
@@ -79,6 +82,7 @@ func (c *Copier) probeAnswered(a *external) {
 		return
 	}
 
+	a.probe.undelivered = a.ready && a.deliveredAt < a.heard
 	if !a.ready {
 		a.probe.fruitless = min(a.probe.fruitless+1, responseDoublings)
 	} else if a.through <= a.connectedFor.position {

@@ -19,10 +19,16 @@ func (c *Copier) stall(f *follower) *jsapi.Error {
 	since := func(at int64) time.Duration { return time.Duration(c.step.Mono - at).Truncate(time.Second) }
 
 	var waited, silent time.Duration
+	advice := "check its server and the link to it"
 	switch {
 	case f.external != nil && f.external.flow.blocked:
 		return jsapi.CodeSourceConsumerFlowControlStalled.Err()
+	case f.external != nil && f.external.probe.undelivered:
+		return f.role.failure(fmt.Sprintf("stream '%s' responds, but nothing arrives on %s; check that exports and links let that subject pass",
+			f.config.Name, f.config.Deliveries(f.isMirror())))
 	case f.external != nil:
+		advice += fmt.Sprintf(", which must carry %s there, and %s* and %s back",
+			f.external.probe.subject, jsapi.ExternalReplyPrefix, f.config.Deliveries(f.isMirror()))
 		waited = since(max(f.heard, f.external.began))
 		silent = min(waited, since(c.env.LeafReceivedAt(f.group)))
 	case f.leaderlessSince != 0 && since(f.leaderlessSince) >= stalledAfter:
@@ -39,5 +45,5 @@ func (c *Copier) stall(f *follower) *jsapi.Error {
 	if silent < stalledAfter && waited < starvedAfter {
 		return nil
 	}
-	return f.role.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; check its server and the link to it", f.config.Name, max(waited, silent)))
+	return f.role.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; %s", f.config.Name, max(waited, silent), advice))
 }
