@@ -226,6 +226,12 @@ func importerConfig(options step, a object) object {
 		exports = append(exports, offered)
 		imports = append(imports, object{"service": object{"account": "A", "subject": "b.>"}, "share": options.has("share")})
 	}
+	if options.has("copy_import") {
+		const api, flowControl, deliveries = "$JS.API.CONSUMER.>", "$JS.FC.>", "deliver." + otherAccount + ".>"
+		exports = append(exports, object{"service": api}, object{"service": flowControl}, object{"stream": deliveries})
+		imports = append(imports, object{"service": object{"account": "A", "subject": api}, "to": "$JS." + otherAccount + ".API.CONSUMER.>"},
+			object{"service": object{"account": "A", "subject": flowControl}}, object{"stream": object{"account": "A", "subject": deliveries}})
+	}
 	for _, export := range exports {
 		if options.has("private_exports") {
 			export["accounts"] = []string{"B"}
@@ -235,7 +241,15 @@ func importerConfig(options step, a object) object {
 	return object{"jetstream": "enabled", "imports": imports, "users": []object{{"user": "guest", "password": password}}}
 }
 
-// streamConfig returns the configuration that a step declares at a site. siteOf says where an origin is.
+// otherAccount takes the place of a domain in the prefixes under which the account B reaches the streams of A.
+const otherAccount = "exporter"
+
+// archiveSubjects are those of a stream that captures what others republish.
+const archiveSubjects = "[r.*.*]"
+
+func (s step) isArchive() bool { return s.text("subjects") == archiveSubjects }
+
+// streamConfig returns the configuration that a step declares at a site. siteOf says where an origin is, or returns otherAccount.
 func streamConfig(s step, site string, created time.Time, siteOf func(stream string) string) jetstream.StreamConfig {
 	o := block(s, "", true)
 	o["name"] = s.name
@@ -256,30 +270,51 @@ func streamConfig(s step, site string, created time.Time, siteOf func(stream str
 	}
 
 	for _, origin := range originsOf(s) {
-		source := &jetstream.StreamSource{Name: origin, FilterSubject: s.text("from.filter_subject"), OptStartSeq: uint64(s.number("from.opt_start_seq"))}
-		if s.has("from.rename") {
-			filter := cmp.Or(source.FilterSubject, "*.*")
-			last := strings.Replace(filter[2:], "*", fmt.Sprintf("{{wildcard(%d)}}", strings.Count(filter, "*")), 1)
-			source.FilterSubject, source.SubjectTransforms = "", []jetstream.SubjectTransformConfig{{Source: filter, Destination: "t." + last}}
-		}
-		if s.has("from.opt_start_time") {
-			source.OptStartTime = &created
-		}
-		if domain := siteOf(origin); domain != site {
-			source.External = &jetstream.ExternalStream{APIPrefix: "$JS." + domain + ".API"}
-			if s.has("from.deliver") {
-				source.External.DeliverPrefix = "deliver.copy." + s.name
+		for _, filter := range filtersOfCopy(s) {
+			source := sourceConfig(s, origin, filter, created)
+			if domain := siteOf(origin); domain != site {
+				source.External = &jetstream.ExternalStream{APIPrefix: "$JS." + domain + ".API"}
+				if s.has("from.deliver") || domain == otherAccount {
+					source.External.DeliverPrefix = "deliver." + domain + "." + s.name
+				}
 			}
+			c.Sources = append(c.Sources, source)
 		}
-		if s.has("from.consumer") {
-			source.Consumer = &jetstream.StreamConsumerSource{Name: "FOR_" + s.name, DeliverSubject: "deliver.feed." + s.name + "." + origin}
-		}
-		c.Sources = append(c.Sources, source)
 	}
 	if s.has("mirror") && len(c.Sources) > 0 {
 		c.Mirror, c.Sources = c.Sources[0], nil
 	}
 	return c
+}
+
+func sourceConfig(s step, origin, filter string, created time.Time) *jetstream.StreamSource {
+	source := &jetstream.StreamSource{Name: origin, OptStartSeq: uint64(s.number("from.opt_start_seq"))}
+	if s.has("from.rename") {
+		last := strings.Replace(filter[2:], "*", fmt.Sprintf("{{wildcard(%d)}}", strings.Count(filter, "*")), 1)
+		source.SubjectTransforms = []jetstream.SubjectTransformConfig{{Source: filter, Destination: "t." + last}}
+	} else if filter != ">" {
+		source.FilterSubject = filter
+	}
+	if s.has("from.opt_start_time") {
+		source.OptStartTime = &created
+	}
+	if s.has("from.consumer") {
+		source.Consumer = &jetstream.StreamConsumerSource{Name: "FOR_" + s.name, DeliverSubject: "deliver.feed." + s.name + "." + origin}
+	}
+	return source
+}
+
+// filtersOfCopy returns the filter of each source that a stream has for one origin.
+func filtersOfCopy(s step) []string {
+	switch filters := s.list("from.filter_subject"); {
+	case len(filters) > 0 && s.has("mirror"):
+		return filters[:1]
+	case len(filters) > 0:
+		return filters
+	case s.has("from.rename"):
+		return []string{"*.*"}
+	}
+	return []string{">"}
 }
 
 // originsOf returns the streams that a stream copies.

@@ -19,7 +19,7 @@
 //	options.go, draw.go     what is drawn, and how often
 //	story.go                the text of a case
 //	configs.go              the configurations of servers, streams and consumers that a story stands for
-//	run.go                  the steps, which streams.go, readers.go, messages.go, devices.go and buckets.go carry out
+//	run.go                  the steps, which streams.go, readers.go, messages.go, headers.go, devices.go and buckets.go carry out
 //	ledger.go               what the clients have sent, asked for and received
 //	rules.go                what must hold, and the exceptions that the manual makes
 //	reasons.go              the reasons for which a server may refuse a request

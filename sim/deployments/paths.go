@@ -31,12 +31,28 @@ func (l *ledger) sites() []string {
 	return names
 }
 
-// linkDenies returns the subjects that the hub's user for a site may not publish or subscribe to.
-func (l *ledger) linkDenies(site, action string) []string {
-	if l.site("hub").has("link_users") {
+// linkDenies reports whether the hub's user for a site has been denied to publish or to subscribe to a subject, from a time on.
+func (l *ledger) linkDenies(site, action, name string, since time.Time) bool {
+	allows := func(p permissions) bool { return !matchesAny(name, p.list("link."+action+".deny")) }
+	return !l.site("hub").has("link_users") && !slices.ContainsFunc(l.rightsSince(site, since), allows)
+}
+
+// everDenied returns the subjects that a rule of a link has ever kept from passing from one site to another.
+func (l *ledger) everDenied(from, to string) (denied []string) {
+	if from == to {
 		return nil
 	}
-	return l.site(site).list("link." + action + ".deny")
+	denied = append(l.site(from).list("remote.deny_exports"), l.site(to).list("remote.deny_imports")...)
+	if l.site("hub").has("link_users") {
+		return denied
+	}
+	for _, p := range l.rights[from] {
+		denied = append(denied, p.list("link.publish.deny")...)
+	}
+	for _, p := range l.rights[to] {
+		denied = append(denied, p.list("link.subscribe.deny")...)
+	}
+	return denied
 }
 
 func betweenLeaves(a, b string) bool { return a != b && a != "hub" && b != "hub" }
@@ -53,16 +69,20 @@ func (l *ledger) adjoin(a, b string) bool {
 	return !betweenLeaves(a, b) || !l.isolated(a, b) && !withholds(a) && !withholds(b)
 }
 
-// crosses reports whether the rules of the links let a subject pass from one site to another.
-func (l *ledger) crosses(from, to, name string) bool {
-	denied := slices.Concat(l.site(from).list("remote.deny_exports"), l.linkDenies(from, "publish"),
-		l.site(to).list("remote.deny_imports"), l.linkDenies(to, "subscribe"))
-	return from == to || !matchesAny(name, denied)
+// crosses reports whether the rules of the links have let a subject pass from one site to another, at or after a time.
+func (l *ledger) crosses(from, to, name string, since time.Time) bool {
+	denied := matchesAny(name, append(l.site(from).list("remote.deny_exports"), l.site(to).list("remote.deny_imports")...))
+	return from == to || !(denied || l.linkDenies(from, "publish", name, since) || l.linkDenies(to, "subscribe", name, since))
 }
 
-// unhindered reports whether no rule of a link denies anything between two sites.
-func (l *ledger) unhindered(a, b string) bool {
-	return l.adjoin(a, b) && !slices.ContainsFunc([]string{"a.y", "b.x"}, func(name string) bool { return !l.crosses(a, b, name) || !l.crosses(b, a, name) })
+// mayHold returns filters for all subjects that a stream or its origins may have, as far as the configuration at its site tells.
+func (l *ledger) mayHold(s *stream) (filters []string) {
+	for _, u := range l.upstream(s) {
+		if filters = append(filters, u.config().list("subjects")...); u.site != s.site {
+			return []string{">"}
+		}
+	}
+	return filters
 }
 
 // narrow reports whether a link between two sites has an allow list, which has neither renamed subjects nor those of objects.
@@ -78,7 +98,7 @@ func (l *ledger) arrives(m *message, at client) string {
 		published += pendingToken + "1"
 	}
 	switch {
-	case m.sent.IsZero() || l.isolated(m.site, at.site) || !l.crosses(m.site, at.site, published):
+	case m.sent.IsZero() || l.isolated(m.site, at.site) || !l.crosses(m.site, at.site, published, m.sent):
 		return ""
 	case !slices.ContainsFunc(l.rightsSince(m.user, m.sent), func(p permissions) bool { return p.mayPublish(name) }):
 		return ""
@@ -94,7 +114,8 @@ func (l *ledger) arrives(m *message, at client) string {
 
 // due is arrives for a publish that nothing stands in the way of.
 func (l *ledger) due(m *message, at client) string {
-	if !l.adjoin(m.site, at.site) || !l.always(m.user, func(p permissions) bool { return p.mayPublish(m.subject) }) {
+	denied := matchesAny(m.subject, l.everDenied(m.site, at.site))
+	if denied || !l.adjoin(m.site, at.site) || !l.always(m.user, func(p permissions) bool { return p.mayPublish(m.subject) }) {
 		return ""
 	}
 	return l.arrives(m, at)
@@ -138,9 +159,11 @@ func (p permissions) mentions(name string) bool {
 type way struct {
 	// name is its subject in the stream, and guarded the subject under which it has entered the streams of that site.
 	name, guarded string
-	// origin is the stream that it is copied from, or nil if the stream captures it.
-	origin *stream
+	// origin is the stream that it is copied from, and republisher the stream whose output is captured. Both are nil for a client's publish.
+	origin, republisher *stream
 }
+
+func (w way) direct() bool { return w.origin == nil && w.republisher == nil }
 
 // ways returns each way by which a stream is allowed to get a message, under any configuration that it has had.
 func (l *ledger) ways(s *stream, m *message) (all []way) {
@@ -150,14 +173,21 @@ func (l *ledger) ways(s *stream, m *message) (all []way) {
 		}
 		return name
 	}
-	if name := l.arrives(m, s.client); name != "" && matchesAny(name, s.config().list("subjects")) {
+	if name := l.arrives(m, s.client); name != "" && matchesAny(name, s.config().list("subjects")) && m.expects(s) {
 		all = append(all, way{name: transform(name), guarded: transform(name)})
+	}
+	for _, from := range l.republishers(s) {
+		for _, w := range l.ways(from, m) {
+			if name := "r." + w.name; matchesAny(name, s.config().list("subjects")) {
+				all = append(all, way{name: name, guarded: name, republisher: from})
+			}
+		}
 	}
 	for _, name := range originsOf(s.config()) {
 		origin := l.stream(name)
 		for _, w := range l.ways(origin, m) {
-			selected := slices.ContainsFunc(s.configs, func(c step) bool { return copySelects(c, w.name) })
-			if !selected || origin.site != s.site && matchesAny(w.guarded, l.linkDenies(s.site, "subscribe")) {
+			selected := slices.ContainsFunc(s.configs, func(c step) bool { return matchesAny(w.name, filtersOfCopy(c)) })
+			if !selected || origin.site != s.site && l.linkDenies(s.site, "subscribe", w.guarded, latest(m.sent, s.created)) {
 				continue
 			}
 			if s.ever("from.rename") {
@@ -172,17 +202,25 @@ func (l *ledger) ways(s *stream, m *message) (all []way) {
 	return all
 }
 
-func copySelects(config step, name string) bool {
-	filter := ">"
-	if config.has("from.rename") {
-		filter = "*.*"
+// expects reports whether a publish names no other stream as the one that it is meant for.
+func (m *message) expects(s *stream) bool { return !m.has("expect") || m.text("expect") == s.name }
+
+// republishers returns the streams whose output a stream may capture.
+func (l *ledger) republishers(s *stream) []*stream {
+	if !s.config().isArchive() {
+		return nil
 	}
-	return subject.Matches(name, cmp.Or(config.text("from.filter_subject"), filter))
+	return slices.DeleteFunc(slices.Clone(l.streams), func(from *stream) bool {
+		return !from.ever("republish") || from.account() != s.account() || l.isolated(from.site, s.site)
+	})
 }
 
-// upstream returns a stream and all that it copies, directly or not.
+// upstream returns a stream and all whose messages it gets, directly or not.
 func (l *ledger) upstream(s *stream) []*stream {
 	all := []*stream{s}
+	for _, from := range l.republishers(s) {
+		all = append(all, l.upstream(from)...)
+	}
 	for _, origin := range originsOf(s.config()) {
 		all = append(all, l.upstream(l.stream(origin))...)
 	}
@@ -195,6 +233,7 @@ func (l *ledger) copiesOf(origin *stream) []*stream {
 }
 
 // entitled reports whether a user has always been allowed all that filters select in a stream. No filters select everything.
+// It says nothing about the deny rules of links.
 func (l *ledger) entitled(who client, s *stream, filters []string) bool {
 	var subjects []string
 	renames := false
@@ -207,10 +246,10 @@ func (l *ledger) entitled(who client, s *stream, filters []string) bool {
 		}
 		subjects, renames = append(subjects, u.config().list("subjects")...), renames || u.ever("from.rename", "subject_transform")
 	}
-	if renames && l.narrow(who.site, s.site) {
+	if (renames || s.config().isArchive()) && l.narrow(who.site, s.site) {
 		return false
 	}
-	return l.unhindered(who.site, s.site) && l.always(who.user, func(p permissions) bool {
+	return l.adjoin(who.site, s.site) && l.always(who.user, func(p permissions) bool {
 		allowed := func(filters []string) bool {
 			return len(filters) > 0 && !slices.ContainsFunc(filters, func(filter string) bool { return !p.mayGet(filter) })
 		}
@@ -246,10 +285,10 @@ func (r *receiver) startsLate() bool {
 }
 
 // wants reports whether a worker has asked for a message, has the right to it, and would recognize it.
-func (l *ledger) wants(w *receiver, m *message) bool {
-	ways := l.ways(w.stream, m)
+func (v *verdict) wants(w *receiver, m *message) bool {
+	ways := v.ways(w.stream, m)
 	selected := len(ways) > 0 && !slices.ContainsFunc(ways, func(way way) bool { return !w.selects(way.name) })
-	return selected && !w.since.IsZero() && l.entitled(w.client, w.stream, w.filters()) && !(w.has("headers_only") && m.fromMQTT())
+	return selected && !w.since.IsZero() && v.mayRead(w.client, w.stream, w.filters()) && !(w.has("headers_only") && m.fromMQTT())
 }
 
 // nowSelects reports whether the present configuration of a mirror or source selects a message of an origin.
@@ -261,7 +300,7 @@ func (l *ledger) nowSelects(s, origin *stream, m *message) bool {
 	case config.has("from.opt_start_time") && !m.sent.After(s.since):
 		return false
 	}
-	return !slices.ContainsFunc(l.ways(origin, m), func(w way) bool { return !copySelects(config, w.name) })
+	return !slices.ContainsFunc(l.ways(origin, m), func(w way) bool { return !matchesAny(w.name, filtersOfCopy(config)) })
 }
 
 // competes reports whether an origin is a work queue with more takers than one copy. Only the first of them gets a subject.
@@ -292,7 +331,7 @@ func (l *ledger) onceListed(user string, now permissions, name string) bool {
 
 // mayManage reports whether a client may use the JetStream of a site for what its subscribe rules do not mention.
 func (l *ledger) mayManage(who client, site string) bool {
-	return l.unhindered(who.site, site) && l.always(who.user, func(p permissions) bool { return !p.checked() })
+	return l.adjoin(who.site, site) && l.always(who.user, func(p permissions) bool { return !p.checked() })
 }
 
 // limitsConsumers reports whether a new consumer may be refused for a stream, or with nil for the bucket.
@@ -308,7 +347,8 @@ func known(since time.Time, m *message) bool {
 // listens reports whether a subscriber has asked for a message in time, and has the right to it.
 func (l *ledger) listens(r *receiver, m *message) bool {
 	name, filter := l.due(m, r.client), r.pattern()
-	return name != "" && !m.scheduled() && subject.Matches(name, filter) && known(r.since, m) &&
+	unrecognized := r.verb == "device" && m.has("increment") // MQTT 3.1.1 has no headers, and an increment has no payload
+	return name != "" && !m.scheduled() && !unrecognized && subject.Matches(name, filter) && known(r.since, m) &&
 		l.always(r.user, func(p permissions) bool { return p.allows(filter) && p.mayGet(name) })
 }
 
@@ -324,6 +364,14 @@ func (r *receiver) pattern() string {
 func (l *ledger) queueGroup(r *receiver, m *message) []*receiver {
 	return slices.DeleteFunc(slices.Clone(l.receivers), func(other *receiver) bool {
 		return other.text("queue") != r.text("queue") || other.account() != r.account() || !subject.Matches(l.due(m, r.client), other.name)
+	})
+}
+
+// contested reports whether another user's connection with a device's client id can still be open, because a fault has hidden its end.
+func (l *ledger) contested(q *request) bool {
+	return slices.ContainsFunc(l.receivers, func(former *receiver) bool {
+		sameID := former.verb == "device" && former.name == q.name && former.site == q.site && former.asked.Before(q.asked)
+		return sameID && former.user != q.user && !l.calmDuring(q.site, q.site, former.asked, q.asked)
 	})
 }
 
