@@ -97,6 +97,7 @@ func checkCommand() *cobra.Command {
 	})
 	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
 	o.server.AddPrefixedFlags(f, "")
+	f.Lookup("js-domain").Hidden = true // validate explains why a check cannot use it
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C or until a history is full")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
 	f.StringVar(&o.save, "save", "", "write the histories to this `file`")

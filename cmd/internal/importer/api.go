@@ -39,13 +39,29 @@ func (a api) call(ctx context.Context, subject string, request, out any) error {
 }
 
 func (a api) request(ctx context.Context, subject string, body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	answer, err := a.nc.RequestWithContext(ctx, subject, body)
-	if err != nil {
-		return nil, err
+	answer, err := a.nc.RequestWithContext(limited, subject, body)
+	switch {
+	case err == nil:
+		return answer.Data, nil
+	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
+		return nil, a.withAdvice(fmt.Errorf("%s got no answer within %v", subject, requestTimeout))
+	case errors.Is(err, nats.ErrNoResponders) && a.prefix != "":
+		return nil, a.withAdvice(fmt.Errorf("%s: %w", subject, err))
 	}
-	return answer.Data, nil
+	return nil, err
+}
+
+// withAdvice adds to the error of an unanswered request what the user can do about it.
+func (a api) withAdvice(err error) error {
+	if a.prefix == "" {
+		return fmt.Errorf("%w; check the server with `weir health`, and that the user may publish to that subject and subscribe to its inbox", err)
+	}
+	// A link drops what its permissions forbid, and tells nobody.
+	inbox := cmp.Or(a.nc.Opts.InboxPrefix, "_INBOX")
+	return fmt.Errorf("%w; if that JetStream is beyond a leaf connection, the link must be up, and its permissions must let %s.> pass one way "+
+		"and %s.> the other way; otherwise connect to one of its own servers", err, a.prefix, inbox)
 }
 
 // requester returns request for one context.

@@ -2,11 +2,17 @@ package importer
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/nats-io/nats.go"
 
 	"weir/model/archive"
 	"weir/model/archive/upload"
 	"weir/model/jsapi"
+	"weir/sim/weirtest"
 )
 
 // A declarative tool would replace a consumer whose start time has lost its offset in the import.
@@ -21,4 +27,26 @@ func TestListedConsumerIsArchivedWithItsOffsets(t *testing.T) {
 	if entry := archive.AppendConsumer(nil, &v.archivedConsumers(nil)[0], 0); !bytes.Contains(entry, []byte(times)) {
 		t.Errorf("the archive has %q", entry)
 	}
+}
+
+func TestRequestThatALinkStopsNamesTheSubjects(t *testing.T) {
+	hub, site := filepath.Join(t.TempDir(), "hub.conf"), filepath.Join(t.TempDir(), "site.conf")
+	for _, file := range [][2]string{
+		{hub, `leafnodes { port: 7422 }, jetstream { domain: hub }
+			authorization { users: [{user: office, password: p}, {user: shop, password: p, permissions {publish: "sales"}}] }`},
+		{site, `leafnodes { remotes: [{url: "nats://shop:p@hub"}] }, jetstream { domain: shop }`},
+	} {
+		if err := os.WriteFile(file[0], []byte(file[1]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		nc := c.Connect(nats.UserInfo("office", "p"))
+		for _, domain := range []string{"shop", "absent"} {
+			_, err := api{nc: nc, prefix: "$JS." + domain + ".API"}.info(t.Context(), "SALES")
+			if want := "must let $JS." + domain + ".API.> pass one way and _INBOX.> the other way"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+	}, weirtest.Config(hub), weirtest.Site("shop", site))
 }
