@@ -33,12 +33,16 @@ func (d *deviceLog) noteInput(p *mqttwire.Packet) {
 		}
 		d.request(0, fmt.Sprintf("connect to %s by MQTT, with %s", name(d.l.server), session))
 	case mqttwire.PUBLISH:
+		d.l.c.noteBarred(topicToSubject(string(p.Topic)))
 		if words := "publish " + d.messageWords(p, "to"); p.QoS > 0 {
 			d.request(p.ID, words)
 		} else {
 			d.add(words, 0)
 		}
 	case mqttwire.SUBSCRIBE:
+		for _, f := range p.Filters {
+			d.l.c.noteWanted(d.l, topicToSubject(string(f.Topic)))
+		}
 		d.request(p.ID, "subscribe to "+filterWords(p))
 	case mqttwire.UNSUBSCRIBE:
 		d.request(p.ID, "unsubscribe from "+filterWords(p))

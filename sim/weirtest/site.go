@@ -39,6 +39,8 @@ var siteName = regexp.MustCompile(`^[\w-]+$`)
 //
 // If file is "", the site links the global account without a login, and its JetStream domain is its name. A hub without Config has the domain "hub".
 //
+// A link drops what its permissions forbid, which is no violation. A test that fails lists such subjects if the other side wanted them.
+//
 // The site has one server, unless its options say otherwise. It takes only the seed and OnViolation from the options of the hub. Start
 // returns when every link is up.
 func Site(name, file string, options ...Option) Option {

@@ -273,3 +273,48 @@ func TestSiteThatCannotBeLinkedSaysWhy(t *testing.T) {
 	}
 	weirtest.DropTimers()
 }
+
+func TestFailedTestListsWhatTheLinkHasStopped(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	defer weirtest.DropTimers()
+	hub := configFile(t, `leafnodes { port: 7422 }, jetstream { domain: hub }
+		authorization { users: [{user: office, password: p}, {user: shop, password: p, permissions {publish: "sales.>", subscribe: "prices.>"}}] }`)
+	site := configFile(t, `leafnodes { remotes: [{url: "nats://shop:p@hub"}] }, jetstream { domain: shop }`)
+
+	var failed *failedTest
+	synctest.Test(t, func(t *testing.T) {
+		failed = &failedTest{T: t}
+		c := weirtest.Start(failed, weirtest.Config(hub), weirtest.Site("shop", site))
+		office := c.Connect(nats.UserInfo("office", "p"))
+		js, err := jetstream.New(office)
+		noError(t, err)
+		_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{
+			Name: "ALL", Subjects: []string{"sales.>", "readings.>"}, Sources: []*jetstream.StreamSource{{Name: "LOG", Domain: "shop"}},
+		})
+		noError(t, err)
+
+		valve := device(t, c.Site("shop"), "valve", 0, make(chan string, 10))
+		succeed(t, valve.Subscribe("+/valve", 1, nil))
+		for _, topic := range []string{"sales/1", "readings/1", "local/1"} {
+			succeed(t, valve.Publish(topic, 1, false, "m"))
+		}
+		for _, subject := range []string{"prices.valve", "$MQTT.msgs.commands.valve", "private.1"} {
+			noError(t, office.Publish(subject, nil))
+		}
+		time.Sleep(time.Minute)
+	})
+
+	_, report, _ := strings.Cut(failed.log.String(), "missing permissions:")
+	for _, want := range []string{
+		"hub   the link has not let commands.valve pass to the shop, where MQTT client \"valve\" wants it",
+		"shop  the link has not let readings.1 pass to the hub, where the stream ALL wants it",
+		"server-0 > ALL: source_failing: ",
+	} {
+		if !strings.Contains(report, want) {
+			t.Errorf("the report lacks %q", want)
+		}
+	}
+	if n := strings.Count(report, "has not let"); n != 2 || t.Failed() {
+		t.Errorf("the report names %d subjects, want 2:%s", n, report)
+	}
+}

@@ -20,6 +20,7 @@ type journal struct {
 	timeline timeline
 	messages timeline // what faults did to messages
 	denials  timeline // what permissions have refused
+	problems timeline // what the servers list at the end of a failed test
 }
 
 // timeline is a log of what clients and servers have done. It is safe for concurrent use.
