@@ -64,11 +64,8 @@ func (t *Table) Post(to []byte, m *Message) bool {
 }
 
 // A server without JetStream sends posts to the leader of the sessions, with relayPrefix before their subjects. No connection can give a
-// message the audience relayAudience on such a subject, so the leader knows that permissions have been checked.
-const (
-	relayPrefix   = mqttPrefix + "relay."
-	relayAudience = OnlySessions | NotLinks
-)
+// message on such a subject the audience OnlySessions, so the leader knows that permissions have been checked.
+const relayPrefix = mqttPrefix + "relay."
 
 // relayPost reports false unless this server has no JetStream, and another server of its cluster leads the sessions.
 func (t *Table) relayPost(m *Message) bool {
@@ -77,7 +74,7 @@ func (t *Table) relayPost(m *Message) bool {
 		return false
 	}
 
-	relayed := Message{From: m.From, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Audience: relayAudience}
+	relayed := Message{From: m.From, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Audience: OnlySessions | NotLinks}
 	return t.Route(to, &relayed) > 0
 }
 
@@ -94,5 +91,5 @@ type relayedPosts struct{ table *Table }
 func (r relayedPosts) Deliver(_ *Sub, m *Message) bool {
 	post := *m
 	post.To = m.To[len(relayPrefix):]
-	return m.Audience == relayAudience && IsSessionCopy(post.To) && r.table.Posts.TakePost(&post)
+	return m.Audience&OnlySessions != 0 && IsSessionCopy(post.To) && r.table.Posts.TakePost(&post)
 }
