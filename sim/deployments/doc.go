@@ -26,6 +26,7 @@
 //	verdict.go              the findings of the rules
 //	paths.go                the ways that a message can take, according to the configuration
 //	known.go                the bugs that are known: the stories in testdata/open fail, and those in testdata/fixed pass
+//	plants_test.go          the planted bugs that the stories in testdata/planted catch
 //	shrink.go               making a failing story short
 //
 // These commands run 500 new cases, and one story with the timelines of its servers:

@@ -246,7 +246,10 @@ func (l *ledger) entitled(who client, s *stream, filters []string) bool {
 		}
 		subjects, renames = append(subjects, u.config().list("subjects")...), renames || u.ever("from.rename", "subject_transform")
 	}
-	if (renames || s.config().isArchive()) && l.narrow(who.site, s.site) {
+	unlisted := func(filter string) bool {
+		return !slices.ContainsFunc(narrowLink, func(entry string) bool { return subject.Subset(filter, entry) })
+	}
+	if l.narrow(who.site, s.site) && (renames || slices.ContainsFunc(subjects, unlisted)) {
 		return false
 	}
 	return l.adjoin(who.site, s.site) && l.always(who.user, func(p permissions) bool {
