@@ -78,7 +78,7 @@ race:
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)
-	$(GO) test -vet=off -overlay bin/_planted/overlay.json -run 'Plant|Stories/plant' ./disk/... ./model/... ./node/... ./spec/oracle
+	$(GO) test -vet=off -overlay bin/_planted/overlay.json -run 'Plant|Stories/plant' ./disk/... ./model/... ./node/... ./sim/deployments ./spec/oracle
 
 mutants:
 	$(GO) run ./cmd/internal/mutants $(if $(SEED),-seed $(SEED)) $(if $(MUTANTS),-mutants $(MUTANTS)) $(ARGS)

@@ -41,6 +41,8 @@
 //
 //	bin/weir sim --plant known
 //	go test -vet=off -overlay bin/_planted/overlay.json -run Plant ./node/replica
+//
+// A plant that the property of deployments catches is such a survivor of the seeds. It has a story in sim/deployments/testdata/planted.
 package plants
 
 import (

@@ -29,7 +29,7 @@ var promises = []struct {
 	}},
 	{"mirrors and sources", []string{
 		"copied-twice", "copy-acked-before-commit", "copy-differs", "copy-doubles", "copy-loses", "mirror-differs", "mirror-lacks", "mirror-mixes",
-		"move-loses", "move-repeats", "source-repeats", "changed-source-loses", "changed-source-repeats", "changed-source-skips",
+		"move-loses", "move-repeats", "source-repeats",
 	}},
 	{"corrupt data", []string{"corrupt-served", "corrupt-skipped", "not-mended"}},
 	{"backups", []string{"backup", "restore", "restored-in-part", "round-trip"}},
