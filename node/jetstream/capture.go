@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/marks"
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
 	"weir/node/multiraft"
@@ -46,7 +47,9 @@ func markIfOutput(m *bridge.Message) *bridge.Message {
 	case isStreamOutput(m):
 		hdr = header.MarkCaptured(withoutSpentFields(m.Header), uint64(m.Stream))
 	case header.IsCaptured(m.Header):
-		hdr = header.Delete(m.Header, header.Captured)
+		hdr = header.Delete(header.Delete(m.Header, header.Captured), header.Crossing)
+	case marks.HasOffer(m.Header) && !m.Numbered: // it could make the stream skip the messages of a leaf node
+		hdr = header.Delete(header.Delete(m.Header, header.Crossing), header.Captured)
 	default:
 		return m
 	}

@@ -18,10 +18,8 @@ type PubAck struct {
 	Total string
 }
 
-// Publish stores a message or refuses it. A refusal changes nothing.
-func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
-	sent := payload
-	header, payload, from := s.capture(header, payload)
+// publish is Publish for a message without the marks of servers. sent is its payload as it has arrived.
+func (s *Stream) publish(now int64, subject, header, payload, sent string, from input) (PubAck, *jsapi.Error) {
 	header, fields := s.receive(header)
 	subject = s.rename(subject)
 	if fields["Weir-Chunks-Sent"] != "" && s.Version.Has(rules.MetadataNeedsChunks) {
