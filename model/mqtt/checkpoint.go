@@ -148,14 +148,21 @@ func (s *Session) appendScalars(dst []byte) []byte {
 		uint64(s.queueMax), packWindow(s.window, s.windowBytes), s.lastNumber, s.resumedAt, s.dequeued, uint64(s.advanceAt), uint64(s.offered))
 }
 
-// chargeFollows is set in the encoded backlogFor of a session that has a charge.
-const chargeFollows = 1 << 32
+// These are set in the encoded backlogFor of a session that has a charge, and of a leaf queue.
+const (
+	chargeFollows = 1 << 32
+	leafFollows   = 1 << 33
+)
 
 func (u *upkeep) append(dst []byte) []byte {
 	charged := u.charge != charge{}
-	dst = appendUvarints(dst, uint64(u.backlogFor)|bit(charged)*chargeFollows, uint64(u.leftAt), uint64(u.handOverAt), u.droppedEver, u.swept)
+	first := uint64(u.backlogFor) | bit(charged)*chargeFollows | bit(u.leaf != nil)*leafFollows
+	dst = appendUvarints(dst, first, uint64(u.leftAt), uint64(u.handOverAt), u.droppedEver, u.swept)
 	if charged {
 		dst = u.charge.append(dst)
+	}
+	if u.leaf != nil {
+		dst = u.leaf.append(dst)
 	}
 	return dst
 }
@@ -165,6 +172,9 @@ func readUpkeep(r *fields.Reader) upkeep {
 	u := upkeep{backlogFor: uint32(first), leftAt: int64(r.Uvarint()), handOverAt: int64(r.Uvarint()), droppedEver: r.Uvarint(), swept: r.Uvarint()}
 	if first&chargeFollows != 0 {
 		u.charge = readCharge(r)
+	}
+	if first&leafFollows != 0 {
+		u.leaf = readLeafState(r)
 	}
 	return u
 }
@@ -254,8 +264,17 @@ func readQueued(r *fields.Reader, previous uint64) Queued {
 	return m
 }
 
+// provenanceFollows is set in the encoded QoS of a retained message that has a provenance.
+const provenanceFollows = 0x80
+
 func (m *retained) append(dst []byte) []byte {
-	return appendUvarints(append(fields.AppendText(dst, m.subject), m.qos), m.seq, uint64(m.expiry.at))
+	known := m.provenance != provenance{}
+	dst = append(fields.AppendText(dst, m.subject), m.qos|uint8(bit(known))*provenanceFollows)
+	dst = appendUvarints(dst, m.seq, uint64(m.expiry.at))
+	if known {
+		dst = m.provenance.append(dst)
+	}
+	return dst
 }
 
 // Digest returns a hash of the state, in a time that depends only on the number of gateways. Checkpoints store it, so it must never change.
@@ -316,7 +335,11 @@ func (d *Delivery) hash() uint64 {
 }
 
 func (m *retained) hash() uint64 {
-	return hashOf(hashBytes([]byte(m.subject)), m.seq, uint64(m.qos), uint64(m.expiry.at))
+	h := hashOf(hashBytes([]byte(m.subject)), m.seq, uint64(m.qos), uint64(m.expiry.at))
+	if m.provenance != (provenance{}) {
+		h = hashOf(h, uint64(m.version.Stamp), uint64(m.version.Checksum)<<16|uint64(m.origin)<<1|bit(m.removal))
+	}
+	return h
 }
 
 func hashOf(values ...uint64) uint64 {

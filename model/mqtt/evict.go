@@ -268,8 +268,12 @@ func IsEviction(control []byte) bool { return len(control) > 0 && control[0] == 
 func (t *Table) evict(r *fields.Reader, reason DropReason) {
 	for r.Len() > 0 {
 		s, serial, delivery, position := t.findQueue(r), r.Uvarint(), r.Uvarint(), r.Uvarint()
-		if s == nil || s.serial != serial || reason == StorageShort && !t.absent(s) {
+		if s == nil || s.serial != serial || reason == StorageShort && !t.absent(s) && s.leaf == nil {
 			continue
+		}
+		if s.leaf != nil && t.leafs.shed(s) {
+			t.advance(s)
+			continue // the next plan shows whether that was enough
 		}
 
 		t.dropFlight(s, delivery)
@@ -291,6 +295,9 @@ func (t *Table) dropFlight(s *Session, through uint64) {
 
 		t.touch(s)
 		t.noteDrop(s, StorageShort)
+		if s.leaf != nil {
+			s.leaf.noteLost(&d.Queued)
+		}
 		if d.QoS == 2 {
 			t.receive(s, at) // the client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL
 		} else {

@@ -112,6 +112,9 @@ func (t *Table) removeExpired() {
 // beginFlight accounts for a delivery that holds a message.
 func (t *Table) beginFlight(s *Session, m *Delivery) {
 	s.flightCharge += m.charge()
+	if s.leaf != nil && m.Overtakes {
+		s.leaf.overtakingBytes += int64(m.size)
+	}
 	s.flightBytes += int64(t.held[m.Seq].size)
 	if m.Expires != 0 {
 		t.held[m.Seq].life.inFlight++
@@ -121,6 +124,9 @@ func (t *Table) beginFlight(s *Session, m *Delivery) {
 // endFlight undoes beginFlight, and releases the message.
 func (t *Table) endFlight(s *Session, m *Delivery) {
 	s.flightCharge -= m.charge()
+	if s.leaf != nil && m.Overtakes {
+		s.leaf.overtakingBytes -= int64(m.size)
+	}
 	s.flightBytes -= int64(t.held[m.Seq].size)
 	if m.Expires != 0 {
 		l := t.held[m.Seq].life

@@ -26,6 +26,9 @@ const (
 
 	// clientBit is the highest bit in the key of a client, which has to fit subs.Message.Publisher.
 	clientBit = 1 << 47
+	// crossedBit is set in the key of a client whose message has come from a leaf queue. Only further leaf queues tell those clients apart,
+	// because their messages at QoS 0 arrive without a key.
+	crossedBit = 1 << 48
 )
 
 // TopicKey returns the key of a subject.
@@ -55,6 +58,15 @@ func (t *Table) findKeys(seq uint64) (page []keyed, at int, found bool) {
 
 // KeysOf returns the keys of a held message.
 func (t *Table) KeysOf(seq uint64) Keys {
+	keys := t.exactKeysOf(seq)
+	if keys[1]&crossedBit != 0 {
+		keys[1] = ForeignPublisher
+	}
+	return keys
+}
+
+// exactKeysOf is KeysOf for a leaf queue.
+func (t *Table) exactKeysOf(seq uint64) Keys {
 	if page, at, found := t.findKeys(seq); found {
 		return page[at].keys
 	}

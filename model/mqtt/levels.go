@@ -138,7 +138,7 @@ func (xs *levelIndexes) extend(pattern string, slots []*retained, n int) {
 		}
 		x := xs[level]
 		for left := n; left > 0 && x.covered < len(slots); left-- {
-			if r := slots[x.covered]; r != nil {
+			if r := slots[x.covered]; r != nil && !r.removal {
 				x.add(r, level)
 			}
 			x.covered++

@@ -29,6 +29,8 @@ type SessionInfo struct {
 	// Dropped counts the messages that it has lost to a limit.
 	Dropped uint64
 	Refusal Refusal
+	// Leaf is nil unless it is a leaf queue.
+	Leaf *LeafInfo
 }
 
 func (t *Table) describe(s *Session) SessionInfo {
@@ -36,7 +38,7 @@ func (t *Table) describe(s *Session) SessionInfo {
 		Number: s.serial, ClientID: s.clientID, Shared: t.SharedFilter(&Queued{shared: s.backlogFor}), Connected: !t.absent(s),
 		LeftAt: s.leftAt, EndAt: s.endAt, Subscriptions: s.subscriptions,
 		Queued: s.queue.length, QueuedBytes: s.queuedBytes, InFlight: len(s.flight), Dropped: s.droppedEver,
-		Backlog: s.backlog(), BacklogBytes: s.charged(),
+		Backlog: s.backlog(), BacklogBytes: s.charged(), Leaf: t.leafs.describe(s),
 	}
 	if s.refusal != nil {
 		info.Refusal = *s.refusal

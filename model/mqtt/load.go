@@ -164,9 +164,12 @@ func (t *Table) readLifetime(r *fields.Reader, slot int) *lifetime {
 }
 
 func (t *Table) readRetained(r *fields.Reader, slot int) *retained {
-	m := &retained{slot: slot, subject: string(r.Bytes()), qos: readQoS(r), seq: r.Uvarint()}
+	m := &retained{slot: slot, subject: string(r.Bytes()), qos: r.Byte(), seq: r.Uvarint()}
 	expires := int64(r.Uvarint())
-	if !subject.Storable(m.subject) || t.byTopic.Get([]byte(m.subject)) != nil {
+	if m.qos&provenanceFollows != 0 {
+		m.qos, m.provenance = m.qos&^provenanceFollows, readProvenance(r)
+	}
+	if m.qos > 2 || !subject.Storable(m.subject) || t.versions.current([]byte(m.subject)) != nil {
 		r.Fail()
 	} else {
 		t.indexRetained(m, expires)

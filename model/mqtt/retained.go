@@ -7,7 +7,7 @@ import (
 	"weir/model/rules"
 )
 
-// retained is the retained message of a topic.
+// retained is the retained message of a topic, or the message that has removed it; see leafsync.go.
 type retained struct {
 	subject string
 	seq     uint64
@@ -15,6 +15,7 @@ type retained struct {
 	// expiry has the end of its lifetime, if any.
 	expiry timer
 	slot   int
+	provenance
 }
 
 func (r *retained) timer() *timer { return &r.expiry }
@@ -39,17 +40,30 @@ func (t *Table) makesRoom(m *Message) bool {
 }
 
 // retain makes a stored message the retained one of a topic that has none.
-func (t *Table) retain(subject string, m Queued) {
-	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS}
+func (t *Table) retain(subject string, m Queued, p provenance) {
+	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS, provenance: p}
 	r.slot = t.retained.add(r)
 	t.indexRetained(r, m.Expires)
 	t.retainedStorage += int64(t.hold(r.seq).size)
 	t.stream.Changed(retainedSection(r.slot))
+	t.versions.trimRemovals(RemovalsMax)
+}
+
+// setVersion gives a retained message another version.
+func (t *Table) setVersion(r *retained, v Version) {
+	t.sum -= r.hash()
+	r.version = v
+	t.sum += r.hash()
+	t.stream.Changed(retainedSection(r.slot))
 }
 
 func (t *Table) indexRetained(r *retained, expires int64) {
-	t.byTopic.Put([]byte(r.subject), uint32(r.slot))
-	t.byLevel.add(r)
+	if r.removal {
+		t.versions.addRemoval(r)
+	} else {
+		t.byTopic.Put([]byte(r.subject), uint32(r.slot))
+		t.byLevel.add(r)
+	}
 	t.retainedTimers.set(r, expires, r.seq)
 	t.bytes += retainedBytes + 2*len(r.subject)
 	t.sum += r.hash()
@@ -57,8 +71,8 @@ func (t *Table) indexRetained(r *retained, expires int64) {
 
 // clearRetained removes the retained message of a topic, if it has one.
 func (t *Table) clearRetained(to []byte) {
-	if slot := t.byTopic.Get(to); slot != nil {
-		t.dropRetained(t.retained.items[*slot])
+	if r := t.versions.current(to); r != nil {
+		t.dropRetained(r)
 	}
 }
 
@@ -76,8 +90,12 @@ func (t *Table) dropRetained(r *retained) {
 	t.retainedStorage -= int64(t.held[r.seq].size)
 	t.release(r.seq)
 	t.retainedTimers.set(r, 0, 0)
-	t.byTopic.Delete([]byte(r.subject))
-	t.byLevel.remove(r)
+	if r.removal {
+		t.versions.dropRemoval(r)
+	} else {
+		t.byTopic.Delete([]byte(r.subject))
+		t.byLevel.remove(r)
+	}
 	t.retained.remove(r.slot)
 	t.stream.Changed(retainedSection(r.slot))
 }

@@ -52,6 +52,10 @@ type derivedSessions map[string][]*Session
 // name makes a session the one with its id.
 func (t *Table) name(s *Session) {
 	t.byClientID[s.clientID] = s
+	if s.leaf != nil {
+		t.leafs.add(s)
+		return
+	}
 	if clientID, derived := CutDerivedID(s.clientID); derived {
 		t.derived[clientID] = append(t.derived[clientID], s)
 	}
@@ -60,6 +64,10 @@ func (t *Table) name(s *Session) {
 // unname undoes name.
 func (t *Table) unname(s *Session) {
 	delete(t.byClientID, s.clientID)
+	if s.leaf != nil {
+		t.leafs.remove(s)
+		return
+	}
 	clientID, derived := CutDerivedID(s.clientID)
 	if !derived {
 		return

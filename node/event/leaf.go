@@ -28,6 +28,9 @@ type LeafNodes struct {
 type Uplink struct {
 	// Account is the local account that the connection is bound to.
 	Account string
+	// Remote identifies the entry of the configuration among those of the account. HasSiblings is set if the account has further entries.
+	Remote      string
+	HasSiblings bool
 	// User, Password, Token and JWT are sent in CONNECT unless empty. Seed signs the other server's nonce.
 	User, Password, Token, JWT, Seed string
 	// DenyImports and DenyExports are subject patterns that do not cross the connection inwards and outwards.

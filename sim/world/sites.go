@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/node/engine"
+	"weir/node/mqtt"
 	"weir/sim/internal/invariant"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -70,6 +71,7 @@ func (site *SiteConfig) apply(server int, c *engine.Config) {
 	c.ServerID = site.Name + c.ServerID[len(site.Name):]
 	c.JetStream.Domain = site.Name
 	c.Linked = true
+	c.MQTT.Timeout = mqtt.TimeoutDefault // without any setting, a server tells its hub that it has no MQTT port
 	c.LeafNodes.Compression.Mode = wire.CompressionOff
 	if c.Cluster.Name != "" {
 		c.Cluster.Name = site.Name

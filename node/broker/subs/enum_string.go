@@ -53,6 +53,8 @@ func _() {
 	_ = x[NotLinks-4]
 	_ = x[OnlyOwnMQTT-8]
 	_ = x[OnlySessions-16]
+	_ = x[Queued-32]
+	_ = x[Sideways-64]
 }
 
 const (
@@ -60,6 +62,8 @@ const (
 	_Audience_name_1 = "NotLinks"
 	_Audience_name_2 = "OnlyOwnMQTT"
 	_Audience_name_3 = "OnlySessions"
+	_Audience_name_4 = "Queued"
+	_Audience_name_5 = "Sideways"
 )
 
 var (
@@ -77,6 +81,10 @@ func (i Audience) String() string {
 		return _Audience_name_2
 	case i == 16:
 		return _Audience_name_3
+	case i == 32:
+		return _Audience_name_4
+	case i == 64:
+		return _Audience_name_5
 	default:
 		return "Audience(" + strconv.FormatInt(int64(i), 10) + ")"
 	}

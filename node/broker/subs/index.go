@@ -24,8 +24,8 @@ type index struct {
 	// searched counts the subscriptions and forks that lookups have visited, beside the cache.
 	searched uint64
 	stats    Stats
-	// linkedMQTT counts the subscriptions that are ofLinkedMQTT.
-	linkedMQTT uint64
+	// linkedMQTT counts the subscriptions that ask for session copies, and copiesWanted those among them to CopiesWanted.
+	linkedMQTT, copiesWanted uint64
 }
 
 // Stats counts what a table did, for monitoring.
@@ -60,7 +60,8 @@ func (x *index) add(s *Sub) {
 	if s.internal() {
 		x.internal.Insert(s.Pattern, s)
 	}
-	x.linkedMQTT += one(s.ofLinkedMQTT())
+	x.linkedMQTT += one(s.AsksForCopies())
+	x.copiesWanted += one(s.AsksForCopies() && s.Pattern == CopiesWanted)
 	x.stats.Inserts++
 	x.invalidate(s.Pattern)
 }
@@ -71,7 +72,8 @@ func (x *index) drop(s *Sub) {
 	if s.internal() {
 		x.internal.Remove(s.Pattern, s)
 	}
-	x.linkedMQTT -= one(s.ofLinkedMQTT())
+	x.linkedMQTT -= one(s.AsksForCopies())
+	x.copiesWanted -= one(s.AsksForCopies() && s.Pattern == CopiesWanted)
 	x.stats.Removes++
 	if x.subs.Len() == cachedResultMax {
 		x.large.entries = nil // none of them can be current, and they would keep the subscriptions in memory

@@ -95,6 +95,10 @@ func (r *Remote) Uplink(target config.LeafURL) (u event.Uplink, err error) {
 		Account: c.Account, User: target.User, Password: target.Password, Seed: c.Seed, DenyImports: c.DenyImports, DenyExports: c.DenyExports,
 		Hub: c.Hub, Isolate: c.Isolate, RequestIsolation: c.RequestIsolation, Compression: c.Compression,
 	}
+	u.HasSiblings = r.HasSiblings
+	for _, url := range c.URLs {
+		u.Remote += url.Address + " "
+	}
 	if u.Password == "" {
 		u.Token = u.User
 	}

@@ -38,6 +38,8 @@ type Remote struct {
 	TLS, ProxyTLS *tls.Config
 	// Pins are enforced besides those in TLS, also if that is nil.
 	Pins tcp.Pins
+	// HasSiblings is set if its account has further remotes.
+	HasSiblings bool
 	// Reconnect is the pause between attempts. It must be positive.
 	Reconnect time.Duration
 }

@@ -33,7 +33,7 @@ type watchedWindow struct {
 
 // fullWindowOf returns the state of the window of s, which may be nil.
 func fullWindowOf(s *mqtt.Session) fullWindow {
-	if s == nil {
+	if s == nil || s.IsLeafQueue() { // the backlog of a leaf queue has reports of its own
 		return fullWindow{}
 	}
 

@@ -47,14 +47,17 @@ func _() {
 	_ = x[Settled-9]
 	_ = x[DeliverAhead-10]
 	_ = x[Delivered-11]
+	_ = x[DeliverLeaf-12]
+	_ = x[Wanted-13]
+	_ = x[Parked-14]
 }
 
-const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDelivered"
+const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDeliveredDeliverLeafWantedParked"
 
-var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87}
+var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87, 98, 104, 110}
 
 func (i EventKind) String() string {
-	if i < 1 || i > 11 {
+	if i < 1 || i > 14 {
 		return "EventKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1

@@ -1,0 +1,261 @@
+package mqtt
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"weir/model/marks"
+	"weir/spec/ident"
+)
+
+const (
+	deviceConn ident.Conn = iota + 1
+	hubConn
+	shopConn
+	depotConn
+)
+
+func openOp(conn ident.Conn) Op {
+	login := &LeafLogin{Name: fmt.Sprint("far", conn), System: uint64(conn), Sends: FromLeafNode, Everything: true}
+	if conn == hubConn {
+		login.Up, login.Sends, login.Remote = true, FromHub, 1
+	}
+	return Op{Kind: OpenLeaf, Conn: conn, Leaf: &LeafArgs{Login: login}}
+}
+
+func selectOp(conn ident.Conn, interests ...Interest) Op {
+	return Op{Kind: SelectLeaf, Conn: conn, Leaf: &LeafArgs{Interests: interests, Whole: true}}
+}
+
+func awayOp(conn ident.Conn) Op {
+	return Op{Kind: Disconnect, Conn: conn, SessionExpiry: NeverExpires}
+}
+
+func retainOp(to, value string) Op {
+	return Op{Kind: Publish, Conn: deviceConn, Message: Message{Subject: []byte(to), Payload: []byte(value), Retain: true}}
+}
+
+// drainLeaf acknowledges all that a linked queue has, and returns the subjects in the order of delivery.
+func (f *fixture) drainLeaf(conn ident.Conn) (subjects []string) {
+	for s := f.Gateway(1).Session(conn); len(s.Offered(0)) > 0; {
+		offered := s.Offered(0)
+		for _, d := range offered {
+			subjects = append(subjects, f.subjects[d.Seq])
+		}
+		f.do(Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: offered[len(offered)-1].Number, WindowBytes: 2 * LeafWindowBytesMax}})
+	}
+	return subjects
+}
+
+func TestWhichLeafQueuesTakeAMessage(t *testing.T) {
+	interests := []Interest{{Pattern: "live", Want: WantedLive}, {Pattern: "session", Want: WantedBySession}, {Pattern: "stream", Want: WantedByStream}}
+	all := []string{"other", "live", "session", "stream"}
+	for _, test := range []struct {
+		name     string
+		from, to ident.Conn
+		away     bool
+		want     []string
+	}{
+		{name: "to a linked hub", from: deviceConn, to: hubConn, want: all},
+		{name: "to a hub that is away", from: deviceConn, to: hubConn, away: true, want: all[2:]},
+		{name: "from a leaf node to the hub", from: shopConn, to: hubConn, away: true, want: all[2:]},
+		{name: "from the hub to a linked leaf node", from: hubConn, to: shopConn, want: all},
+		{name: "to a linked sibling", from: depotConn, to: shopConn, want: all[1:3]},
+		{name: "to a sibling that is away", from: depotConn, to: shopConn, away: true, want: all[2:3]},
+		{name: "back", from: shopConn, to: shopConn},
+	} {
+		f := newFixture()
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), openOp(shopConn), openOp(depotConn), selectOp(test.to, interests...))
+		if test.away {
+			f.do(awayOp(test.to))
+		}
+		for _, to := range all {
+			op := publishOp(test.from, to, 1, 1)
+			if test.from != deviceConn {
+				op.Kind = Cross
+			}
+			f.do(op)
+		}
+		if test.away {
+			f.do(openOp(test.to))
+		}
+		if got := f.drainLeaf(test.to); !slices.Equal(got, test.want) {
+			t.Errorf("%s: %q cross, want %q", test.name, got, test.want)
+		}
+	}
+}
+
+func TestFullLeafQueueDropsItsOldestAndRefusesNobody(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "a", Want: WantedByStream}), awayOp(hubConn))
+	const batch, excess = 1 << 10, 2
+	ops := slices.Repeat([]Op{publishOp(deviceConn, "a", 1, 1)}, batch)
+	for range LeafQueueMax/batch + excess {
+		if outcome := f.do(ops...); outcome != Done {
+			t.Fatalf("a publish has the outcome %v", outcome)
+		}
+	}
+
+	info := f.Leafs()[0]
+	if first := f.byClientID[info.ClientID].queue.first.Seq; info.Queued != LeafQueueMax || info.Dropped != excess*batch || first != excess*batch+1 {
+		t.Errorf("%d messages wait from sequence %d on, and %d were dropped", info.Queued, first, info.Dropped)
+	}
+}
+
+func TestOnlyOtherPublishersAndTopicsOvertakeABacklog(t *testing.T) {
+	const alarmConn = depotConn
+	f := newFixture()
+	f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn))
+	f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, LeafWindowBytesMin)}, 3)...)
+	f.do(publishOp(deviceConn, "status", 1, 1), publishOp(alarmConn, "alarm", 1, 1), publishOp(alarmConn, "reading", 1, 1), publishOp(alarmConn, "calm", 1, 1))
+
+	want := []string{"reading", "alarm", "reading", "reading", "status", "reading", "calm"}
+	if got := f.drainLeaf(hubConn); !slices.Equal(got, want) {
+		t.Errorf("%q cross, want %q", got, want)
+	}
+}
+
+func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), retainOp("same", "1"), retainOp("removed", "1"))
+	f.drainLeaf(shopConn)
+	f.do(awayOp(shopConn))
+	for i := range 100 {
+		f.do(retainOp("changed", fmt.Sprint(i)))
+	}
+	f.do(retainOp("removed", ""))
+	if len(f.sizes) != 3 {
+		t.Errorf("the stream holds %d messages for three topics", len(f.sizes))
+	}
+
+	f.do(openOp(shopConn))
+	if got, want := f.drainLeaf(shopConn), []string{"changed", "removed"}; !slices.Equal(got, want) {
+		t.Errorf("%q cross, want %q", got, want)
+	}
+	f.do(Op{Kind: SelectLeaf, Conn: shopConn, Leaf: &LeafArgs{Whole: true, Missing: 2}})
+	if got, want := f.drainLeaf(shopConn), []string{"same", "changed", "removed"}; !slices.Equal(got, want) {
+		t.Errorf("%q cross to a far end that has lost values, want %q", got, want)
+	}
+}
+
+func TestOldestRemovalsAreForgotten(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), awayOp(shopConn))
+	for i := range RemovalsMax + 1 {
+		f.do(retainOp(fmt.Sprint("t.", i), ""))
+	}
+	if len(f.sizes) != RemovalsMax || f.versions.current([]byte("t.0")) != nil {
+		t.Errorf("the stream holds %d removals, and the first is %v", len(f.sizes), f.versions.current([]byte("t.0")))
+	}
+
+	f.Control(EndSession(f.Leafs()[0].ClientID))
+	if len(f.sizes) != 0 {
+		t.Errorf("the stream holds %d removals without a leaf queue", len(f.sizes))
+	}
+}
+
+func TestLaterValueWinsWhateverTheClocks(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn))
+	cross := func(stamp int64) {
+		op := retainOp("t", "far")
+		op.Kind, op.Conn, op.Crossing.Version.Stamp = Cross, hubConn, stamp
+		f.do(op)
+	}
+
+	cross(stampMax - 1)
+	f.do(retainOp("t", "near"))
+	near := f.last
+	cross(stampMax - 1)
+	if r := f.versions.current([]byte("t")); r.seq != near || r.version.Stamp != stampMax {
+		t.Errorf("the topic has message %d with the stamp %d, want message %d", r.seq, r.version.Stamp, near)
+	}
+}
+
+func drawLeafOp(t *rapid.T) Op {
+	conn := ident.Conn(rapid.IntRange(int(hubConn)+1, int(depotConn)+1).Draw(t, "leaf"))
+	switch rapid.IntRange(0, 11).Draw(t, "kind") {
+	case 0, 1:
+		op := openOp(ident.Conn(rapid.IntRange(int(hubConn), int(depotConn)).Draw(t, "far")))
+		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf}).Draw(t, "open"), conn
+		op.Leaf.Login.Isolated = rapid.IntRange(0, 5).Draw(t, "isolated") == 0
+		return op
+	case 2:
+		return awayOp(conn)
+	case 3:
+		pattern := rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern")
+		op := selectOp(conn, Interest{Pattern: pattern, Want: Want(rapid.IntRange(0, 7).Draw(t, "want"))})
+		op.Leaf.Whole, op.Leaf.Missing = rapid.Bool().Draw(t, "whole"), rapid.Uint64Range(0, 2).Draw(t, "missing")
+		return op
+	case 4:
+		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: rapid.Uint64Range(0, 9).Draw(t, "through")}}
+	case 5:
+		return Op{Kind: Park, Conn: conn, Message: drawMessage(t), Leaf: &LeafArgs{Stream: "S"}}
+	case 6, 7:
+		c := Crossing{Passage: Passage(rapid.IntRange(0, passageMask).Draw(t, "passage")), Version: Version{Stamp: rapid.Int64Range(0, 3).Draw(t, "stamp")}}
+		c.At = marks.Position{Run: rapid.Uint64Range(1, 2).Draw(t, "run"), Number: rapid.Uint64Range(0, 30).Draw(t, "number")}
+		return Op{Kind: Cross, Conn: conn, Message: drawMessage(t), Crossing: c}
+	case 8:
+		op := publishOp(deviceConn, "a.b", 1, LeafWindowBytesMin/2)
+		op.Message.Retain = rapid.Bool().Draw(t, "retain")
+		return op
+	}
+	return drawOp(t)
+}
+
+// TestReplicasAgreeOnLeafQueues is TestReplicasAgree for the operations on leaf queues. Only the first table has an InterestIndex.
+func TestReplicasAgreeOnLeafQueues(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		plain, shaken := newFixture(), newFixture()
+		both := []*fixture{plain, shaken}
+		run := rapid.Uint64Range(1, 3).Draw(t, "run")
+		for _, f := range both {
+			f.queuedMax, f.run = 6, run
+			f.do(connectOp(deviceConn, "w"))
+		}
+		plain.Interest()
+
+		for range 60 {
+			ops := rapid.SliceOfN(rapid.Custom(drawLeafOp), 1, 4).Draw(t, "ops")
+			full, elapsed := rapid.IntRange(0, 9).Draw(t, "full") == 0, rapid.SampledFrom([]time.Duration{0, 0, time.Second}).Draw(t, "elapsed")
+			var control []byte
+			switch leafs := plain.Leafs(); rapid.IntRange(0, 15).Draw(t, "control") {
+			case 0:
+				control = plain.PlanLeafEviction(1, 0, rapid.Bool().Draw(t, "memory")).Control
+			case 1:
+				if len(leafs) > 0 {
+					control = EndSession(leafs[0].ClientID)
+				}
+			}
+
+			for _, f := range both {
+				f.now += int64(elapsed)
+				f.Tick()
+				if control != nil {
+					f.Control(control)
+				}
+				f.bound = func(b *Batch) { b.Full = full }
+				f.do(ops...)
+			}
+			if diff := cmp.Diff(plain.effects.Effects, shaken.effects.Effects); diff != "" {
+				t.Fatalf("the effects differ: %s", diff)
+			}
+			if rapid.Bool().Draw(t, "reload") {
+				shaken.reload(t)
+			}
+			checkEqual(t, plain, shaken)
+		}
+
+		kept, rebuilt := plain.Interest().byPattern, shaken.Interest().byPattern
+		if diff := cmp.Diff(rebuilt, kept, cmp.AllowUnexported(subscriberCount{})); diff != "" {
+			t.Fatalf("the interest has not followed the subscriptions: %s", diff)
+		}
+		checkArchive(t, shaken)
+		checkLeavesNothing(t, shaken)
+	})
+}

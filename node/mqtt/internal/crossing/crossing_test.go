@@ -1,0 +1,205 @@
+package crossing
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"pgregory.net/rapid"
+
+	"weir/model/marks"
+	"weir/model/mqtt"
+	"weir/model/subject"
+	_ "weir/spec/testseed"
+)
+
+func TestFramesSurviveAnyCuts(t *testing.T) {
+	numbered := func(run, number uint64) Item {
+		at := marks.Position{Run: run, Number: number}
+		it := Item{Message: mqtt.Message{Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p"), Expiry: 3}, Ack: at}
+		it.At, it.Publisher, it.Passage = at, 77, mqtt.Late|mqtt.Replaced
+		return it
+	}
+	retained := numbered(6, 3)
+	retained.Retain, retained.Version = true, mqtt.Version{Stamp: 1 << 60, Checksum: 9}
+	frames := []Frame{
+		{Kind: Greeting, Hello: Hello{Readiness: Unable, Why: strings.Repeat("x", whyBytesMax), System: 1 << 63, Carries: true}},
+		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Whole: true, Missing: 4},
+		{Kind: Message, Item: numbered(5, 1)},
+		{Kind: Message, Item: Item{Message: mqtt.Message{Subject: []byte("plain")}, Unshared: true}},
+		{Kind: Message, Item: numbered(5, 2)},
+		{Kind: Message, Item: retained},
+		{Kind: Ack, Through: marks.Position{Run: 8, Number: 9}},
+		{Kind: Lost},
+		{Kind: Lost + 1},
+	}
+	var w Writer
+	for i := range frames {
+		w.Add(&frames[i])
+	}
+
+	for size := 1; size <= len(w.Bytes); size++ {
+		var r Reader
+		var got []Frame
+		for piece := range slices.Chunk(w.Bytes, size) {
+			r.Add(piece)
+			var f Frame
+			for ok, err := r.Next(&f, 1<<10); ok || err != nil; ok, err = r.Next(&f, 1<<10) {
+				if err != nil {
+					t.Fatalf("pieces of %d bytes: %v", size, err)
+				}
+				got = append(got, f)
+			}
+		}
+		if diff := cmp.Diff(frames, got, cmp.AllowUnexported(Item{}), cmpopts.EquateEmpty()); diff != "" {
+			t.Fatalf("pieces of %d bytes: %s", size, diff)
+		}
+	}
+}
+
+func TestMalformedFramesFail(t *testing.T) {
+	for name, data := range map[string][]byte{
+		"too large":       {0xff, 0x7f},
+		"endless length":  bytes.Repeat([]byte{0xff}, 11),
+		"empty":           {0},
+		"cut message":     {2, byte(Message), 0},
+		"invalid pattern": {7, byte(Wanted), 1, 1, '.', 1, 0, 0},
+	} {
+		var r Reader
+		r.Add(data)
+		if _, err := r.Next(&Frame{}, 1<<10); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}
+
+// TestFiltersCoverAllThatIsWanted holds the other end's selection to what is wanted, below and beyond the bounds.
+func TestFiltersCoverAllThatIsWanted(t *testing.T) {
+	for _, test := range []struct{ count, tokenBytes int }{{FiltersMax, 1}, {FiltersMax + 1, 1}, {5 * FiltersMax, 1}, {100, FilterBytesMax / 50}} {
+		var f Filters
+		var s Selection
+		f.Reset()
+		name := func(i int) string {
+			return fmt.Sprintf("cmd.shop%d.%s%d", i%40, strings.Repeat("x", test.tokenBytes), i)
+		}
+		sent := 0
+		set := func(i int, want mqtt.Want) {
+			f.Set(Sessions, name(i), want)
+			if frame, due := f.Take(); due {
+				sent += len(frame.Interests)
+				if err := s.Apply(&frame); err != nil {
+					t.Fatalf("%+v: %v", test, err)
+				}
+			}
+		}
+		for i := range test.count {
+			set(i, mqtt.WantedBySession)
+		}
+		set(0, 0)
+
+		told := s.Args(nil).Interests
+		covered := func(i int) bool {
+			return slices.ContainsFunc(told, func(in mqtt.Interest) bool { return subject.Subset(name(i), in.Pattern) })
+		}
+		for i := 1; i < test.count; i++ {
+			if !covered(i) {
+				t.Fatalf("%+v: the other end does not know %.40s", test, name(i))
+			}
+		}
+		if exact := test.count == FiltersMax; covered(0) == exact || !exact && len(told) != 40 || sent > FiltersMax+40 {
+			t.Errorf("%+v: %d filters were sent, %d are left, and the withdrawn one is covered: %v", test, sent, len(told), covered(0))
+		}
+	}
+}
+
+// TestWindowFollowsTheRate sends through a connection with a round trip of 100 ms.
+func TestWindowFollowsTheRate(t *testing.T) {
+	const size, roundTrip = 1000, int64(100 * time.Millisecond)
+	for _, test := range []struct{ rate, least, most int64 }{
+		{rate: 32_000, least: mqtt.LeafWindowBytesMin, most: 32_000},
+		{rate: 1_000_000, least: 400_000, most: 800_000},
+		{rate: 100_000_000, least: mqtt.LeafWindowBytesMax, most: mqtt.LeafWindowBytesMax},
+	} {
+		var w Window
+		var acks []int64 // when each message is acknowledged
+		var now, idleAt int64
+		for settled := 0; settled < 20_000; settled++ {
+			for (len(acks)-settled)*size < w.Bytes() {
+				idleAt = max(idleAt, now) + size*int64(time.Second)/test.rate
+				acks = append(acks, idleAt+roundTrip)
+				w.Sent(marks.Position{Run: 1, Number: uint64(len(acks))}, size-mqtt.LeafDeliveryOverhead, now)
+			}
+			now = acks[settled]
+			if w.Settle(marks.Position{Run: 2, Number: uint64(settled + 1)}, now) != 0 {
+				t.Fatal("the ack of another run settles a message")
+			}
+			w.Settle(marks.Position{Run: 1, Number: uint64(settled + 1)}, now)
+		}
+		if got := int64(w.Bytes()); got < test.least || got > test.most {
+			t.Errorf("at %d bytes in a second the window has %d bytes, want %d to %d", test.rate, got, test.least, test.most)
+		}
+	}
+}
+
+// TestFeedStoresOnceAndInOrder feeds a stream that refuses messages and loses answers, from a sender that repeats its window.
+func TestFeedStoresOnceAndInOrder(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		const count = 20
+		var inbox Inbox
+		var feed Feed
+		var taken marks.List
+		var stored []uint64
+		var sent, acked, token uint64
+
+		for round := 0; acked < count; round++ {
+			calm := round > 60
+			if !calm && rapid.IntRange(0, 9).Draw(t, "repeat") == 0 {
+				sent = acked
+			}
+			for range min(count-sent, 3) {
+				sent++
+				at := marks.Position{Run: 1 + sent/8, Number: sent}
+				inbox.Add(&Item{Message: mqtt.Message{Subject: []byte("a")}, Crossing: mqtt.Crossing{Offer: marks.Offer{At: at}}, Ack: at})
+			}
+			for _, it := range inbox.Route() {
+				if len(it.Subject) > 0 {
+					feed.Add(it)
+				}
+			}
+
+			if feed.Due(0) {
+				token++
+				succeeded := false
+				feed.Offer(0, token, func(it *Item, answer uint64) {
+					ok := taken.Passed(it.After) && (calm || rapid.IntRange(0, 4).Draw(t, "refuse") > 0)
+					if ok && !taken.Passed(it.At) {
+						taken.Advance(it.At)
+						stored = append(stored, it.At.Number)
+					}
+					succeeded = succeeded || ok && answer != 0
+				})
+				if succeeded && (calm || rapid.Bool().Draw(t, "answer")) {
+					feed.Succeeded(token, 0)
+				}
+			} else if feed.Offered() {
+				feed.Rewind(0)
+			}
+
+			acked = max(acked, inbox.Settled().Number)
+			sent = max(sent, acked)
+			if acked > uint64(len(stored)) || round > 200 {
+				t.Fatalf("after %d rounds, %d messages are acknowledged, and the stream has %v", round, acked, stored)
+			}
+		}
+		for i, number := range stored {
+			if number != uint64(i+1) {
+				t.Fatalf("the stream has %v", stored)
+			}
+		}
+	})
+}
