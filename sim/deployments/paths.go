@@ -150,9 +150,9 @@ func (p permissions) mayGet(filter string) bool {
 
 func (p permissions) checked() bool { return checked(p.step) }
 
-// mentions reports whether a subscribe rule matches any subject that begins like this one.
+// mentions reports whether a subject is denied, or an entry of the allow list matches any subject that begins like it.
 func (p permissions) mentions(name string) bool {
-	return overlapsAny(name[:1]+".*", append(p.list("subscribe.allow"), p.list("subscribe.deny")...))
+	return overlapsAny(name[:1]+".*", p.list("subscribe.allow")) || matchesAny(name, p.list("subscribe.deny"))
 }
 
 // way is one path of a message into a stream.
