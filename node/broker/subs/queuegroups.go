@@ -41,6 +41,28 @@ func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 	return false
 }
 
+// Detour sends a message to the hub with an origin through the spoke's primary, and reports false if it has to take this server's own link.
+// That is so if this server is the primary, if the primary is silent or lacks the interest, and if there are several hubs, because a detour
+// leads to all of them.
+func (t *Table) Detour(to []byte, m *Message, hub string) bool {
+	groups := t.index.Match(to).Groups
+	at := slices.IndexFunc(groups, func(g Group) bool { return g.Name == HubGroup })
+	if at < 0 || m.Routed || slices.ContainsFunc(groups[at].Remotes, func(s *Sub) bool { return s.Origin != hub }) {
+		return false
+	}
+
+	primary := slices.MinFunc(groups[at].Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer, b.remote.peer) })
+	if primary.remote.peer > t.Cluster.Self || t.Cluster.onSilentServer(primary) {
+		return false
+	}
+	t.outgoing = Outgoing{To: to, Queues: detourQueues, Slow: primary.remote.slow, Message: m}
+	sent := t.Cluster.mesh.Forward(primary.remote.peer, &t.outgoing)
+	t.outgoing = Outgoing{}
+	return sent
+}
+
+var detourQueues = [][]byte{[]byte(HubGroup)}
+
 // routeToMember is routeToQueue for a group that clients or links have joined.
 func (r *router) routeToMember(g *Group, m *Message) bool {
 	switch remote := r.drawRemote(g, m); {
