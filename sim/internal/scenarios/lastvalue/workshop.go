@@ -63,6 +63,7 @@ func (r *run) runWorkshop(site *sites.Site) {
 		}
 	}
 
+	w.expectUnhindered() // the last note may still be on its way
 	for len(w.unacked) > 0 && !r.Failed() {
 		w.acknowledge()
 		w.expectUnhindered()
