@@ -20,27 +20,28 @@ import (
 	"weir/model/subject"
 )
 
-const deadLettersHelp = `Lists the messages that consumers have given up, and publishes them again. The commands connect to a running server as a NATS client
+const deadLettersHelp = `Lists the messages that consumers have given up, and retries them. The commands connect to a running server as a NATS client
 of one account. "weir help consumers" explains how to turn dead letters on.
 
 The user must be allowed to publish to these subjects, each of which begins with $JS.API:
 
   STREAM.INFO.NAME, CONSUMER.LIST.NAME, STREAM.MSG.GET.NAME   for both commands, where NAME is that of the stream
-  STREAM.MSG.DELETE.NAME                                      for a retry, which also publishes to the original subjects
+  STREAM.MSG.DELETE.NAME                                      for a retry, which also needs the right to publish to the original subjects
   STREAM.LIST                                                 for a list of all streams, and for a retry that other streams may copy`
 
-const retryHelp = `Publishes the message of each selected dead letter to its original subject, with its headers, and then removes the dead letter. Select
+const retryHelp = `Stores the message of each selected dead letter again under its original subject, with its headers, and removes the dead letter. Select
 dead letters by the sequences that "weir dead-letters list" shows, with --subject, or with --all.
 
 The retry has a new Nats-Msg-Id, so that the duplicate window does not drop it. The header Weir-Original-Msg-Id has the original's ID.
-The retry also has a header Nats-Expected-Stream, so that no other stream can store it.
 
-If the command is interrupted, nothing is lost, and you can run it again. Do so within the stream's duplicate window, or up to 256 messages
-can be published twice.
+The stream stores the retry and removes the dead letter in one write, so you can interrupt the command and run it again. The retry is
+published instead if a source has moved the dead letter to another stream, if the cluster has not finished its upgrade from 0.13.0, or if
+the command is connected through nats-server. In these cases, run an interrupted command again within the stream's duplicate window, or up to
+256 messages can be published twice.
 
 A dead letter is kept if its retry would push out or replace another message, or would not reach a consumer under its original subject.
 The command then says why, and ends with the exit code 1. If other consumers would get the messages too, the command names them and asks
-first. It cannot know of plain subscribers of the subjects, or of all copies in other accounts and domains.`
+first. It cannot know of all copies in other accounts and domains, or of the subscribers that get a published retry.`
 
 // deadLetterFlags are the flags of the subcommands of dead-letters.
 type deadLetterFlags struct {
@@ -61,7 +62,7 @@ func deadLettersCommand() *cobra.Command {
 
 	var f deadLetterFlags
 	list := f.command("list [STREAM]", "List the dead letters of a stream, or of all streams", cobra.MaximumNArgs(1), f.list)
-	retry := f.command("retry STREAM [SEQUENCE...]", "Publish dead letters to their original subjects, and remove them", cobra.MinimumNArgs(1), f.retry)
+	retry := f.command("retry STREAM [SEQUENCE...]", "Store the messages of dead letters again, and remove the dead letters", cobra.MinimumNArgs(1), f.retry)
 	retry.Long = retryHelp
 	retry.Flags().BoolVar(&f.all, "all", false, "retry all dead letters of the stream")
 	retry.Flags().BoolVar(&f.yes, "yes", false, "do not ask if other consumers would get the messages too")

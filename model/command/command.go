@@ -145,6 +145,9 @@ const (
 	Expedite Kind = 69
 	// SetOutlets names the processes that pass the deliveries of a consumer on to clients: Consumer, Token, Payload (see consumer.Outlet).
 	SetOutlets Kind = 72
+	// RetryDeadLetter removes a dead letter and stores its message again, or does neither: StreamSeq and Due (the sequence and the timestamp
+	// of the dead letter), Subject, Header, Payload.
+	RetryDeadLetter Kind = 76
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -257,7 +260,7 @@ func Append(dst []byte, c *Command) []byte {
 	switch c.Kind {
 	case Publish:
 		return AppendPublish(dst, c.Subject, c.Header, c.Payload)
-	case Copy, CopySource, Fire:
+	case Copy, CopySource, Fire, RetryDeadLetter:
 		return appendCopy(dst, c)
 	case PublishFast:
 		return appendFast(dst, c)
@@ -279,7 +282,7 @@ func Append(dst []byte, c *Command) []byte {
 	return append(dst, body...)
 }
 
-// appendCopy appends a Copy, CopySource or Fire, whose message is copied once.
+// appendCopy appends a Copy, CopySource, Fire or RetryDeadLetter, whose message is copied once.
 func appendCopy(dst []byte, c *Command) []byte {
 	var scratch [5 * binary.MaxVarintLen64]byte
 	head := scratch[:0]
@@ -287,7 +290,7 @@ func appendCopy(dst []byte, c *Command) []byte {
 		head = fields.AppendBytes(head, c.Origin.Source)
 	}
 	o := c.Origin
-	if c.Kind == Fire { // it has the layout of Copy, with two unused fields
+	if c.Kind == Fire || c.Kind == RetryDeadLetter { // they have the layout of Copy, with two unused fields
 		o = Origin{Seq: c.StreamSeq, Time: c.Due}
 	}
 	head = binary.AppendVarint(appendUvarints(head, o.Incarnation, o.After, o.Seq), o.Time)

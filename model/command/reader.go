@@ -112,13 +112,13 @@ func (c *Command) readBody(f *fields.Reader) {
 	case FormCatalog, BeginEpoch:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
-	case Copy, CopySource, Fire:
+	case Copy, CopySource, Fire, RetryDeadLetter:
 		if c.Kind == CopySource {
 			c.Origin.Source = f.Bytes()
 		}
 		o := &c.Origin
 		o.Incarnation, o.After, o.Seq, o.Time = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Varint()
-		if c.Kind == Fire { // it has the layout of Copy, with two unused fields
+		if c.Kind == Fire || c.Kind == RetryDeadLetter { // they have the layout of Copy, with two unused fields
 			c.StreamSeq, c.Due, c.Origin = o.Seq, o.Time, Origin{}
 		}
 		c.Subject, c.Header = f.Bytes(), f.Bytes()

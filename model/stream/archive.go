@@ -77,5 +77,5 @@ func (m *Machine) resumeSource(name []byte, through uint64, time int64, history 
 	}
 	m.sources.Resume(name, through, m.Version())
 	m.noteSourceTime(name, time)
-	m.sources.ResumeHistory(name, history)
+	m.sources.ResumeHistory(name, history, m.Version())
 }

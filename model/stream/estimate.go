@@ -154,6 +154,8 @@ func (e *Estimator) EstimateWork(c Proposal, storing uint64) cost.Work {
 			work += e.consumers.BulkLoad(max(c.Bytes/e.index.OldSize(), count) - count)
 		}
 		return work
+	case command.RetryDeadLetter:
+		return e.consumers.StoreLoad(false) + e.consumers.RemovalLoad(command.DeleteMsg)
 	case command.Deliver, command.Sent: // credit is used as soon as it is applied
 		return e.consumers.DeliverLoad(c.Consumer, c.Count, coming)
 	case command.Expedite:

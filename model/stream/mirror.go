@@ -173,6 +173,9 @@ func (m *Machine) followSource(c command.FollowSourceArgs) {
 	case m.config.Restoring():
 		m.resumeSource([]byte(c.Source), next.Through, c.Time, []byte(c.History))
 	case known && position.CanSwitch(c.Previous, next):
+		if m.config.AllowMsgCounter && m.entry.Rules.Has(rules.CountersOutliveOrigins) {
+			m.sources.LeaveEra([]byte(c.Source))
+		}
 		m.sources.Switch([]byte(c.Source), next, c.Shared)
 		if position.Through == 0 {
 			m.noteSourceTime([]byte(c.Source), source.NothingCopied)
@@ -194,12 +197,13 @@ func (m *Machine) copySource(c *command.Command) {
 	}
 	if len(c.Subject) == 0 {
 		m.entry.Result().Seq = m.index.Last()
-	} else if err := m.writer.storeSourced(c); err != nil {
+	} else if err := m.writer.storeSourced(c, m.sources.EraOf(c.Origin.Source, c.Origin.Seq, c.Origin.Time)); err != nil {
 		m.entry.Reject(err)
 		return
 	}
 	if len(c.Subject) > 0 || c.Origin.Time != 0 {
 		m.noteSourceTime(c.Origin.Source, c.Origin.Time)
+		m.sources.EnterEra(c.Origin.Source, c.Origin.Seq, c.Origin.Time, len(c.Subject) > 0)
 	}
 	m.sources.Advance(c.Origin.Source, c.Origin.Seq, c.Origin.Time, m.entry.Rules)
 }

@@ -306,6 +306,13 @@ func TestImportersNameOnlyDeadLetterSubjectsThatTheyCanPublishTo(t *testing.T) {
 					t.Errorf("%d servers, %+v: %s", servers, step, got)
 				}
 			}
+			if step.consumer == "new" { // the retry of a dead letter writes under a subject too
+				retry := jsapi.RetryRequest{Letters: []jsapi.DeadLetterRef{{Subject: []byte(step.to)}}}
+				got := c.ask(step.from, api+"STREAM.MSG.DELETE.S", string(jsapi.AppendJSON(nil, retry)))
+				if strings.Contains(got, "publish the messages instead") != step.refused || strings.Contains(got, "weir_refusals") == step.refused {
+					t.Errorf("%d servers, retry %+v: %s", servers, step, got)
+				}
+			}
 			if servers > 1 {
 				c.must(ownerConn, "$JS.API.STREAM.LEADER.STEPDOWN.S", "") // so that some requests are forwarded
 			}

@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"encoding/json"
+	"fmt"
 	"math/big"
 	"slices"
 	"strings"
@@ -41,9 +42,13 @@ func total(payload string) (*big.Int, bool) {
 	return new(big.Int).SetString(value.Val, 10)
 }
 
-// count replaces the payload of a counter message with the new total of its subject. before holds the preceding messages. A source's
-// contribution replaces its previous one.
+// count replaces the payload of a counter message with the new total of its subject. before holds the preceding messages.
 func (s *Stream) count(m *Message, fields map[string]string, before []Message) *jsapi.Error {
+	return s.countFrom(followed{}, m, fields, before)
+}
+
+// countFrom is count for a message that may come from a source. Its contribution replaces the previous one of the same era.
+func (s *Stream) countFrom(from followed, m *Message, fields map[string]string, before []Message) *jsapi.Error {
 	if !s.Config.AllowMsgCounter {
 		return nil
 	}
@@ -74,15 +79,28 @@ func (s *Stream) count(m *Message, fields map[string]string, before []Message) *
 		if !ok {
 			return jsapi.CodeMessageCounterBroken.Err()
 		}
-		last, _ := new(big.Int).SetString(sources[origin[0]][origin[4]], 10)
-		if last == nil {
-			last = new(big.Int)
+		// An origin with sources of its own has counted the same additions in each of its eras.
+		_, recounts := fields["Nats-Counter-Sources"]
+		incr = new(big.Int).Set(now)
+		for era := range max(len(from.founders), 1) {
+			name := strings.TrimSuffix(fmt.Sprint(origin[0], ".", era), ".0")
+			replaced := era == from.era || recounts && from.era > 0
+			if last, ok := new(big.Int).SetString(sources[name][origin[4]], 10); ok && replaced {
+				incr.Sub(incr, last)
+			}
+			if replaced || era < from.oldestEra() {
+				delete(sources[name], origin[4])
+			}
+			if era == from.era && sources[name] == nil {
+				sources[name] = map[string]string{}
+			}
+			if era == from.era {
+				sources[name][origin[4]] = now.String()
+			}
+			if len(sources[name]) == 0 {
+				delete(sources, name)
+			}
 		}
-		if sources[origin[0]] == nil {
-			sources[origin[0]] = map[string]string{}
-		}
-		sources[origin[0]][origin[4]] = now.String()
-		incr = now.Sub(now, last)
 		m.Header = withField(m.Header, "Nats-Incr", incr.String())
 	}
 	m.Header = withField(m.Header, "Nats-Counter-Sources", "")

@@ -1,6 +1,7 @@
 package oracle_test
 
 import (
+	"slices"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -19,5 +20,9 @@ func startCounters(t *rapid.T) *machineRun {
 	if config.Mirror != nil {
 		config.Mirror, config.Subjects, config.AllowAtomic, config.AllowBatched = nil, []string{"S.>"}, true, true
 	}
-	return newMachineRun(t, config)
+	r := newMachineRun(t, config)
+	if len(config.Sources) > 0 {
+		r.often = slices.Repeat([]string{"source"}, 120) // enough for several origins in one run
+	}
+	return r
 }

@@ -11,6 +11,7 @@ import (
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/spec/oracle"
 )
 
 // TestExtensionsAgreeWithOracle is TestMachineAgreesWithOracle for consumers with dead letters, order per subject and NAK back-off.
@@ -24,6 +25,7 @@ func startExtensions(t *rapid.T) *machineRun {
 	r := newMachineRun(t, config)
 	r.extended = true
 	r.often = slices.Repeat([]string{"deliver", "ack", "ack", "dead letters", "publish", "consumer"}, 8)
+	r.often = append(r.often, "retry", "retry", "retry", "retry")
 	r.putConsumer()
 	return r
 }
@@ -66,6 +68,26 @@ func (r *machineRun) deadLetters() {
 			want = fmt.Sprint("stored ", consumer.DeadLetter(r.now, c.StreamSeq))
 		}
 		r.do(c, fmt.Sprintf("dead letter of %d at %s", c.StreamSeq, r.nameOf(c.Consumer)), want)
+	}
+}
+
+// retry proposes to replace a message by a retry, perhaps twice. The state machine does not ask whether the message is a dead letter.
+func (r *machineRun) retry() {
+	r.flush()
+	if len(r.oracle.Messages) == 0 || r.config.Mirror != nil {
+		return
+	}
+	letter := rapid.SampledFrom(r.oracle.Messages).Draw(r.t, "letter")
+	stamp := letter.Time + oneOf[int64](r.t, "of another stream", 0, 0, 0, 1)
+	d := oracle.Draft{
+		Subject: oneOf(r.t, "original", "S.a", "S.b", "S.dead.letter"), Payload: letter.Payload,
+		Header: "NATS/1.0\r\nNats-Msg-Id: retry" + oneOf(r.t, "id", "1", "2", "3") + "\r\n\r\n",
+	}
+	for range oneOf(r.t, "leaders", 1, 2) {
+		r.do(command.Command{
+			Kind: command.RetryDeadLetter, StreamSeq: letter.Seq, Due: stamp,
+			Subject: []byte(d.Subject), Header: []byte(d.Header), Payload: []byte(d.Payload),
+		}, fmt.Sprintf("retry %d as %s", letter.Seq, d.Subject), text(r.oracle.RetryDeadLetter(r.now, letter.Seq, stamp, d), ""))
 	}
 }
 

@@ -94,8 +94,8 @@ func (r *machineRun) allSteps() map[string]func() {
 		"pause": r.pause, "flush": r.pass, "bulk": r.bulk, "checkpoint": func() { r.flush(); r.checkpoint() }, "restart": func() { r.flush(); r.restart() },
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
 		"reset": r.reset, "read": r.read, "archive": r.archive, "clock": r.stepClock,
-		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
-		"sent": r.sent, "on credit": r.onCredit, "expedite": r.expedite,
+		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters, "retry": r.retry,
+		"sent": r.sent, "source": r.copySourceIfAny, "on credit": r.onCredit, "expedite": r.expedite,
 		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged, "reuse ids": r.reuseIDs, "watch": r.watch,
 	}
 }
@@ -243,14 +243,21 @@ func (r *machineRun) copy() {
 	}, fmt.Sprintf("copy %d of %d behind %d: %s %q", m.Seq, incarnation, from, m.Subject, m.Header), text(r.oracle.Copy(incarnation, from, m), ""))
 }
 
+// lineages are those of new origins, of restored ones, of a mirror, and of one that names none.
+var lineages = []string{"AAAAAAAA:9", "BBBBBBBB:9", "CCCCCCCC:9", "DDDDDDDD:9,AAAAAAAA:2", "EEEEEEEE:9,?:2", "FFFFFFFF:9;1f", ""}
+
 // copySource has a stream copy one of its sources: as copy.
 func (r *machineRun) copySource() {
 	source := rapid.SampledFrom(r.config.Sources).Draw(r.t, "source").IndexName()
 	has := r.oracle.Sourced[source]
-	if has.Incarnation == 0 || oneOf(r.t, "another", false, false, false, false, false, false, true) {
+	if has.Incarnation == 0 || oneOf(r.t, "another", false, false, false, false, false, r.config.AllowMsgCounter, true) {
 		next, after := has.Incarnation+uint64(rapid.IntRange(0, 1).Draw(r.t, "next")), oneOf[uint64](r.t, "after", 0, 3)
 		r.do(command.FollowSourceArgs{Source: source, Incarnation: next, Previous: has.Incarnation, After: after}.Command(),
 			fmt.Sprintf("follow %d of %s behind %d", next, source, after), text(r.oracle.FollowSource(source, next, has.Incarnation, after), ""))
+		if lineage := oneOf(r.t, "lineage", lineages...); lineage != "" {
+			r.oracle.PutLineage(source, next, lineage)
+			r.do(command.PutLineageArgs{Source: source, Incarnation: next, Lineage: lineage}.Command(), "lineage "+lineage, "")
+		}
 		return
 	}
 	from := has.Through - min(has.Through, oneOf[uint64](r.t, "again", 0, 0, 0, 0, 0, 0, 1))
@@ -261,17 +268,28 @@ func (r *machineRun) copySource() {
 	}
 	if r.config.AllowMsgCounter && oneOf(r.t, "counted", true, true, true, true, true, true, false) {
 		d.Header = fmt.Sprintf("NATS/1.0\r\nNats-Incr: 1\r\nNats-Stream-Source: %s %d > > S.%s\r\n\r\n", oneOf(r.t, "of", "O", "P"), seq, oneOf(r.t, "was", "a", "b"))
+		if oneOf(r.t, "has sources", false, false, false, true) {
+			d.Header = strings.TrimSuffix(d.Header, "\r\n") + "Nats-Counter-Sources: {}\r\n\r\n"
+		}
 		d.Payload = oneOf(r.t, "total", `{"val":"5"}`, `{"val":"-7"}`, `{"val":"88888888888888888888"}`, `{"val":"5"}`, `{`)
 	}
 	if oneOf(r.t, "nothing", false, false, false, false, true) {
 		d = oracle.Draft{}
 	}
+	stamp := oneOf(r.t, "stamp", 10*int64(has.Incarnation), 10*int64(has.Incarnation), 5, 0)
+	m := oracle.SourceMessage{Draft: d, Source: source, Incarnation: has.Incarnation, From: from, Seq: seq, Time: stamp}
 	r.do(command.Command{
 		Kind:    command.CopySource,
-		Origin:  command.Origin{Source: []byte(source), Incarnation: has.Incarnation, After: from, Seq: seq},
+		Origin:  command.Origin{Source: []byte(source), Incarnation: has.Incarnation, After: from, Seq: seq, Time: stamp},
 		Subject: []byte(d.Subject), Header: []byte(d.Header), Payload: []byte(d.Payload),
 	}, fmt.Sprintf("copy %d of %s behind %d: %s %q", seq, source, from, d.Subject, d.Header),
-		text(r.oracle.CopySource(r.now, oracle.SourceMessage{Draft: d, Source: source, Incarnation: has.Incarnation, From: from, Seq: seq}), ""))
+		text(r.oracle.CopySource(r.now, m), ""))
+}
+
+func (r *machineRun) copySourceIfAny() {
+	if len(r.config.Sources) > 0 {
+		r.copySource()
+	}
 }
 
 // bulk publishes enough to cross the borders of sections.

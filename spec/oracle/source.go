@@ -16,6 +16,7 @@ func (s *Stream) FollowSource(source string, incarnation, before, after uint64) 
 	if s.Sourced == nil {
 		s.Sourced = map[string]Copied{}
 	}
+	s.leaveIncarnation(source)
 	s.Sourced[source] = Copied{incarnation, after}
 	return nil
 }
@@ -47,6 +48,8 @@ type SourceMessage struct {
 	Draft
 	Source                 string
 	Incarnation, From, Seq uint64
+	// Time is its timestamp in the origin.
+	Time int64
 }
 
 // CopySource stores a message of a source; Seq is its origin sequence. An empty subject means that the origin has no message up to Seq. The
@@ -65,12 +68,13 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	// A total that has sources of its own changes at each stream, so it is compared by its ID alone.
 	_, hasSources := fields["Nats-Counter-Sources"]
 	identity := Identity{ID: fields["Nats-Msg-Id"], Payload: d.Payload, Copied: !s.Config.AllowMsgCounter || !hasSources}
+	origin := s.taking(d)
 	if d.Subject != "" && s.original(now, identity) == 0 {
 		m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 		if err := s.checkCopy(m, fields); err != nil {
 			return err
 		}
-		if err := s.count(&m, fields, s.Messages); err != nil {
+		if err := s.countFrom(origin, &m, fields, s.Messages); err != nil {
 			return err
 		}
 		s.remember(now, identity, m.Seq)
@@ -79,7 +83,7 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	if s.Sourced == nil {
 		s.Sourced = map[string]Copied{}
 	}
-	s.Sourced[source] = Copied{incarnation, seq}
+	s.Sourced[source], s.followed[source] = Copied{incarnation, seq}, origin
 	return nil
 }
 

@@ -1,4 +1,4 @@
-// Package deadletters finds the dead letters of streams, and publishes their messages again. It does the work of `weir dead-letters`.
+// Package deadletters finds the dead letters of streams, and retries their messages. It does the work of `weir dead-letters`.
 //
 // It is an ordinary client of the JetStream API. It creates no consumer, because a work queue allows only one for each subject, and
 // because a consumer would end the problem that reports unread dead letters.

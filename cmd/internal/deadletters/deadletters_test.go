@@ -18,6 +18,7 @@ import (
 	"weir/cmd/internal/connect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/embedded"
 	"weir/spec/gate"
 )
@@ -31,11 +32,23 @@ type world struct {
 	url string
 	nc  *nats.Conn
 	js  jetstream.JetStream
+	// publishes is set if the command has to publish its retries.
+	publishes bool
 }
 
-func newWorld(t *testing.T) *world {
-	server, err := embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: `listen: "127.0.0.1:-1"`})
-	w := &world{T: t}
+func newWorld(t *testing.T) *world { return newWorldAt(t, rules.Latest) }
+
+// atEachVersion runs a test with a server that stores retries itself, and with one that is pinned to a version at which they are published.
+func atEachVersion(t *testing.T, test func(t *testing.T, w *world)) {
+	for _, version := range []rules.Version{rules.Latest, rules.Oldest} {
+		t.Run(fmt.Sprint("version ", version), func(t *testing.T) { test(t, newWorldAt(t, version)) })
+	}
+}
+
+func newWorldAt(t *testing.T, version rules.Version) *world {
+	config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nhold_version: %d", version)
+	server, err := embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: config})
+	w := &world{T: t, publishes: !version.Has(rules.StreamsRetryDeadLetters)}
 	w.check(err)
 	t.Cleanup(func() { w.check(server.Shutdown()) })
 
@@ -147,7 +160,10 @@ func (w *world) contents() map[string]int {
 }
 
 func TestRetryPassesTheDuplicateWindowAndKeepsTheFirstID(t *testing.T) {
-	w := newWorld(t)
+	atEachVersion(t, retryPassesTheDuplicateWindow)
+}
+
+func retryPassesTheDuplicateWindow(t *testing.T, w *world) {
 	w.createJobs(workQueue)
 	w.fail("jobs.a")
 
@@ -171,8 +187,11 @@ func TestRetryPassesTheDuplicateWindowAndKeepsTheFirstID(t *testing.T) {
 }
 
 func TestFindReadsEachDeadLetterOnceAndRetryKeepsTheirOrder(t *testing.T) {
+	atEachVersion(t, retryKeepsTheOrder)
+}
+
+func retryKeepsTheOrder(t *testing.T, w *world) {
 	const count = roundLetters + 50
-	w := newWorld(t)
 	w.createJobs(workQueue)
 	w.fail(slices.Repeat([]string{"jobs.a", "jobs.b"}, count/2)...)
 	w.publish("dead", "a message without the headers")
@@ -211,11 +230,13 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 		then         func(*world)
 		kept         int
 		why          string
+		// fitsInPlace is set if nothing is kept when the retry takes the place of its dead letter, and needs no subject of the stream.
+		fitsInPlace bool
 	}{
-		{name: "max_msgs", then: update(workQueue + `,"max_msgs":2`), kept: 2, why: "would push out"},
-		{name: "max_msgs with discard new", then: update(workQueue + `,"max_msgs":2,"discard":"new"`), kept: 2, why: "would be refused"},
+		{name: "max_msgs", then: update(workQueue + `,"max_msgs":2`), kept: 2, why: "would push out", fitsInPlace: true},
+		{name: "max_msgs with discard new", then: update(workQueue + `,"max_msgs":2,"discard":"new"`), kept: 2, why: "would be refused", fitsInPlace: true},
 		{name: "room for one at a time", then: update(workQueue + `,"max_msgs":3`)},
-		{name: "max_bytes", then: update(workQueue + `,"max_bytes":700`), kept: 2, why: "max_bytes"},
+		{name: "max_bytes", then: update(workQueue + `,"max_bytes":700`), kept: 2, why: "max_bytes", fitsInPlace: true},
 		{name: "max_msg_size", then: update(workQueue + `,"max_msg_size":10`), kept: 2, why: "exceeds maximum"},
 		{name: "max_msgs_per_subject", stream: workQueue + `,"max_msgs_per_subject":2`, kept: 1, why: "max_msgs_per_subject", then: func(w *world) {
 			w.publish("jobs.a", "x")
@@ -226,8 +247,8 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 			_, err := w.js.PublishMsg(w.Context(), &nats.Msg{Subject: "jobs.a", Header: nats.Header{header.Schedule: {"@every 1h"}, header.ScheduleTarget: {"jobs.c"}}})
 			w.check(err)
 		}},
-		{name: "subject is gone", then: update(`"retention":"workqueue","subjects":["jobs.a","dead"]`), kept: 1, why: "no stream"},
-		{name: "transform", then: update(workQueue + `,"subject_transform":{"src":"jobs.a","dest":"jobs.b"}`), kept: 1, why: "transform"},
+		{name: "subject is gone", then: update(`"retention":"workqueue","subjects":["jobs.a","dead"]`), kept: 1, why: "no stream", fitsInPlace: true},
+		{name: "transform", then: update(workQueue + `,"subject_transform":{"src":"jobs.a","dest":"jobs.b"}`), kept: 1, why: "transform", fitsInPlace: true},
 		{name: "no interest", stream: `"retention":"interest","subjects":["jobs.*","dead"]`, kept: 1, why: "no consumer", then: func(w *world) {
 			w.consumer("JOBS", "worker", `"filter_subject":"jobs.a","metadata":{"weir.dead_letter_subject":"dead"}`)
 		}},
@@ -236,8 +257,11 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 			w.check(err)
 		}},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			w := newWorld(t)
+		run := func(t *testing.T, w *world) {
+			test := test
+			if test.fitsInPlace && !w.publishes {
+				test.kept = 0
+			}
 			if test.stream == "" {
 				test.stream = workQueue
 			}
@@ -260,7 +284,8 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 			if got := w.contents(); !maps.Equal(got, want) {
 				t.Errorf("the stream has %v, want %v", got, want)
 			}
-		})
+		}
+		t.Run(test.name, func(t *testing.T) { atEachVersion(t, run) })
 	}
 }
 
@@ -291,7 +316,7 @@ func (t *tap) Write(data []byte) (int, error) {
 }
 
 func TestRetryDoesNotReplaceAJobThatArrivesAfterItsCheck(t *testing.T) {
-	w := newWorld(t)
+	w := newWorldAt(t, rules.Oldest)
 	w.createJobs(workQueue + `,"max_msgs_per_subject":1`)
 	w.fail("jobs.a")
 
@@ -312,10 +337,12 @@ func TestRetryDoesNotReplaceAJobThatArrivesAfterItsCheck(t *testing.T) {
 // To the server, a killed command is a connection that ends after some byte.
 func TestKilledRetryLosesNothing(t *testing.T) {
 	gate.Only(t, "runs a retry for each point at which it can end")
+	atEachVersion(t, killedRetryLosesNothing)
+}
 
+func killedRetryLosesNothing(t *testing.T, w *world) {
 	const step = 50 // less than any request
 	subjects := []string{"jobs.a", "jobs.b", "jobs.c"}
-	w := newWorld(t)
 	inBetween := 0
 	for budget, finished := int64(0), false; !finished; budget += step {
 		w.createJobs(workQueue)
@@ -351,8 +378,8 @@ func TestKilledRetryLosesNothing(t *testing.T) {
 		}
 		w.api("STREAM.DELETE.JOBS", "")
 	}
-	if inBetween == 0 {
-		t.Error("no run has ended between a publish and a removal")
+	if inBetween > 0 != w.publishes {
+		t.Errorf("%d jobs were left both retried and dead", inBetween)
 	}
 }
 
@@ -404,8 +431,23 @@ func TestRetryAsksIfAStreamCopiesTheWorkQueue(t *testing.T) {
 }
 
 func TestRetryCrossesASource(t *testing.T) {
-	t.Run("that has brought the job", func(t *testing.T) {
+	t.Run("whose origin gets no second copy", func(t *testing.T) {
 		w := newWorld(t)
+		w.stream("CREATE", "EVENTS", `"subjects":["jobs.*"]`)
+		w.createJobs(`"retention":"workqueue","subjects":["dead"],"sources":[{"name":"EVENTS"}],"max_msgs":1`)
+		w.fail("jobs.a")
+
+		result, err := retryAll(w.client(w.nc), "JOBS", Selection{}, nil)
+		if got := w.contents(); err != nil || result.Retried != 1 || !maps.Equal(got, map[string]int{"jobs.a 0": 1}) {
+			t.Fatalf("%+v, %v, and the stream has %v", result, err, got)
+		}
+		if origin, err := w.client(w.nc).info("EVENTS"); err != nil || origin.State.Msgs != 1 {
+			t.Errorf("the origin is %+v: %v", origin, err)
+		}
+	})
+
+	t.Run("that has brought the job", func(t *testing.T) {
+		w := newWorldAt(t, rules.Oldest)
 		w.stream("CREATE", "EVENTS", `"subjects":["jobs.*"]`)
 		const queue = `"retention":"workqueue","subjects":["dead"],"sources":[{"name":"EVENTS"}]`
 		w.createJobs(queue + `,"max_msgs":10`)
@@ -444,5 +486,33 @@ func TestRetryCarriesOutNoInstructionOfADeadLetter(t *testing.T) {
 	l, _ := parseLetter("JOBS", m)
 	if got := slices.Sorted(maps.Keys(l.retry(m).Header)); !slices.Equal(got, []string{"Kept", header.MsgID}) {
 		t.Errorf("the retry has the fields %v", got)
+	}
+}
+
+func TestRetryDividesWhatOneRequestCannotHold(t *testing.T) {
+	const payloadBytes = 900 << 10
+	const count = jsapi.RetryBytesMax/payloadBytes + 2
+	w := newWorld(t)
+	w.createJobs(workQueue)
+	for range count {
+		_, err := w.js.Publish(w.Context(), "jobs.a", make([]byte, payloadBytes))
+		w.check(err)
+		w.answer("+TERM")
+	}
+	c := w.client(w.nc)
+	letters, err := c.Find("JOBS", Selection{})
+	w.check(err)
+
+	// The server holds a client that does not divide its request to the same bounds.
+	r := &retry{Client: c, home: c.streams["JOBS"]}
+	for _, tooMany := range [][]*Letter{slices.Repeat([]*Letter{&letters[0]}, count), slices.Repeat([]*Letter{{}}, jsapi.RetriesMax+1)} {
+		answers, err := c.exchange([]*nats.Msg{r.retryRequest(tooMany)})
+		if err != nil || !strings.Contains(string(answers[0].data), "at most") {
+			t.Fatalf("%d dead letters at once: %+v, %v", len(tooMany), answers, err)
+		}
+	}
+
+	if result, err := c.Retry("JOBS", letters, nil); err != nil || result.Retried != count-1 || result.Gone != 1 {
+		t.Errorf("%+v, %v; want all retried but the first, which is gone", result, err)
 	}
 }

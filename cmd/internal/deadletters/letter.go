@@ -1,12 +1,11 @@
 package deadletters
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"weir/model/consumer"
 	"weir/model/header"
 	"weir/model/jsapi"
 )
@@ -33,10 +32,10 @@ type Letter struct {
 
 	// retryBytes is the size of the subject, header and payload of its retry, before the retry gets any expectation.
 	retryBytes uint64
+	// bytes is the size of its own header and payload. moved is set if it has come from another stream.
+	bytes int
+	moved bool
 }
-
-// retryIDPrefix begins the Nats-Msg-Id of each retry.
-const retryIDPrefix = "weir-retry-"
 
 // parseLetter describes a message of a stream. It returns false if the message is no dead letter.
 func parseLetter(stream string, m *jsapi.StoredMsg) (Letter, bool) {
@@ -46,37 +45,22 @@ func parseLetter(stream string, m *jsapi.StoredMsg) (Letter, bool) {
 		return n
 	}
 
-	id := field(header.DeadLetterMsgID)
-	if strings.HasPrefix(id, retryIDPrefix) { // the message has failed again
-		id = field(header.OriginalMsgID)
-	}
 	l := Letter{
 		Stream: stream, Seq: m.Seq, StoredOn: m.Subject, Time: m.Time,
-		Subject: field(header.DeadLetterSubject), OriginalSeq: number(header.DeadLetterSequence), MsgID: id,
+		Subject: field(header.DeadLetterSubject), OriginalSeq: number(header.DeadLetterSequence), MsgID: consumer.OriginalMsgID(m.Header),
 		Consumer: field(header.DeadLetterConsumer), Attempts: number(header.DeadLetterDeliveries),
 		Reason: field(header.DeadLetterReason), TermReason: field(header.DeadLetterTermReason),
+		bytes: len(m.Header) + len(m.Data), moved: consumer.LetterWasMoved(m.Header),
 	}
 	l.retryBytes = uint64(l.retry(m).Size())
 	return l, l.Subject != ""
 }
 
 // retry returns the message that retries the dead letter m.
-//
-// The duplicate window may still hold the original's ID, and would then drop the retry. So the retry has an ID of its own, which stands
-// for this dead letter alone: if a run ends between the publish and the removal, the next run's publish is recognized as a duplicate.
 func (l *Letter) retry(m *jsapi.StoredMsg) *nats.Msg {
 	retry := &nats.Msg{Subject: l.Subject, Header: nats.Header{}, Data: m.Data}
-	for name, value := range header.Fields(m.Header) {
-		// The server puts no instruction into a dead letter, but a source adds one, and anybody who may publish to the subject can.
-		name := string(name)
-		if !strings.HasPrefix(name, header.ServerPrefix) && !strings.HasPrefix(name, header.DeadLetterPrefix) {
-			retry.Header.Add(name, string(value))
-		}
-	}
-
-	retry.Header.Set(header.MsgID, fmt.Sprintf("%s%s-%d-%d", retryIDPrefix, l.Stream, l.Seq, int64(l.Time)))
-	if l.MsgID != "" {
-		retry.Header.Set(header.OriginalMsgID, l.MsgID)
+	for name, value := range header.Fields(consumer.RetryHeader(m.Header, l.Stream, l.Seq, int64(l.Time))) {
+		retry.Header.Add(string(name), string(value))
 	}
 	return retry
 }

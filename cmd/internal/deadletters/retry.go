@@ -22,7 +22,7 @@ const (
 
 // Result says what has become of the dead letters of a retry.
 type Result struct {
-	// Retried were published and removed. Gone had been removed by somebody else before their turn.
+	// Retried were stored again and removed. Gone had been removed by somebody else before their turn.
 	Retried int `json:"retried"`
 	Gone    int `json:"gone"`
 	// Kept are still in their stream, in the order of their sequences.
@@ -41,10 +41,12 @@ type retry struct {
 	*Client
 	home   *stream
 	result Result
+	// serverRetries says whether the server lets a stream store its retries. It is nil until the server has been asked.
+	serverRetries *bool
 }
 
-// Retry publishes the messages of dead letters of one stream to their original subjects, in their order. It removes each dead letter only
-// after a stream has confirmed the retry, so it may be killed at any time.
+// Retry stores the messages of dead letters of one stream again under their original subjects, in their order. Where the stream cannot do
+// that by itself, Retry publishes a message, and removes the dead letter only after a stream has confirmed it. So it may be killed at any time.
 //
 // If others than the consumers at which the messages failed would get them too, Retry first passes their descriptions to confirm, and
 // changes nothing if that returns an error. confirm may be nil. The result is also valid beside an error.
@@ -70,7 +72,12 @@ func (r *retry) run(name string, letters []Letter, confirm func([]string) error)
 	progress := r.beginProgress(name, "retrying", uint64(len(letters)))
 	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
 		for waiting := byTarget[target]; len(waiting) > 0; {
-			if waiting, err = r.round(r.streams[target], waiting); err != nil {
+			if target == inPlace {
+				waiting, err = r.roundInPlace(waiting)
+			} else {
+				waiting, err = r.round(r.streams[target], waiting)
+			}
+			if err != nil {
 				return err
 			}
 			progress.report(r.result.Retried + r.result.Gone + len(r.result.Kept))
@@ -79,12 +86,19 @@ func (r *retry) run(name string, letters []Letter, confirm func([]string) error)
 	return nil
 }
 
-// plan groups the dead letters by the names of the streams that will store their retries, and has the user confirm.
+// inPlace stands for the name of a stream in the plan for the retries that are not published.
+const inPlace = ""
+
+// plan groups the dead letters by the names of the streams that will take their retries, and has the user confirm.
 func (r *retry) plan(letters []Letter, confirm func([]string) error) (map[string][]*Letter, error) {
 	byTarget, bystanders := map[string][]*Letter{}, map[string]bool{}
 	for i := range letters {
 		l := &letters[i]
-		way, err := r.route(r.home, l)
+		stays, err := r.retriesInPlace(l)
+		way := route{target: r.home, queue: r.home}
+		if err == nil && !stays {
+			way, err = r.route(r.home, l)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +106,11 @@ func (r *retry) plan(letters []Letter, confirm func([]string) error) (map[string
 			r.keep(l, way.obstacle)
 			continue
 		}
-		byTarget[way.target.Name] = append(byTarget[way.target.Name], l)
+		target := way.target.Name
+		if stays {
+			target = inPlace
+		}
+		byTarget[target] = append(byTarget[target], l)
 
 		if confirm != nil {
 			others, err := r.bystanders(way, l)

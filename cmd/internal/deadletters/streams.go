@@ -78,6 +78,13 @@ func (s *stream) deadLetterSubjects() (subjects []string) {
 	return slices.Compact(subjects)
 }
 
+func (s *stream) consumerConfigs() (configs []*jsapi.ConsumerConfig) {
+	for _, c := range s.consumers {
+		configs = append(configs, c.Config)
+	}
+	return configs
+}
+
 // readers returns the names of the consumers that select a subject.
 func (s *stream) readers(literal string) (names []string) {
 	for _, c := range s.consumers {

@@ -3,6 +3,7 @@ package invariant
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"weir/model/command"
@@ -100,6 +101,9 @@ func (t *NATSTap) noteRequest(op *wire.Op, sentAt int64) {
 			r.kind = e.kind
 			r.stream, r.consumer, _ = strings.Cut(names, ".")
 		}
+	}
+	if r.kind == command.DeleteMsg && len(jsapi.ParseRetry(op.Payload)) > 0 {
+		r.kind = command.RetryDeadLetter
 	}
 	if r.kind == 0 || r.kind == command.Purge && purgesNothing(op.Payload) {
 		return
@@ -202,8 +206,9 @@ func (ch *Checker) lacksAck(r request, ack *jsapi.AckReply) bool {
 // lacksChange reports whether an answer of the API claims a change that has not been applied.
 func (ch *Checker) lacksChange(r request, payload []byte) bool {
 	var answer struct {
-		Error  *response.Error
-		Config json.RawMessage
+		Error    *response.Error
+		Config   json.RawMessage
+		Refusals []*response.Error `json:"weir_refusals"`
 	}
 	if ch.Commits.appliedSince(r.entries, r.change) || json.Unmarshal(payload, &answer) != nil || answer.Error != nil {
 		return false
@@ -219,6 +224,9 @@ func (ch *Checker) lacksChange(r request, payload []byte) bool {
 	case command.UpdateStream:
 		// The update of a lost stream creates it anew.
 		return created <= r.entries
+	case command.RetryDeadLetter:
+		// A dead letter that is gone needs no command.
+		return slices.Contains(answer.Refusals, nil)
 	case command.EndRestore:
 		// An archive that is only staged is answered without a configuration.
 		return answer.Config != nil

@@ -223,6 +223,9 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 	if len(body) > 0 && json.Unmarshal(body, &removal) != nil {
 		st.leaveOut(OtherForms)
 	}
+	if kind == history.DeleteMsg && len(jsapi.ParseRetry(body)) > 0 {
+		st.leaveOut(OtherFeature) // It stores messages too.
+	}
 	if kind == history.Purge && removal.Seq > st.stored().last+1 {
 		st.leaveOut(OtherFeature) // It may skip sequences.
 	}

@@ -149,7 +149,13 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			o.DeleteConsumer(name)
 			s.forget(name)
 		}
-	case command.BeginEpoch, command.PutLineage, command.ConfirmDeparture: // only copies can tell
+	case command.RetryDeadLetter:
+		_ = o.RetryDeadLetter(now, c.StreamSeq, c.Due, draftOf(c))
+	case command.PutLineage:
+		if c := c.Args.(command.PutLineageArgs); !c.Archived {
+			o.PutLineage(c.Source, c.Incarnation, string(stream.ParseLineage(c.Lineage)))
+		}
+	case command.BeginEpoch, command.ConfirmDeparture: // only copies can tell
 	case command.Forwarded: // it only names senders
 	case command.SetClockBack:
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
@@ -208,6 +214,7 @@ func (s *Shadow) copy(c *command.Command) {
 	case command.CopySource:
 		_ = o.CopySource(s.clock, oracle.SourceMessage{
 			Draft: draftOf(c), Source: string(c.Origin.Source), Incarnation: c.Origin.Incarnation, From: c.Origin.After, Seq: c.Origin.Seq,
+			Time: c.Origin.Time,
 		})
 	}
 }

@@ -46,7 +46,7 @@ func (c *Checker) increment(p *Message, staged map[string]counter.Value) *jsapi.
 		last = counter.Zero()
 	}
 	value, hdr, err := last.Add(&counter.Update{
-		Subject: p.Subject, Header: p.Header, Payload: p.Payload, Incr: p.Fields.incr, Source: p.Fields.StreamSource,
+		Subject: p.Subject, Header: p.Header, Payload: p.Payload, Incr: p.Fields.incr, Source: p.Fields.StreamSource, Era: p.Era,
 	})
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/rules"
+	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
 )
@@ -24,6 +25,8 @@ type Message struct {
 	Keyed    bool
 	// Copied is set if a source has fetched the message, or if it is the output of another stream.
 	Copied bool
+	// Era is that of the origin, if a source has fetched the message for a counter stream.
+	Era counter.Era
 	// Unwanted is set if the stream has interest retention and no consumer selects the message. It then uses up a sequence without
 	// being stored, so it needs no room.
 	Unwanted bool

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
+	"strconv"
 	"strings"
 
 	"weir/model/header"
@@ -59,6 +60,20 @@ type Update struct {
 	Incr []byte
 	// Source is the Nats-Stream-Source header of a message that is copied from another counter stream.
 	Source []byte
+	// Era is that of the origin of such a message.
+	Era Era
+}
+
+// Era numbers the origins of one name that have each counted from zero; see package source. A counter keeps a total for each era from
+// Oldest on. That of era 0 is under the origin's name in Nats-Counter-Sources, and that of era 2 of ORDERS under "ORDERS.2".
+type Era struct{ Current, Oldest uint64 }
+
+// key returns the name under which the totals of an era of a stream are kept. No stream has a dot in its name.
+func key(stream string, era uint64) string {
+	if era == 0 {
+		return stream
+	}
+	return stream + "." + strconv.FormatUint(era, 10)
 }
 
 // Add returns the value after an update, and the header with which the message is stored.
@@ -104,7 +119,7 @@ func (s sourceTotals) merge(u *Update) (*big.Int, bool) {
 	}
 	// <stream> <sequence> <filter> <transform> <original subject>
 	origin := strings.Split(string(u.Source), " ")
-	stream, subject := origin[0], string(u.Subject)
+	stream, subject := key(origin[0], u.Era.Current), string(u.Subject)
 	if len(origin) >= 5 {
 		subject = origin[4]
 	}
@@ -124,5 +139,32 @@ func (s sourceTotals) merge(u *Update) (*big.Int, bool) {
 		before = new(big.Int) // a new source, or an invalid total from an archive
 	}
 	s[stream][subject] = total.String()
+	if u.Era.Current > 0 {
+		before.Add(before, s.dropEras(origin[0], subject, u))
+	}
 	return before.Sub(total, before), true
+}
+
+// dropEras forgets the totals that other eras of a stream need no longer keep for a subject. It returns the sum of those that the total of
+// the update includes. The others stay in the counter for good.
+func (s sourceTotals) dropEras(stream, subject string, u *Update) *big.Int {
+	// An origin that adds up sources of its own copies them again when it is created anew, so it does not count from zero.
+	includesAll := header.Has(u.Header, header.CounterSources)
+
+	included := new(big.Int)
+	for name, totals := range s { // order-free: a sum
+		of, number, _ := strings.Cut(name, ".")
+		era, _ := strconv.ParseUint(number, 10, 64) // 0 without a number
+		if of != stream || era == u.Era.Current || era >= u.Era.Oldest && !includesAll {
+			continue
+		}
+		if total, ok := new(big.Int).SetString(totals[subject], 10); ok && includesAll {
+			included.Add(included, total)
+		}
+		delete(totals, subject)
+		if len(totals) == 0 {
+			delete(s, name)
+		}
+	}
+	return included
 }

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/section"
 )
@@ -196,14 +197,25 @@ func (t *Sources) BeginHistories(configured []*jsapi.StreamSource) {
 	}
 }
 
-// AppendHistory appends the history of a known source, for an archive.
-func (t *Sources) AppendHistory(dst, name []byte) []byte { return t.find(name).history.append(dst) }
+// AppendHistory appends the history of a known source, for an archive. Its eras follow if it has any.
+func (t *Sources) AppendHistory(dst, name []byte) []byte {
+	s := t.find(name)
+	dst = s.history.append(dst)
+	if s.hasEras() {
+		dst = s.eras.append(dst)
+	}
+	return dst
+}
 
 // ResumeHistory follows Resume and SetTime with the output of AppendHistory. If that is missing or malformed, the position stands in.
-func (t *Sources) ResumeHistory(name, encoded []byte) {
+func (t *Sources) ResumeHistory(name, encoded []byte, version rules.Version) {
 	s, r := t.find(name), fields.NewReader(encoded)
-	if h := readHistory(&r); r.Done() {
-		s.history = h
+	h, e := readHistory(&r), eras{}
+	if r.Len() > 0 && version.Has(rules.CountersOutliveOrigins) {
+		e = readEras(&r)
+	}
+	if r.Done() {
+		s.history, s.eras = h, e
 		s.runFirst = 0
 		return
 	}

@@ -185,7 +185,7 @@ func TestLineagesBoundWhatARestoredOriginShares(t *testing.T) {
 	restored := new(NewSources(section.NewDirty()))
 	restored.Resume(name, 11, rules.Latest)
 	restored.SetTime(name, 110)
-	restored.ResumeHistory(name, sources.AppendHistory(nil, name))
+	restored.ResumeHistory(name, sources.AppendHistory(nil, name), rules.Latest)
 	if got := restored.BoundShared(name, "CCCCCCCC:999,BBBBBBBB:20,AAAAAAAA:6", 20); got != 6 {
 		t.Errorf("with a restored source the origin shares up to %d, want 6", got)
 	}

@@ -57,6 +57,7 @@ type source struct {
 	Position
 	time int64 // see Sources.Time
 	history
+	eras eras
 	// namesConsumer is set if a consumer of the user selects its messages.
 	namesConsumer bool
 }
@@ -64,6 +65,8 @@ type source struct {
 func newSource(name string, p Position) source {
 	return source{name: name, Position: p, namesConsumer: jsapi.IndexNameHasConsumer(name)}
 }
+
+func (s *source) hasEras() bool { return len(s.eras.roots) > 0 }
 
 // origin returns the part of the name that all sources of one stream have in common.
 func (s *source) origin() string { return s.name[:strings.IndexByte(s.name, ' ')+1] }
@@ -237,12 +240,14 @@ func (t *Sources) Digest(h uint64, version rules.Version) uint64 {
 		if version.Has(rules.SourcesKeepHistory) {
 			h = s.digest(h)
 		}
+		h = s.eras.digest(h)
 	}
 	return h
 }
 
 // AppendSection appends the checkpoint section and reports whether it exists. The layout is the count, each name and position,
-// each time, and each history. Before rules.SourcesKeepHistory it has no histories, and no times if all are 0.
+// each time, each history and, if any source has eras, those of each. Before rules.SourcesKeepHistory it has no histories, and no times if
+// all are 0.
 func (t *Sources) AppendSection(dst []byte, version rules.Version) ([]byte, bool) {
 	dst = binary.AppendUvarint(dst, uint64(len(t.list)))
 	for _, s := range t.list {
@@ -256,6 +261,11 @@ func (t *Sources) AppendSection(dst []byte, version rules.Version) ([]byte, bool
 	}
 	for i := 0; histories && i < len(t.list); i++ {
 		dst = t.list[i].history.append(dst)
+	}
+	if slices.ContainsFunc(t.list, func(s source) bool { return s.hasEras() }) {
+		for i := range t.list {
+			dst = t.list[i].eras.append(dst)
+		}
 	}
 	return dst, len(t.list) > 0
 }
@@ -274,6 +284,11 @@ func (t *Sources) ReadSection(r *fields.Reader) {
 	if r.Len() > 0 {
 		for i := range t.list {
 			t.list[i].history = readHistory(r)
+		}
+	}
+	if r.Len() > 0 {
+		for i := range t.list {
+			t.list[i].eras = readEras(r)
 		}
 	}
 	t.reindex()

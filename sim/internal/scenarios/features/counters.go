@@ -18,8 +18,39 @@ var CountersRow = scenario.Row{
 	Draw:     drawCounters,
 	Start: func(e *scenario.Env) scenario.Running {
 		c := StartCounters(e.Admin(), e.Plan.Counters)
-		return scenario.Running{Seen: c, ReadBack: func() { e.Await(c.Read) }, Judge: func() { judgeCounters(e, c.Final) }}
+		return scenario.Running{
+			Seen: c, Done: e.Run(func() { outliveOrigin(e) }).Done,
+			ReadBack: func() { e.Await(c.Read) }, Judge: func() { judgeCounters(e, c.Final) },
+		}
 	},
+}
+
+// outliveOrigin checks that a counter which adds up another keeps all acknowledged additions when that origin is created anew. It waits for
+// the end of the faults, because a delayed deletion could otherwise remove the second origin.
+func outliveOrigin(e *scenario.Env) {
+	if scenario.MixedVersions(e.Plan) { // the previous release takes the additions back
+		return
+	}
+	s := script{client: e.Admin()}
+	s.client.AwaitSteady()
+
+	origin, sum, replicas := e.Plan.Counters.Name+"_SITE", e.Plan.Counters.Name+"_SUM", e.Plan.SafeReplicas()
+	s.query(apiRequest("STREAM.CREATE."+sum, object{
+		"name": sum, "sources": []object{{"name": origin}}, "allow_msg_counter": true, "num_replicas": replicas,
+	}))
+	for i, step := range []struct{ amount, total string }{{"100", "100"}, {"1", "101"}} {
+		s.query(apiRequest("STREAM.CREATE."+origin, object{"name": origin, "allow_msg_counter": true, "num_replicas": replicas}))
+		s.query(scenario.Request{Subject: origin, Header: []byte("NATS/1.0\r\nNats-Msg-Id: " + step.amount + "\r\nNats-Incr: " + step.amount + "\r\n\r\n")})
+
+		get := apiRequest("STREAM.MSG.GET."+sum, object{"seq": i + 1})
+		copied := s.query(get, messageNotFound)
+		for ; copied.Error != nil; copied = s.query(get, messageNotFound) {
+			s.client.Retry()
+		}
+		got := string(copied.Message.Data)
+		s.expect(got == `{"val":"`+step.total+`"}`, "count-lost", "%s: the origins have counted %s, and the total is %s", sum, step.total, got)
+		s.query(apiRequest("STREAM.DELETE."+origin, nil), streamNotFound)
+	}
 }
 
 func drawCounters(d *scenario.Draw) {

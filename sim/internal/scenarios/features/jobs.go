@@ -190,6 +190,7 @@ func (j *Jobs) awaitDrained() {
 		}
 		j.drained = true
 		left, letters := map[uint64]bool{}, map[uint64]int{}
+		var retries []object
 		j.readAll(j.spec.Name, 1, func(r *reply) {
 			m := &r.Message
 			left[m.Seq] = true
@@ -201,8 +202,35 @@ func (j *Jobs) awaitDrained() {
 			j.expect(err == nil && letters[seq] == 1 && string(m.Data) == response.Field(m.Header, "Weir-Dead-Letter-Subject"),
 				"dead-letter", "%s: dead letter %d of job %d has header %q and payload %q", j.spec.Name, letters[seq], seq, m.Header, m.Data)
 			j.checkExplanation(seq, m.Header)
-		}, func() { j.judge(left, letters) })
+			retries = append(retries, object{"seq": m.Seq, "time": m.Time, "subject": m.Data})
+		}, func() {
+			j.retryLetters(retries)
+			j.judge(left, letters)
+		})
 	})
+}
+
+// retryLetters has the queue retry its dead letters, twice. Each must give way to exactly one job, unless its subject has no room.
+func (j *Jobs) retryLetters(retries []object) {
+	if len(retries) == 0 || j.mixesVersions {
+		return
+	}
+	j.query(apiRequest("CONSUMER.DELETE."+j.consumer(), nil), consumerNotFound) // so that no worker takes a retry
+	for range 2 {
+		j.query(apiRequest("STREAM.MSG.DELETE."+j.spec.Name, object{"weir_retry": retries}))
+	}
+
+	letters, jobs := 0, 0
+	for r := range j.storedMessages(j.spec.Name, 1) {
+		switch m := &r.Message; {
+		case m.Subject == j.spec.Name+".dead":
+			letters++
+		case strings.HasPrefix(response.Field(m.Header, "Nats-Msg-Id"), "weir-retry-") && string(m.Data) == m.Subject:
+			jobs++
+		}
+	}
+	j.expect(letters+jobs == len(retries) && (letters == 0 || j.perSubject > 0),
+		"dead-letter", "%s: the retry of %d dead letters has left %d of them, and stored %d jobs", j.spec.Name, len(retries), letters, jobs)
 }
 
 // judge checks the jobs against the messages that are left in the stream and the number of dead letters of each job.
