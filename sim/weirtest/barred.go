@@ -9,6 +9,7 @@ import (
 
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/monitor"
 	"weir/node/replica"
@@ -28,6 +29,8 @@ type barredSubjects struct {
 	stopped map[barredSubject]bool
 	// wanted has the patterns that clients have subscribed to here, each with one of those clients.
 	wanted map[string]string
+	// hasDevices is set once an MQTT client has connected here.
+	hasDevices bool
 }
 
 type barredSubject struct {
@@ -67,10 +70,7 @@ func (c *Cluster) noteBarred(to string) {
 			if c.site == 0 {
 				near, far = k.accepted, site.site
 			}
-			if near.c != c || !near.isOpen() {
-				continue
-			}
-			if s := c.servers[near.server].node.Engine().Broker().Session(near.id); s != nil && s.Linked() {
+			if s := near.session(); near.c == c && s != nil {
 				known, carried = true, carried || s.LinkSends(to)
 			}
 		}
@@ -78,6 +78,17 @@ func (c *Cluster) noteBarred(to string) {
 			c.barred.stopped[barredSubject{to, far}] = true
 		}
 	}
+}
+
+// session returns the session at an end of a link, or nil unless that end is open and has completed its handshake.
+func (l *conn) session() *session.Session {
+	if !l.isOpen() {
+		return nil
+	}
+	if s := l.c.servers[l.server].node.Engine().Broker().Session(l.id); s != nil && s.Linked() {
+		return s
+	}
+	return nil
 }
 
 // explainFailure adds to the journal what the servers know at the end of a failed test.
@@ -92,6 +103,13 @@ func (c *Cluster) explainFailure() {
 		}
 	}
 
+	for _, k := range c.links {
+		if s := k.dialed.session(); s != nil && (c.barred.hasDevices || c.hub().barred.hasDevices) {
+			if why := s.LeafStatus().Queue.KeepsNothing; why != "" {
+				c.noteIn(&c.problems, "%s queues no MQTT messages: %s", k.name(), why)
+			}
+		}
+	}
 	for _, s := range c.servers {
 		if s.node == nil {
 			continue

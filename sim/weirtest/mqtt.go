@@ -60,7 +60,7 @@ func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
 			connect := packets[0].Connect
 			s.c.secrets.add(string(connect.Username), string(connect.Password))
 			l.name, l.label = fmt.Sprintf("MQTT client %q", connect.ClientID), cmp.Or(string(connect.ClientID), l.label)
-			l.device = newDeviceLog(l, connect.Version)
+			l.device, s.c.barred.hasDevices = newDeviceLog(l, connect.Version), true
 		}
 		aimable := func(p mqttwire.Packet) message {
 			p.Payload = s.c.secrets.beginning(p.Payload)

@@ -308,6 +308,7 @@ func TestFailedTestListsWhatTheLinkHasStopped(t *testing.T) {
 	for _, want := range []string{
 		"hub   the link has not let commands.valve pass to the shop, where MQTT client \"valve\" wants it",
 		"shop  the link has not let readings.1 pass to the hub, where the stream ALL wants it",
+		"the link from shop-server-0 to server-0 queues no MQTT messages: ",
 		"server-0 > ALL: source_failing: ",
 	} {
 		if !strings.Contains(report, want) {
