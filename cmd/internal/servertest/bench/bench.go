@@ -203,7 +203,7 @@ func (r *run) sample(w work, server *contender, round int, limit time.Duration) 
 	ctx, cancel := context.WithTimeoutCause(r.ctx, limit, fmt.Errorf("it takes longer than %v", limit.Round(time.Second)))
 	defer cancel()
 	bounded.ctx = ctx
-	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax, mqtt: w.mqtt, env: w.env}
+	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax, mqtt: w.mqtt, hub: w.hub, env: w.env}
 	defer func() {
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx) // the servers were killed, and all else follows from that

@@ -60,6 +60,9 @@ func (r *run) serversFor(w work) [columnCount]*contender {
 	if w.unsynced || r.DefaultsOnly {
 		servers[lazyColumn] = nil
 	}
+	if w.weirOnly {
+		servers[defaultColumn] = nil
+	}
 	if !w.mqtt || r.Replicas > 1 { // Mosquitto has no clusters
 		servers[mosquittoColumn] = nil
 	}

@@ -93,6 +93,8 @@ type work struct {
 	payloadMax int      // max_payload that it needs, if that is above the default
 	env        []string // added to the environment of the servers
 	mqtt       bool     // its clients speak MQTT, so it is also measured on Mosquitto
+	hub        bool     // its server accepts leaf nodes
+	weirOnly   bool     // the reference server cannot do it
 	worst      bool     // also report the slowest round of Weir
 
 	plainSockets bool // some of its clients cannot use TLS
@@ -170,7 +172,7 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks)
+		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks, siteWorks)
 	}
 	return slices.Concat(clusterWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
 }
