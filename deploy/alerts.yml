@@ -255,6 +255,11 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations: { summary: "Messages pile up for a connected MQTT subscriber; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemLeafBacklog
+        expr: weir_problems{kind="leaf_backlog"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "MQTT messages pile up for a leaf connection; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemUnacknowledged
         expr: weir_problems{kind="unacknowledged"} > 0
         labels: { severity: warning }

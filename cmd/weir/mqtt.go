@@ -35,6 +35,8 @@ type mqttClient struct {
 const mqttHelp = `Lists and removes the MQTT sessions and retained messages of one account, and restores them from a backup. The commands connect to
 a running server as a NATS client of that account.
 
+A session whose name begins with $leaf/ is the queue of a leaf connection. Ending it drops its backlog, and forgets the other side.
+
 Your own tools can send the same requests, whose subjects begin with $JS.API.MQTT:
 
   SESSION.LIST      takes nothing or {"client_id": "laptop"}, and returns "sessions"
@@ -61,8 +63,8 @@ func mqttCommand() *cobra.Command {
 	restore.Flags().BoolVar(&m.replace, "replace", false, "delete the account's present sessions and retained messages")
 	c.AddCommand(
 		restore,
-		m.command("sessions [CLIENT_ID]", "List the sessions of an account, the largest queue first", cobra.MaximumNArgs(1), m.sessions),
-		m.command("end CLIENT_ID", "End a session, with its connection and its queue", cobra.ExactArgs(1), m.end),
+		m.command("sessions [CLIENT_ID]", "List the sessions and leaf queues of an account, the largest queue first", cobra.MaximumNArgs(1), m.sessions),
+		m.command("end CLIENT_ID", "End a session, with its connection and its queue, or forget a leaf node", cobra.ExactArgs(1), m.end),
 		m.command("retained [FILTER]", "List retained messages", cobra.MaximumNArgs(1), m.retained),
 		m.command("remove FILTER", "Remove the retained messages that match a topic filter", cobra.ExactArgs(1), m.remove),
 	)
@@ -146,6 +148,9 @@ func errNoSession(clientID string) error {
 	if strings.HasPrefix(clientID, "$share/") {
 		return fmt.Errorf("%q names a shared subscription, whose queue ends with the last session that has this filter; "+
 			"`weir mqtt sessions` lists them", clientID)
+	}
+	if strings.HasPrefix(clientID, "/") { // what a shell leaves of $leaf/NAME
+		return fmt.Errorf("the account has no session %q; put the name of a leaf queue in single quotes, as in '$leaf%s'", clientID, clientID)
 	}
 	return fmt.Errorf("the account has no session %q; `weir mqtt sessions` lists them", clientID)
 }

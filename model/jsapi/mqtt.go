@@ -28,6 +28,8 @@ type MQTTSession struct {
 	ClientID  string `json:"client_id,omitempty"`
 	Shared    string `json:"shared,omitempty"`
 	Connected bool   `json:"connected"`
+	// Leaf is nil unless the session is the queue of a leaf connection.
+	Leaf *MQTTLeaf `json:"leaf,omitempty"`
 	// Disconnected is when its last connection ended, and Expires when the session will.
 	Disconnected Time `json:"disconnected,omitempty"`
 	Expires      Time `json:"expires,omitempty"`
@@ -39,6 +41,14 @@ type MQTTSession struct {
 	QueuedBytes int64  `json:"queued_bytes"`
 	InFlight    int    `json:"in_flight"`
 	Dropped     uint64 `json:"dropped"`
+}
+
+// MQTTLeaf says what a leaf queue waits for.
+type MQTTLeaf struct {
+	// Name is that of the cluster or server at the other end of the link.
+	Name string `json:"name,omitempty"`
+	// Stream is set instead if the queue has messages that links have brought, and that this stream has refused.
+	Stream string `json:"stream,omitempty"`
 }
 
 // MQTTRetainedRequest is the body of MQTT.RETAINED.LIST and MQTT.RETAINED.DELETE.

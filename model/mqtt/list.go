@@ -80,11 +80,11 @@ func (t *Table) MostDropped(limit int) []SessionInfo {
 }
 
 // LargestAbsent describes up to limit of the wanted sessions and backlogs that have queued messages and no connection, the largest queue
-// first. The LeftAt of a backlog is that of the member who has left last.
+// first. The LeftAt of a backlog is that of the member who has left last. Leaf queues are left out.
 func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, bytes int64) bool) []SessionInfo {
 	bySize := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.queuedBytes, a.queuedBytes), byAge(a, b)) }
 	largest := t.firstOf(limit, bySize, func(s *Session) bool {
-		return s.queue.length > 0 && t.absent(s) && t.leftAt(s) != 0 && wanted(t.leftAt(s), s.queue.length, s.queuedBytes)
+		return s.leaf == nil && s.queue.length > 0 && t.absent(s) && t.leftAt(s) != 0 && wanted(t.leftAt(s), s.queue.length, s.queuedBytes)
 	})
 	for i := range largest {
 		if r := t.routes.byFilter[largest[i].Shared]; r != nil {
@@ -96,7 +96,7 @@ func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, b
 
 // LargestConnected is LargestAbsent for the sessions and backlogs that have a connection. wanted gets their Backlog and BacklogBytes.
 func (t *Table) LargestConnected(limit int, wanted func(backlog int, bytes int64) bool) []SessionInfo {
-	return t.firstOf(limit, byCharge, func(s *Session) bool { return wanted(s.backlog(), s.charged()) && !t.absent(s) })
+	return t.firstOf(limit, byCharge, func(s *Session) bool { return s.leaf == nil && wanted(s.backlog(), s.charged()) && !t.absent(s) })
 }
 
 // leftAt returns when the last connection of a session, or of the members of a backlog, has ended, or 0.

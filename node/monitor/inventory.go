@@ -30,13 +30,15 @@ type Progress struct {
 	AckPending int
 }
 
-// MQTTSession is a stored session, or the queue of a shared subscription.
+// MQTTSession is a stored session, or the queue of a shared subscription or of a leaf connection.
 type MQTTSession struct {
 	Account string `json:"account_id"`
 	// Name is the client id, or with Shared the filter.
 	Name      string `json:"name"`
 	Shared    bool   `json:"shared,omitempty"`
 	Connected bool   `json:"connected,omitempty"`
+	// Leaf is nil unless it is a leaf queue.
+	Leaf *jsapi.MQTTLeaf `json:"leaf,omitempty"`
 	// Left is when its connection ended, and Expires when the session will end. Each may be 0.
 	Left    jsapi.Time `json:"left,omitempty"`
 	Expires jsapi.Time `json:"expires,omitempty"`
@@ -48,3 +50,6 @@ type MQTTSession struct {
 	InFlight      int    `json:"in_flight"`
 	Dropped       uint64 `json:"dropped"`
 }
+
+// Backlog counts the messages that have not been acknowledged, whether or not they were sent.
+func (s *MQTTSession) Backlog() int { return s.Queued + s.InFlight }

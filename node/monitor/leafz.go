@@ -22,6 +22,20 @@ type leafz struct {
 	Now      jsapi.Time `json:"now"`
 	Count    int        `json:"leafnodes"`
 	Leafs    []leaf     `json:"leafs"`
+	// Queues has those of the links that are down too.
+	Queues []leafQueue `json:"mqtt_queues,omitempty"`
+}
+
+// leafQueue describes what waits to cross a link.
+type leafQueue struct {
+	Session string `json:"session"`
+	Account string `json:"account"`
+	jsapi.MQTTLeaf
+	Connected    bool       `json:"connected"`
+	Disconnected jsapi.Time `json:"disconnected,omitempty"`
+	Backlog      int        `json:"backlog"`
+	BacklogBytes int64      `json:"backlog_bytes"`
+	Dropped      uint64     `json:"dropped"`
 }
 
 // leaf describes a leaf node connection, accepted or solicited.
@@ -42,6 +56,8 @@ type leaf struct {
 	List          []string   `json:"subscriptions_list,omitempty"`
 	Compression   string     `json:"compression,omitempty"`
 	WebSocket     bool       `json:"websocket,omitempty"`
+	MQTTQueue     string     `json:"mqtt_queue,omitempty"`
+	KeepsNothing  string     `json:"mqtt_keeps_nothing,omitempty"`
 }
 
 // LeafOptions is the leafnodes block as /varz shows it.
@@ -73,10 +89,10 @@ func (r *request) gatewayz() *gatewayz {
 	return &gatewayz{ServerID: r.source.Server().ID, Now: r.now()}
 }
 
-// leafz lists the leaf node connections. The option subs adds their subjects, and acc selects an account.
+// leafz lists the leaf node connections and their queues. The option subs adds their subjects, and acc selects an account.
 func (r *request) leafz() *leafz {
 	subs, only := r.query.Get("subs") != "" && r.query.Get("subs") != "0" && r.query.Get("subs") != "false", r.query.Get("acc")
-	n := r.source.Snapshot(Want{Links: true, Subscriptions: subs, Account: only})
+	n := r.source.Snapshot(Want{Links: true, LeafQueues: true, FollowedQueues: true, Subscriptions: subs, Account: only})
 	doc := &leafz{ServerID: r.source.Server().ID, Now: jsapi.Time(n.NowNanos), Leafs: []leaf{}}
 	for i := range n.Links {
 		c := &n.Links[i]
@@ -86,7 +102,7 @@ func (r *request) leafz() *leafz {
 		made := leaf{
 			ID: c.ID, Name: c.Name, Spoke: c.Hub, Account: c.Account, IP: c.IP, Port: c.Port, InMsgs: c.InMsgs, OutMsgs: c.OutMsgs,
 			InBytes: c.InBytes, OutBytes: c.OutBytes, Subscriptions: c.Subscriptions,
-			Isolated: c.Isolated, Compression: c.Compression, WebSocket: c.WebSocket,
+			Isolated: c.Isolated, Compression: c.Compression, WebSocket: c.WebSocket, MQTTQueue: c.MQTTQueue, KeepsNothing: c.KeepsNothing,
 		}
 		if c.RTTNanos > 0 {
 			made.RTT = time.Duration(c.RTTNanos).String()
@@ -97,5 +113,16 @@ func (r *request) leafz() *leafz {
 		doc.Leafs = append(doc.Leafs, made)
 	}
 	doc.Count = len(doc.Leafs)
+
+	for _, q := range n.LeafQueues {
+		shown := leafQueue{
+			Session: q.Name, Account: q.Account, MQTTLeaf: *q.Leaf, Connected: q.Connected,
+			Backlog: q.Backlog(), BacklogBytes: q.QueuedBytes, Dropped: q.Dropped,
+		}
+		if !q.Connected {
+			shown.Disconnected = q.Left
+		}
+		doc.Queues = append(doc.Queues, shown)
+	}
 	return doc
 }

@@ -47,6 +47,7 @@ const (
 	ProblemMQTTDrops           ProblemKind = "mqtt_drops"
 	ProblemMQTTAbandoned       ProblemKind = "mqtt_abandoned"
 	ProblemMQTTSlow            ProblemKind = "mqtt_slow"
+	ProblemLeafBacklog         ProblemKind = "leaf_backlog"
 	ProblemConnectionsFull     ProblemKind = "connections_full"
 	ProblemLoginUndecided      ProblemKind = "login_undecided"
 	ProblemHandshakeFailed     ProblemKind = "handshake_failed"
@@ -75,7 +76,7 @@ var (
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
 		ProblemConsumersGone, ProblemUnacknowledged, ProblemDeadLetters, ProblemMQTTAbandoned, ProblemMQTTSlow, ProblemHandshakeFailed,
-		ProblemImportUnfinished,
+		ProblemImportUnfinished, ProblemLeafBacklog,
 	}
 )
 

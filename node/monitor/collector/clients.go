@@ -43,6 +43,7 @@ func (v *survey) links() (links []monitor.Connection) {
 		status := s.LeafStatus()
 		shown.Hub, shown.Isolated, shown.Compression = status.Spoke, status.Isolated, status.Compression.String()
 		shown.WebSocket = s.Way() == auth.LeafWebSocket
+		shown.MQTTQueue, shown.KeepsNothing = status.Queue.Session, status.Queue.KeepsNothing
 		links = append(links, shown)
 	})
 	v.aside(func() { slices.SortFunc(links, func(a, b monitor.Connection) int { return cmp.Compare(a.ID, b.ID) }) })

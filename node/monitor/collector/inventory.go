@@ -111,7 +111,7 @@ func showSession(account string, s *mqtt.SessionInfo) monitor.MQTTSession {
 	shown := monitor.MQTTSession{
 		Account: account, Name: s.ClientID + mapping.FilterText(s.Shared), Shared: s.ClientID == "", Connected: s.Connected,
 		Left: jsapi.Time(s.LeftAt), Expires: jsapi.Time(s.EndAt), Subscriptions: len(s.Subscriptions),
-		Queued: s.Queued, QueuedBytes: s.QueuedBytes, InFlight: s.InFlight, Dropped: s.Dropped,
+		Queued: s.Queued, QueuedBytes: s.QueuedBytes, InFlight: s.InFlight, Dropped: s.Dropped, Leaf: mapping.LeafOf(s),
 	}
 	if len(s.Subscriptions) > 0 {
 		shown.Filter = mapping.FilterText(s.Subscriptions[0].Filter)

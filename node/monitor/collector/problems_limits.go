@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/node/internal/limits"
 	"weir/node/monitor"
 	"weir/node/multiraft"
@@ -91,6 +92,11 @@ func (d *diagnosis) checkEpisodes() {
 		episode := d.step.Limits.Episode(l)
 		switch {
 		case l.Harmless() || !episode.Lasts(d.moment.Mono):
+		case l == limits.MQTTQueue && strings.HasPrefix(episode.Where[1], mqtt.LeafPrefix):
+			d.addEpisode(episode, monitor.Problem{
+				Kind: monitor.ProblemMQTTDrops, Account: episode.Where[0], Session: episode.Where[1],
+				What: leafDrops, Remedy: enlargeQueue, Command: "weir mqtt sessions",
+			})
 		case l == limits.MQTTQueue:
 			d.addEpisode(episode, monitor.Problem{
 				Kind: monitor.ProblemMQTTDrops, Account: episode.Where[0], Session: episode.Where[1],

@@ -48,6 +48,7 @@ func (d *diagnosis) checkSessions(g *Group) {
 		}
 		d.checkOfflineSessions(g, sessions, listed)
 		d.checkSlowSessions(g, sessions, listed)
+		d.checkLeafQueues(g, sessions)
 	}
 }
 
@@ -109,14 +110,7 @@ func (d *diagnosis) checkSlowSessions(g *Group, sessions *mqtt.Table, listed fun
 func (d *diagnosis) checkOfflineSessions(g *Group, sessions *mqtt.Table, listed func(mqtt.SessionInfo) bool) {
 	pressingLength, pressingBytes := d.pressingOffline(g, sessions)
 	abandoned := func(leftAt int64, queued int, bytes int64) bool {
-		switch {
-		case int64(queued) >= pressingLength || bytes >= pressingBytes:
-			return true
-		case queued >= abandonedQueue:
-			return d.age(leftAt) >= unreadAfter
-		default:
-			return d.age(leftAt) >= abandonedAfter
-		}
+		return int64(queued) >= pressingLength || bytes >= pressingBytes || d.overdue(leftAt, queued)
 	}
 
 	var outlook, alternative string
@@ -133,6 +127,14 @@ func (d *diagnosis) checkOfflineSessions(g *Group, sessions *mqtt.Table, listed 
 			Remedy: remedy + alternative, Command: "weir mqtt sessions",
 		})
 	}
+}
+
+// overdue reports whether a queue of some length has been without a connection for too long.
+func (d *diagnosis) overdue(leftAt int64, queued int) bool {
+	if queued >= abandonedQueue {
+		return d.age(leftAt) >= unreadAfter
+	}
+	return d.age(leftAt) >= abandonedAfter
 }
 
 // pressingQueue returns the length and the size from which one queue has used 1/pressingShare of its room.

@@ -27,6 +27,9 @@ type Connection struct {
 	InMsgs        uint64     `json:"in_msgs"`
 	OutMsgs       uint64     `json:"out_msgs"`
 	PendingBytes  int64      `json:"pending"`
+	// MQTTQueue and KeepsNothing are as in monitor.Connection.
+	MQTTQueue    string `json:"mqtt_queue,omitempty"`
+	KeepsNothing string `json:"keeps_nothing,omitempty"`
 }
 
 func (r *Connection) selectedBy(s *selection) bool {
@@ -71,7 +74,7 @@ func (c *Console) describeConnections(all []monitor.Connection) []Connection {
 			Server: server.Name, ID: strconv.FormatUint(uint64(conn.ID), 10), Account: accountName(conn.Account), AccountID: conn.Account,
 			Name: clip(cmp.Or(conn.MQTTClient, conn.Name)), Kind: kindOf(conn), Address: net.JoinHostPort(conn.IP, strconv.Itoa(conn.Port)),
 			TLS: conn.TLS != nil, Started: jsapi.Time(conn.StartNanos), RTTNanos: conn.RTTNanos, Subscriptions: conn.Subscriptions,
-			InMsgs: conn.InMsgs, OutMsgs: conn.OutMsgs, PendingBytes: conn.PendingBytes,
+			InMsgs: conn.InMsgs, OutMsgs: conn.OutMsgs, PendingBytes: conn.PendingBytes, MQTTQueue: conn.MQTTQueue, KeepsNothing: conn.KeepsNothing,
 		}
 	}
 	return rows
@@ -120,8 +123,15 @@ func (r *Session) rank(s *selection) rank {
 }
 
 func (c *Console) listSessions() []Session {
+	return c.describeSessions(c.env.Source.Snapshot(monitor.Want{Sessions: true}).Sessions)
+}
+
+func (c *Console) listLeafQueues() []Session {
+	return c.describeSessions(c.env.Source.Snapshot(monitor.Want{LeafQueues: true}).LeafQueues)
+}
+
+func (c *Console) describeSessions(all []monitor.MQTTSession) []Session {
 	accountName := c.env.Source.Server().Trust.AccountNames()
-	all := c.env.Source.Snapshot(monitor.Want{Sessions: true}).Sessions
 	rows := make([]Session, len(all))
 	for i, s := range all {
 		s.Filter = clip(s.Filter)

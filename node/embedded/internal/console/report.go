@@ -119,6 +119,7 @@ func (c *Console) report(s *selection) *Report {
 		r.Connections, r.ConnectionsTotal, _ = page(c.connections.get(c.env.Now, c.listConnections), s)
 	case leafsView:
 		r.Connections, r.ConnectionsTotal, _ = page(c.leafs.get(c.env.Now, c.listLeafs), s)
+		r.addSessions(c.leafQueues.get(c.env.Now, c.listLeafQueues), s)
 	case sessionsView:
 		r.addSessions(c.sessions.get(c.env.Now, c.listSessions), s)
 	case flowView:

@@ -94,7 +94,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 
 // want returns the JetStream details that the request asks for.
 func (s *scrape) want() monitor.Want {
-	want := monitor.Want{Usage: true, Placement: true, Memory: true}
+	want := monitor.Want{Usage: true, Placement: true, Memory: true, LeafQueues: true}
 	want.Streams = s.detail != "accounts"
 	want.Consumers = want.Streams && s.detail != "streams"
 	return want

@@ -74,6 +74,30 @@ var (
 		"The number of retained MQTT messages.", "server_id", "account")
 )
 
+// The MQTT queues of an account's leaf connections, from the same server.
+var (
+	leafBacklog = newOwnFamily("weir_leaf_backlog_messages",
+		"The number of MQTT messages that wait to cross a leaf connection, or that the other side has not confirmed. It is reported also "+
+			"while the link is down.", "server_id", "account", "session")
+	leafBacklogBytes = newOwnFamily("weir_leaf_backlog_bytes",
+		"The size of the MQTT messages that wait to cross a leaf connection.", "server_id", "account", "session")
+	leafDropped = newOwnFamily("weir_leaf_dropped_messages",
+		"The number of MQTT messages that the queue of a leaf connection has dropped at its bound.", "server_id", "account", "session")
+	leafConnected = newOwnFamily("weir_leaf_queue_connected",
+		"Whether a link carries the MQTT queue at present (1) or not (0).", "server_id", "account", "session")
+)
+
+func collectLeafQueues(id string, queues []monitor.MQTTSession, out chan<- prometheus.Metric) {
+	for i := range queues {
+		q := &queues[i]
+		labels := []string{id, q.Account, q.Name}
+		leafBacklog.emit(out, number(q.Backlog()), labels...)
+		leafBacklogBytes.emit(out, number(q.QueuedBytes), labels...)
+		leafDropped.emit(out, number(q.Dropped), labels...)
+		leafConnected.emit(out, oneIf(q.Connected), labels...)
+	}
+}
+
 func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	for _, q := range s.Queues {
 		queuePending.emit(out, number(q.Pending), id, q.Name)
@@ -102,6 +126,7 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 		mqttQueued.emit(out, number(m.Queued), id, m.Account)
 		mqttRetained.emit(out, number(m.Retained), id, m.Account)
 	}
+	collectLeafQueues(id, s.LeafQueues, out)
 	if s.JetStream == nil {
 		return
 	}

@@ -11,7 +11,7 @@ import {absentServers, consoleLink, unknownRows} from './outage.js';
 import {plots} from './plots.js';
 import {concerning, problemList, routeOf} from './problems.js';
 import {accountRoute, streamRoute} from './route.js';
-import {ACCOUNTS, CONNECTIONS, CONSUMERS, SERVERS, SESSIONS, STREAMS, replicas, table} from './tables.js';
+import {ACCOUNTS, CONNECTIONS, CONSUMERS, LEAFS, LEAF_QUEUES, SERVERS, SESSIONS, STREAMS, replicas, table} from './tables.js';
 import {bytes, count, timeFromNow, whole} from './text.js';
 
 /** @typedef {(state: State, route: Route) => Child[]} Page */
@@ -171,6 +171,18 @@ const list = (name, total, rows, hint) => (state, route) => {
   ];
 };
 
+const connectedLeafs = list('Connected leaf links', s => s.connections_total, (s, route) => table(LEAFS, s.connections, route));
+
+/**
+ * The queues are on the first page only, because the position of a later page is one in the list of links.
+ * @type {Page}
+ */
+const leafs = (state, route) => [
+  ...connectedLeafs(state, route),
+  !route.after && state.sessions_total > 0 && excerpt('MQTT queues, also of links that are down', state,
+    {view: 'sessions', account: route.account, filter: '$leaf/'}, state.sessions_total, table(LEAF_QUEUES, state.sessions?.slice(0, EXCERPT), route)),
+];
+
 /** @type {Map<string, {tab: string, draw: Page}>} the pages by their views. A tab leads to the first that has it. */
 export const PAGES = new Map([
   ['', {tab: 'Overview', draw: overview}],
@@ -182,8 +194,7 @@ export const PAGES = new Map([
     'Storage counts each replica of a stream, unless the account has tiers.')}],
   ['connections', {tab: 'Connections', draw: list('Connections', s => s.connections_total,
     (s, route) => table(CONNECTIONS, s.connections, route))}],
-  ['leafs', {tab: 'Leaf links', draw: list('Connected leaf links', s => s.connections_total,
-    (s, route) => table(CONNECTIONS, s.connections, route))}],
+  ['leafs', {tab: 'Leaf links', draw: leafs}],
   ['sessions', {tab: 'MQTT sessions', draw: list('MQTT sessions', s => s.sessions_total, (s, route) => table(SESSIONS, s.sessions, route),
     'weir mqtt end CLIENT_ID, run as a user of the account, ends a session and drops its queue.')}],
   ['server', {tab: 'Overview', draw: server}],

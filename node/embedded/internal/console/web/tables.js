@@ -120,11 +120,28 @@ export const CONNECTIONS = [
   {title: 'Unsent', kind: 'number', order: 'pending', cell: c => bytes(c.pending)},
 ];
 
+/** @type {Column<Connection>[]} */
+export const LEAFS = [
+  ...CONNECTIONS,
+  {title: 'MQTT queue', kind: 'name', cell: c => c.keeps_nothing ? `none: ${c.keeps_nothing}` : c.mqtt_queue},
+];
+
 /** @param {Session} session */
 function presence({connected, left, queued}) {
   if (connected) return badge('ok', 'connected');
   return badge(queued > 0 ? 'warn' : '', left ? `away for ${timeFromNow(left)}` : 'away');
 }
+
+/** @type {Column<Session>[]} */
+export const LEAF_QUEUES = [
+  {title: 'Queue', kind: 'name', cell: s => s.name},
+  {title: 'Status', cell: s => s.leaf?.stream ? badge(s.queued > 0 ? 'warn' : '', `for the stream ${s.leaf.stream}`) : presence(s)},
+  ACCOUNT,
+  {title: 'Backlog', kind: 'number', cell: s => whole(s.queued + s.in_flight)},
+  {title: 'Size', kind: 'number', cell: s => bytes(s.queued_bytes)},
+  {title: 'Dropped', kind: 'number', cell: s => whole(s.dropped)},
+  {title: 'To forget it', cell: s => s.end && copyButton(s.end, 'Copy command')},
+];
 
 /** @type {Column<Session>[]} */
 export const SESSIONS = [
