@@ -46,11 +46,18 @@ func (t *Table) MapPost(to []byte, rename func([]byte) (renamed []byte, changed 
 		return to
 	case len(renamed) == 0:
 		return nil
-	case IsSessionCopy(renamed): // the mapping turns plain publishes into posts
-		return renamed
 	default:
-		return append(bytes.Clone(to[:len(to)-len(posted)]), renamed...)
+		return WithPosted(to, renamed)
 	}
+}
+
+// WithPosted returns the subject of a post with the result of a mapping in place of its posted subject.
+func WithPosted(to, mapped []byte) []byte {
+	if IsSessionCopy(mapped) { // the mapping turns plain publishes into posts
+		return mapped
+	}
+	_, posted := FormOf(to)
+	return append(bytes.Clone(to[:len(to)-len(posted)]), mapped...)
 }
 
 // Post gives a message to the sessions if it is a post, and reports whether they have taken it.
@@ -74,7 +81,9 @@ func (t *Table) relayPost(m *Message) bool {
 		return false
 	}
 
-	relayed := Message{From: m.From, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Audience: OnlySessions | NotLinks}
+	relayed := Message{
+		From: m.From, FromLeafNode: m.FromLeafNode, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload, Audience: OnlySessions | NotLinks,
+	}
 	return t.Route(to, &relayed) > 0
 }
 
