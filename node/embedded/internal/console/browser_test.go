@@ -53,6 +53,8 @@ func badDay() *cluster {
 	n2.rest.Connections = []monitor.Connection{{Account: c.account, Name: marked("app"), Lang: marked("go"), User: "SECRET", StartNanos: int64(now)}}
 	n2.rest.Links = []monitor.Connection{{Account: c.account, Name: marked("edge"), Leaf: true, User: "SECRET", StartNanos: int64(now)}}
 	n2.rest.Sessions = []monitor.MQTTSession{{Account: c.account, Name: marked("laptop"), Filter: marked("camera"), Queued: 5, Left: *ago(remembered)}}
+	n2.rest.Links[0].KeepsNothing = marked("old")
+	n2.rest.LeafQueues = []monitor.MQTTSession{{Account: c.account, Name: marked("depot"), Leaf: &jsapi.MQTTLeaf{}, Queued: 4321, Left: *ago(remembered)}}
 	n2.problems = []monitor.Problem{{
 		Kind: monitor.ProblemConsumerStuck, Account: c.account, Stream: marked("ORDERS"), Consumer: marked("worker"), Since: *ago(remembered),
 		About: marked("about"), What: marked("what"), Remedy: marked("remedy"), Command: marked("command"),
@@ -132,7 +134,7 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 		{"consumers", clickLink, "Consumers", []string{marked("worker"), "at max_ack_pending", "0/s"}},
 		{"accounts", clickLink, "Accounts", []string{marked("SHOP"), "100%"}},
 		{"connections", clickLink, "Connections", []string{marked("app"), marked("go")}},
-		{"leafs", clickLink, "Leaf links", []string{marked("edge"), "leaf node"}},
+		{"leafs", clickLink, "Leaf links", []string{marked("edge"), "leaf node", marked("old"), marked("depot"), "4,321"}},
 		{"sessions", clickLink, "MQTT sessions", []string{marked("laptop"), marked("camera"), "away for 1 h", "Copy command"}},
 		{"streams", clickLink, "Streams", []string{"10,003", "OTHER0096"}},
 		{"second", clickLink, "Next page", []string{"OTHER0097", "OTHER0196"}},

@@ -1,0 +1,76 @@
+package embedded
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"weir/node/auth"
+	"weir/spec/gate"
+)
+
+// lists waits until a document of the server matches a regular expression.
+func (s *testServer) lists(path, pattern string) {
+	s.t.Helper()
+	converges(s.t, func() string {
+		if text := s.get(path); !regexp.MustCompile(pattern).MatchString(text) {
+			return fmt.Sprintf("%s does not match %s: %s", path, pattern, text)
+		}
+		return ""
+	})
+}
+
+func TestOperatorsSeeTheBacklogOfALink(t *testing.T) {
+	gate.Only(t, "starts three servers")
+
+	hub := newTestServer(t, true).start(`server_name: hub, jetstream { store_dir: "@DIR@", domain: hub }` + allPorts)
+	remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats-leaf://%s"}] }`, hub.addresses[auth.LeafNode])
+	succeed(t, connect(t, hub.weir), "$JS.API.STREAM.CREATE.READINGS", `{"name":"READINGS","subjects":["readings.>"]}`)
+
+	foreign := newTestServer(t, false).start(remote)
+	hub.lists("/leafz", `"mqtt_keeps_nothing": "the other end is nats-server`)
+	foreign.stop()
+
+	shop := newTestServer(t, true).start(`jetstream { store_dir: "@DIR@", domain: shop }, mqtt { listen: "127.0.0.1:-1", max_queued: 40 }, ` + remote)
+	nc := connect(t, shop.weir)
+	publish := func(n int) {
+		for range n {
+			succeed(t, nc, "$MQTT.msgs.readings.a", "21.5")
+		}
+	}
+	publish(1) // creates the sessions
+	shop.shows(map[string]any{"/leafz leafs.mqtt_queue": "$leaf/hub"})
+	converges(t, func() string {
+		if listed := must(nc.Request("$JS.API.MQTT.SESSION.LIST", nil, patience)); !strings.Contains(string(listed.Data), `"readings/#"`) {
+			return "the queue does not know the hub's stream: " + string(listed.Data)
+		}
+		return ""
+	})
+	shop.shows(map[string]any{"/leafz mqtt_queues.backlog": 0})
+
+	hub.stop()
+	shop.shows(map[string]any{"/leafz mqtt_queues.connected": false})
+	publish(9)
+	shop.shows(map[string]any{"/leafz mqtt_queues.backlog": 9, "/console/state?view=leafs sessions.queued": 9})
+	shop.lists("/metrics", `weir_leaf_backlog_messages\{.*session="\$leaf/hub"\} 9\n`)
+	if listed := shop.get("/problemz"); strings.Contains(listed, "leaf_backlog") {
+		t.Errorf("a short backlog is a problem: %s", listed)
+	}
+
+	publish(1) // a quarter of the bound
+	shop.lists("/problemz", `(?s)leaf_backlog.*with a backlog of 10 MQTT messages`)
+
+	publish(33)
+	shop.shows(map[string]any{"/leafz mqtt_queues.backlog": 40, "/leafz mqtt_queues.dropped": 3})
+	shop.lists("/metrics", `weir_leaf_dropped_messages\{.*\} 3\n`)
+	shop.lists("/problemz", `(?s)mqtt_drops.*wait for a leaf connection are dropped`)
+	if listed := shop.get("/problemz"); strings.Contains(listed, "mqtt_abandoned") {
+		t.Errorf("the queue counts as the session of a device: %s", listed)
+	}
+
+	succeed(t, nc, "$JS.API.MQTT.SESSION.DELETE", `{"client_id":"$leaf/hub"}`)
+	if listed := shop.get("/leafz"); strings.Contains(listed, "mqtt_queues") {
+		t.Errorf("the queue outlives its end: %s", listed)
+	}
+}
