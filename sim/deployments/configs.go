@@ -81,7 +81,7 @@ func decode[T any](o object) (config T) {
 		}
 	}
 	if err := json.Unmarshal(encode(o), &config); err != nil {
-		panic(fmt.Sprintf("a story has an option of the wrong type: %v", err))
+		panic(unplayable(fmt.Sprintf("nats.go does not accept the value of an option: %v", err)))
 	}
 	return config
 }

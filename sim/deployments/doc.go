@@ -13,6 +13,12 @@
 //
 // A step is a verb, a name and options. An option without a value is true, and whatever is left out has its default, so every part of a
 // story can be removed. Most options have the names that the manual gives them. options.go lists all that are drawn, and run.go has the verbs.
+// A # begins a comment.
+//
+// Every story has the site hub, and each other site is a leaf node that logs in to the hub under its own name. A step takes place at the
+// hub as the user admin, unless it has the option "at" or "as". The users alice and bob have the permissions that a step "user" gives them,
+// and guest is in a second account. The rules are written for the subjects a.x, a.y, b.x and b.y. Steps begin 40 ms apart, or when the
+// request before them has ended. A publish and a fault go on in the background, so the link above stalls after the first of 12 messages.
 //
 // The files, in the order in which a case passes through them:
 //
@@ -29,10 +35,20 @@
 //	plants_test.go          the planted bugs that the stories in testdata/planted catch
 //	shrink.go               making a failing story short
 //
-// These commands run 500 new cases, and one story with the timelines of its servers:
+// In rules.go, v.demand(rule, holds, ...) reports a breach unless holds is true. v.except(exception, applies) returns applies, and counts the
+// use of the exception. s.ever(options...) reports whether any configuration of a stream has had one of the options. A new rule needs a
+// sentence in promises, and a call of demand. A new exception needs a sentence in guarantees.md or limitations.md, a variable that quotes
+// that sentence, and a call of except.
 //
-//	go test ./sim/deployments -run TestDeployments -rapid.seed=7 -rapid.checks=500
+// The first command runs the fixed cases, and the second runs 30 new ones. The third plays one story, and prints the timelines of its servers
+// and the rules that have applied. The fourth shrinks a story that fails.
+//
+//	go test ./sim/deployments -run TestDeployments -v
+//	go test ./sim/deployments -run TestDeployments -v -rapid.seed=7 -rapid.checks=30
 //	go test ./sim/deployments -run TestStory -v -story FILE
+//	go test ./sim/deployments -run TestStory -story sim/deployments/testdata/open/NAME.story -shrink
+//
+// A story in testdata/open also needs the lines "breaks" and "needs", which known.go explains.
 //
 // If an assertion of a server fails, the first line of the traceback has the story, in a form that TestStory reads too.
 package deployments

@@ -42,7 +42,9 @@ func readOpenBugs(dir fs.FS) (bugs []openBug, err error) {
 
 func parseOpenBug(name, text string) openBug {
 	bug := openBug{name: name}
-	for line := range strings.Lines(text) {
+	// Some editors begin a file with a byte order mark, and a story that is pasted from the output of a test is indented.
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		line = strings.TrimSpace(line)
 		if rules, found := strings.CutPrefix(line, "breaks "); found {
 			bug.rules = alternatives(strings.TrimSpace(rules))
 		} else if words, found := strings.CutPrefix(line, "needs "); found {

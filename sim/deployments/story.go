@@ -18,11 +18,12 @@ type step struct {
 	options    map[string]string
 }
 
-// parseStory reads the text of a story. A line that begins with # is a comment, and the word ; ends a step as a line break does.
+// parseStory reads the text of a story. A # begins a comment, and the word ; ends a step as a line break does.
 func parseStory(text string) (s story) {
 	for line := range strings.Lines(text) {
+		line, _, _ = strings.Cut(line, "#")
 		for part := range strings.SplitSeq(line, " ; ") {
-			if words := strings.Fields(part); len(words) > 0 && words[0] != "#" {
+			if words := strings.Fields(part); len(words) > 0 {
 				s = append(s, parseStep(words))
 			}
 		}
