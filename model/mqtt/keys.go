@@ -34,6 +34,8 @@ const (
 // TopicKey returns the key of a subject.
 func TopicKey(subject []byte) Key { return Key(hashBytes(subject) | 1<<63) }
 
+func (k Key) ofTopic() bool { return k>>63 != 0 }
+
 // ClientKey returns the key of a client id.
 func ClientKey(clientID string) Key { return Key(hashBytes([]byte(clientID))%clientBit | clientBit) }
 

@@ -120,6 +120,43 @@ func TestOnlyOtherPublishersAndTopicsOvertakeABacklog(t *testing.T) {
 	}
 }
 
+func TestQuietPublishersPassTheBacklogOfAnOutage(t *testing.T) {
+	const alarmConn = depotConn
+	f := newFixture()
+	f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn))
+	f.do(selectOp(hubConn, Interest{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
+	readings := slices.Repeat([]string{"reading"}, 4*quietRatio)
+	f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, 1)}, len(readings))...)
+	f.do(publishOp(alarmConn, "alarm", 1, 1), publishOp(alarmConn, "reading", 1, 1), publishOp(alarmConn, "calm", 1, 1), openOp(hubConn))
+
+	if got, want := f.drainLeaf(hubConn), slices.Concat([]string{"alarm"}, readings, []string{"reading", "calm"}); !slices.Equal(got, want) {
+		t.Errorf("%q cross, want %q", got, want)
+	}
+}
+
+func TestOnlyWhatLeafConnectionsBringAgainIsExpendable(t *testing.T) {
+	crossed := retainOp("t", "1")
+	crossed.Kind, crossed.Conn = Cross, hubConn
+	relayed := publishOp(shopConn, "t", 1, 1)
+	relayed.Kind = Cross
+	gone := Op{Kind: Disconnect, Conn: deviceConn}
+	for name, test := range map[string]struct {
+		ops  []Op
+		want bool
+	}{
+		"a value of the hub": {ops: []Op{crossed}, want: true},
+		"a session":          {ops: []Op{connectOp(deviceConn, "device")}},
+		"a value of its own": {ops: []Op{awayOp(hubConn), connectOp(deviceConn, "device"), retainOp("t", "1"), gone}},
+		"a backlog":          {ops: []Op{openOp(shopConn), relayed}},
+	} {
+		f := newFixture()
+		f.do(append([]Op{openOp(hubConn)}, test.ops...)...)
+		if got := f.Expendable(); got != test.want {
+			t.Errorf("with %s, Expendable() = %v", name, got)
+		}
+	}
+}
+
 func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), retainOp("same", "1"), retainOp("removed", "1"))
@@ -199,7 +236,7 @@ func drawLeafOp(t *rapid.T) Op {
 	case 6, 7:
 		c := Crossing{Passage: Passage(rapid.IntRange(0, passageMask).Draw(t, "passage")), Version: Version{Stamp: rapid.Int64Range(0, 3).Draw(t, "stamp")}}
 		c.At = marks.Position{Run: rapid.Uint64Range(1, 2).Draw(t, "run"), Number: rapid.Uint64Range(0, 30).Draw(t, "number")}
-		return Op{Kind: Cross, Conn: conn, Message: drawMessage(t), Crossing: c}
+		return Op{Kind: rapid.SampledFrom([]OpKind{Cross, Cross, Cross, CrossBy}).Draw(t, "cross"), Conn: conn, Message: drawMessage(t), Crossing: c}
 	case 8:
 		op := publishOp(deviceConn, "a.b", 1, LeafWindowBytesMin/2)
 		op.Message.Retain = rapid.Bool().Draw(t, "retain")

@@ -79,14 +79,18 @@ func (f *linkedSites) addSite(server int, users *auth.Authenticator, uplink even
 	site.logged = func(line event.LogLine) { f.log.WriteString(line.Text + "\n") }
 	w := leafWire{hub: f.hub.rigs[server], site: site, conn: ident.Conn(500 + len(f.sites))}
 	f.sites, f.wires = append(f.sites, site), append(f.wires, w)
+	f.open(w, uplink)
+	return site
+}
 
+// open opens a leaf connection at both ends.
+func (f *linkedSites) open(w leafWire, uplink event.Uplink) {
 	uplink.Account, uplink.Password = "$G", "p"
-	for r, remote := range map[*rig]*event.Uplink{w.hub: nil, site: &uplink} {
+	for r, remote := range map[*rig]*event.Uplink{w.hub: nil, w.site: &uplink} {
 		r.parsers[w.conn], r.out[w.conn] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 1 << 16, PayloadBytes: 1 << 20}), &strings.Builder{}
 		r.node.Step(event.Input{Kind: event.Opened, Conn: w.conn, Text: "127.0.0.1:5000", ConnType: auth.LeafNode, Uplink: remote})
 	}
 	f.settle()
-	return site
 }
 
 // settle carries bytes over routes and links until none are left.
