@@ -21,6 +21,8 @@ type MQTTSessionsResponse struct {
 	Sessions []MQTTSession `json:"sessions"`
 	// Next is 0 on the last page.
 	Next uint64 `json:"next,omitempty"`
+	// Expendable says that the sessions hold nothing but what leaf connections have brought, and will bring again.
+	Expendable bool `json:"expendable,omitempty"`
 }
 
 // MQTTSession describes the session of a ClientID, or the common queue of the Shared subscription with that filter.

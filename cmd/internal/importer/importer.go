@@ -24,6 +24,7 @@ import (
 
 	"weir/model/archive/upload"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/node/mqtt/natsmqtt"
 )
 
@@ -200,7 +201,7 @@ func (m *migration) say(format string, args ...any) {
 func (m *migration) run(ctx context.Context) bool {
 	var sent *manifest
 	_, err := m.target.info(ctx, m.name)
-	if refused(err, jsapi.CodeStreamNotFound) {
+	if refused(err, jsapi.CodeStreamNotFound) || err == nil && m.name == mqtt.StreamName && m.target.discardExpendableSessions(ctx) {
 		sent, err = m.copy(ctx)
 	}
 	if err != nil {

@@ -61,6 +61,7 @@ func (m *migration) convert(ctx context.Context, streams survey) error {
 	case err == nil && present.Config.Metadata[convertedFrom] == streams.digest():
 		m.say("was there already, converted from the same MQTT streams")
 		return nil
+	case err == nil && m.target.discardExpendableSessions(ctx):
 	case err == nil:
 		return errors.New("the target has others already; to give these up, keep devices away and delete this stream there")
 	case !refused(err, jsapi.CodeStreamNotFound):

@@ -87,11 +87,28 @@ func (m *migration) checkSessionTarget(ctx context.Context) error {
 		return nil
 	case err != nil:
 		return err
-	case !m.replace:
+	case !m.replace && !m.target.discardExpendableSessions(ctx):
 		return errSessionsExist
 	}
 	m.Replicas = present.Config.Replicas
 	return nil
+}
+
+// DiscardExpendableSessions deletes the stream of the MQTT sessions if only leaf connections have used it, and reports whether it has. A leaf
+// connection creates that stream as soon as the other end has sessions, and it would stand in the way of a restore.
+func (c Client) DiscardExpendableSessions(ctx context.Context) bool {
+	return c.api.discardExpendableSessions(ctx)
+}
+
+func (a api) discardExpendableSessions(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3) // nats-server does not answer
+	defer cancel()
+
+	var sessions jsapi.MQTTSessionsResponse
+	if err := a.call(ctx, "MQTT.SESSION.LIST", jsapi.MQTTSessionRequest{}, &sessions); err != nil || !sessions.Expendable {
+		return false
+	}
+	return a.call(ctx, "STREAM.DELETE."+mqtt.StreamName, struct{}{}, &struct{}{}) == nil
 }
 
 // checkSessionBackup returns the info of a backup, if that is whole and has sessions.
