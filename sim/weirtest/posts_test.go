@@ -80,3 +80,49 @@ func TestHubTakesThePostsOfALeafNodeWithoutJetStream(t *testing.T) {
 		}, weirtest.Config(hub), weirtest.Site("shop", ""), weirtest.Site("office", plain))
 	}
 }
+
+func TestPostThatALeafQueueCannotStoreIsRefused(t *testing.T) {
+	hub := configFile(t, `jetstream { domain: hub, max_file_store: 100000 }, leafnodes { port: 7422 }`)
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		shop, service := c.Site("shop"), c.Connect()
+		sleepingLamp(t, shop)
+		js, err := jetstream.New(service)
+		noError(t, err)
+		_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "FILLER", Subjects: []string{"filler"}})
+		noError(t, err)
+		for _, size := range []int{10000, 100, 0} {
+			for err = nil; err == nil; {
+				_, err = js.Publish(t.Context(), "filler", make([]byte, size))
+			}
+		}
+
+		if _, err := js.Publish(t.Context(), "$MQTT.msgs.commands", []byte("a"), jetstream.WithMsgID("a")); err == nil {
+			t.Error("a message that the hub cannot store is acknowledged")
+		}
+		noError(t, js.DeleteStream(t.Context(), "FILLER"))
+		c.Advance(time.Second)
+		command(t, service, "a")
+		if got := wakeLamp(t, shop); got != "a" {
+			t.Errorf("the device has got %q, want the repetition", got)
+		}
+	}, weirtest.Config(hub), weirtest.Site("shop", ""))
+}
+
+// The destination of republish has not been held to the permissions for the subject within it.
+func TestRepublishedMessageIsNoPostAtTheHub(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		sleepingLamp(t, c)
+		js, err := jetstream.New(c.Site("shop").Connect())
+		noError(t, err)
+		_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{
+			Name: "S", Subjects: []string{"s"}, RePublish: &jetstream.RePublish{Source: "s", Destination: "$MQTT.msgs.commands"},
+		})
+		noError(t, err)
+		_, err = js.Publish(t.Context(), "s", []byte("a"))
+		noError(t, err)
+
+		if got := wakeLamp(t, c); got != "" {
+			t.Errorf("the device has got %q", got)
+		}
+	}, weirtest.Site("shop", ""))
+}

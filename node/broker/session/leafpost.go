@@ -17,6 +17,11 @@ func (l *leaf) post(sent []byte, m *subs.Message) bool {
 	if posted == nil || l.link.Up || !bytes.Equal(m.To, m.Subject) || l.isSessionCopy(m) {
 		return false
 	}
+	// nats-server and older releases have not checked that their client may publish to the posted subject.
+	if !l.remote.guardsReplies && bytes.Equal(sent, m.To) {
+		m.Reply = nil // so that no further hub takes it for a post
+		return !l.isSessionCopy(m)
+	}
 
 	// If a mapping has made the message a post, the link's rules have been applied to the subject that it was sent on.
 	to := m.To

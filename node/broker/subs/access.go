@@ -103,9 +103,11 @@ func (t *Table) admitHeader(exporter *Table, m *Message) []byte {
 }
 
 // MayLeave reports whether a message on the subject to may be sent over a route or a leaf connection. This server never executes what it
-// publishes to a subject of a client's choice (see Message.FromClient), but another server would take that for a client's request.
+// publishes to a subject of a client's choice (see Message.FromClient), but another server would take that for a client's request
+// or post.
 func (t *Table) MayLeave(to []byte, m *Message) bool {
-	if !jsapi.IsRequest(to) || m.FromClient() || m.Authorized {
+	couldBePost := IsSessionCopy(to) && m.Audience&OnlySessions == 0
+	if !jsapi.IsRequest(to) && !couldBePost || m.FromClient() || m.Authorized {
 		return true
 	}
 	isWill := m.Logged // its subject was checked like that of a publish
