@@ -83,6 +83,21 @@ func TestNothingIsLostOrStoredTwiceInALongOutage(t *testing.T) {
 	}, append(slices.Clip(options), weirtest.Servers(3))...)
 }
 
+func TestTheFirstDeviceOfTheFleetMayArriveDuringAnOutage(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		js := must(jetstream.New(c.Connect(office)))
+		readings := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "READINGS", Subjects: []string{"readings.>"}}))
+		time.Sleep(5 * time.Second)
+		c.Site("shop").CutLink()
+		meter(t.Context(), c.Site("shop"), "readings/shop/meter", 3)
+		c.Heal()
+		time.Sleep(time.Minute)
+		if stored := must(readings.Info(t.Context())).State.Msgs; stored != 3 {
+			t.Errorf("the hub has stored %d readings of 3", stored)
+		}
+	}, options...)
+}
+
 func TestASiteCanNeitherReadNorForgeTheMessagesOfAnother(t *testing.T) {
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
 		f := open(t, c)
