@@ -13,20 +13,19 @@ import (
 	"weir/node/event"
 )
 
-// failReading has a source bring a message on the subject "reading" into the stream ALL at the hub, where it becomes the dead letter 2. It
+// failReading has a source bring a message on the subject "reading" into the stream ALL of a server, where it becomes the dead letter 2. It
 // returns a function that encodes the request for its retry.
-func (f *linkedSites) failReading() (retryAs func(subject string) string) {
-	hub := f.hub.rigs[0]
-	f.must(hub, "STREAM.CREATE.O", `{"name":"O","subjects":["reading"]}`)
-	f.must(hub, "STREAM.CREATE.ALL", `{"name":"ALL","subjects":["dead","other"],"sources":[{"name":"O"}]}`)
-	f.must(hub, "CONSUMER.CREATE.ALL.w", `{"stream_name":"ALL","config":{"durable_name":"w","ack_policy":"explicit","filter_subject":"reading",`+
-		`"metadata":{"weir.dead_letter_subject":"dead"}}}`)
-	f.ask(hub, "admin", "reading", "x")
-	delivery := f.ask(hub, "admin", "$JS.API.CONSUMER.MSG.NEXT.ALL.w", "1")
-	f.ask(hub, "admin", strings.Fields(delivery)[3], "+TERM")
+func (f *linkedSites) failReading(r *rig) (retryAs func(subject string) string) {
+	f.must(r, "STREAM.CREATE.O", `{"name":"O","subjects":["reading"]}`)
+	f.must(r, "STREAM.CREATE.ALL", `{"name":"ALL","subjects":["dead","other"],"sources":[{"name":"O"}]}`)
+	f.must(r, "CONSUMER.CREATE.ALL.w", `{"stream_name":"ALL","config":{"durable_name":"w","ack_policy":"explicit",`+
+		`"filter_subject":"reading","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+	f.ask(r, "admin", "reading", "x")
+	delivery := f.ask(r, "admin", "$JS.API.CONSUMER.MSG.NEXT.ALL.w", "1")
+	f.ask(r, "admin", strings.Fields(delivery)[3], "+TERM")
 
 	var letter jsapi.MsgGetResponse
-	got := f.must(hub, "STREAM.MSG.GET.ALL", `{"seq":2}`)
+	got := f.must(r, "STREAM.MSG.GET.ALL", `{"seq":2}`)
 	if err := json.Unmarshal([]byte(got[strings.IndexByte(got, '{'):]), &letter); err != nil {
 		f.t.Fatal(err)
 	}
@@ -57,7 +56,7 @@ func TestRetryNeedsTheRightToPublishToTheOriginalSubject(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newLinkedSites(t, users, c.hold)
-			retryAs, from := f.failReading(), f.hub.rigs[1]
+			retryAs, from := f.failReading(f.hub.rigs[0]), f.hub.rigs[1]
 			if c.link != "" {
 				from = f.addSite(1, users, event.Uplink{User: c.link})
 			}
@@ -75,12 +74,36 @@ func TestRetryNeedsTheRightToPublishToTheOriginalSubject(t *testing.T) {
 // nats-server and the previous release do not check the subjects that the request of their client names.
 func TestRetryIsRefusedToALinkThatChecksNoSubjects(t *testing.T) {
 	f := newLinkedSites(t, usersNamed(t, nil), 0)
-	body, hub := f.failReading()("reading"), f.hub.rigs[0]
+	body, hub := f.failReading(f.hub.rigs[0])("reading"), f.hub.rigs[0]
 	hub.openLeaf(7, `"headers":true`)
 	hub.send(7, "LS+ reply\r\n")
 	hub.send(7, "LMSG $JS.hub.API.STREAM.MSG.DELETE.ALL reply "+strconv.Itoa(len(body))+"\r\n"+body+"\r\n")
 	f.runFor(time.Second)
 	if got := hub.read(7); !strings.Contains(got, "publish the messages instead") || !f.holds(hub, "ALL", "dead") {
 		t.Errorf("the leaf node gets %q", got)
+	}
+}
+
+// A request that leaves a cluster over a link may have come from the client of a server that still runs the previous release.
+func TestRetryIsRefusedToAClusterThatIsBeingUpgraded(t *testing.T) {
+	for hold, want := range map[rules.Version]string{rules.Oldest: "publish the messages instead", rules.Latest: `"weir_refusals":[null]`} {
+		users := usersNamed(t, nil)
+		f := newLinkedSites(t, users, hold)
+		site := f.addSite(0, users, event.Uplink{User: "admin"})
+		body := f.failReading(site)("reading")
+		if got := f.ask(f.hub.rigs[1], "admin", "$JS.site0.API.STREAM.MSG.DELETE.ALL", body); !strings.Contains(got, want) {
+			t.Errorf("at version %d the answer is %q, want %q", hold, got, want)
+		}
+	}
+}
+
+func TestLinkLeavesOtherMessagesThanRetriesUnmarked(t *testing.T) {
+	f := newLinkedSites(t, usersNamed(t, nil), 0)
+	hub := f.hub.rigs[0]
+	subscriber := f.login(hub, "admin", "chat.>")
+	hub.openLeaf(7, `"headers":true`)
+	hub.send(7, "LMSG chat.MSG.DELETE.42 1\r\nx\r\n")
+	if got := hub.read(subscriber); !strings.Contains(got, "MSG chat.MSG.DELETE.42 0 1\r\nx\r\n") {
+		t.Errorf("the subscriber gets %q", got)
 	}
 }
