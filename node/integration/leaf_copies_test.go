@@ -75,6 +75,31 @@ func TestCopyOverALinkWorksOrNamesTheSubjectThatIsBarred(t *testing.T) {
 	}
 }
 
+// An operator who looks into the permissions of a link is likely to subscribe to these subjects.
+func TestSiteCopiesBesideSubscribersOfTheResponses(t *testing.T) {
+	users := usersNamed(t, map[string]auth.PermissionsConfig{"link": {
+		Publish:   auth.Rules{Allow: []string{"$JS.hub.API.CONSUMER.>", "$JS.FC.>"}},
+		Subscribe: auth.Rules{Allow: []string{"$JSC.R.>", "$JS.S.>"}},
+	}})
+	for _, where := range []string{"at the hub", "at another site"} {
+		f := newLinkedSites(t, users, 0)
+		hub := f.hub.rigs[0]
+		site, listener := f.addSite(0, users, event.Uplink{User: "link"}), hub
+		if where != "at the hub" {
+			listener = f.addSite(1, users, event.Uplink{User: "admin"})
+		}
+		f.login(listener, "admin", "$JSC.R.>", "$JS.S.>")
+
+		f.must(hub, "STREAM.CREATE.O", `{"name":"O","subjects":["o"]}`)
+		f.ask(hub, "admin", "o", "x")
+		f.must(site, "STREAM.CREATE.C", `{"name":"C","sources":[{"name":"O","external":{"api":"$JS.hub.API"}}]}`)
+		f.runFor(3 * time.Second)
+		if !f.holds(site, "C", "o") {
+			t.Errorf("with a subscriber %s nothing is copied, and the log is %s", where, &f.log)
+		}
+	}
+}
+
 // The hub does not know the deny_exports of a site.
 func TestSourceNamesTheSubjectOnWhichNothingArrives(t *testing.T) {
 	users := usersNamed(t, nil)

@@ -125,8 +125,9 @@ func (u *user) mayReceive(to, queue []byte) bool {
 	if !subject.Valid(to) || subject.TokenCount(to) > subject.TokensMax {
 		return false
 	}
-	// A mirror or source beyond a link names such a subject for its messages, and nats-server asks only for the right to subscribe to it.
-	forCopy := u.conn.Protocol == LeafNode && jsapi.IsExternalDelivery(to)
+	// A mirror or source beyond a link names such subjects for its messages and responses. nats-server asks only for the right to subscribe.
+	isResponse := bytes.HasPrefix(to, []byte(jsapi.ExternalReplyPrefix)) && subject.ValidLiteral(to)
+	forCopy := u.conn.Protocol == LeafNode && (isResponse || jsapi.IsExternalDelivery(to))
 	if strings.IndexByte("$*>", to[0]) >= 0 && !forCopy || reservedReply(to) {
 		return false // other servers and systems may serve such subjects
 	}
