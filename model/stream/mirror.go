@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	"weir/model/command"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/source"
 )
 
@@ -197,7 +199,7 @@ func (m *Machine) copySource(c *command.Command) {
 	}
 	if len(c.Subject) == 0 {
 		m.entry.Result().Seq = m.index.Last()
-	} else if err := m.writer.storeSourced(c, m.sources.EraOf(c.Origin.Source, c.Origin.Seq, c.Origin.Time)); err != nil {
+	} else if err := m.writer.storeSourced(c, m.takeEra(c)); err != nil {
 		m.entry.Reject(err)
 		return
 	}
@@ -206,4 +208,18 @@ func (m *Machine) copySource(c *command.Command) {
 		m.sources.EnterEra(c.Origin.Source, c.Origin.Seq, c.Origin.Time, len(c.Subject) > 0)
 	}
 	m.sources.Advance(c.Origin.Source, c.Origin.Seq, c.Origin.Time, m.entry.Rules)
+}
+
+// RelayedTotal is the value of Nats-Counter-Sources in a CopySource command for a counter stream, if the origin is no counter and has only
+// copied the total from one. The leader adds it, because it replaces the Nats-Stream-Source that shows this. It is never stored.
+const RelayedTotal = "relayed"
+
+// takeEra returns the era in which a counter stream counts the message of a CopySource command, and removes RelayedTotal from the command.
+func (m *Machine) takeEra(c *command.Command) counter.Era {
+	era := m.sources.EraOf(c.Origin.Source, c.Origin.Seq, c.Origin.Time)
+	keepsEras := m.config.AllowMsgCounter && m.entry.Rules.Has(rules.CountersOutliveOrigins)
+	if keepsEras && string(header.Get(c.Header, header.CounterSources)) == RelayedTotal {
+		c.Header, era.Relayed = header.Delete(c.Header, header.CounterSources), true
+	}
+	return era
 }

@@ -46,6 +46,7 @@ func TestCounterCountsEachAdditionOfItsOriginsOnce(t *testing.T) {
 	direct := func(r counterRig) { r.source("CREATE", "T", "O", "o.*") }
 	mirror := func(r counterRig) { r.stream("CREATE", "M", `"mirror":{"name":"O"}`) }
 	middle := func(r counterRig) { r.source("CREATE", "M", "O", "o.*") }
+	relay := func(r counterRig) { r.stream("CREATE", "M", `"sources":[{"name":"O"}]`) }
 	through := func(create func(counterRig)) func(counterRig) {
 		return func(r counterRig) {
 			create(r)
@@ -100,6 +101,13 @@ func TestCounterCountsEachAdditionOfItsOriginsOnce(t *testing.T) {
 				r.recreate("M", func() { mirror(r) })
 				r.add(10)
 				r.expectTotal(110)
+			}},
+			{"an ordinary stream that copies the totals again", through(relay), func(r counterRig) {
+				for i := range 2 {
+					r.recreate("M", func() { relay(r) })
+					r.add(1)
+					r.expectTotal(101 + i)
+				}
 			}},
 			{"a counter that adds up its own sources again", through(middle), func(r counterRig) {
 				r.recreate("M", func() { middle(r) })

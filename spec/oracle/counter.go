@@ -44,11 +44,12 @@ func total(payload string) (*big.Int, bool) {
 
 // count replaces the payload of a counter message with the new total of its subject. before holds the preceding messages.
 func (s *Stream) count(m *Message, fields map[string]string, before []Message) *jsapi.Error {
-	return s.countFrom(followed{}, m, fields, before)
+	return s.countFrom(followed{}, false, m, fields, before)
 }
 
-// countFrom is count for a message that may come from a source. Its contribution replaces the previous one of the same era.
-func (s *Stream) countFrom(from followed, m *Message, fields map[string]string, before []Message) *jsapi.Error {
+// countFrom is count for a message that may come from a source. Its contribution replaces the previous one of the same era. recounts
+// is set for an origin with sources of its own, which has counted the same additions in each of its eras.
+func (s *Stream) countFrom(from followed, recounts bool, m *Message, fields map[string]string, before []Message) *jsapi.Error {
 	if !s.Config.AllowMsgCounter {
 		return nil
 	}
@@ -79,8 +80,6 @@ func (s *Stream) countFrom(from followed, m *Message, fields map[string]string, 
 		if !ok {
 			return jsapi.CodeMessageCounterBroken.Err()
 		}
-		// An origin with sources of its own has counted the same additions in each of its eras.
-		_, recounts := fields["Nats-Counter-Sources"]
 		incr = new(big.Int).Set(now)
 		for era := range max(len(from.founders), 1) {
 			name := strings.TrimSuffix(fmt.Sprint(origin[0], ".", era), ".0")

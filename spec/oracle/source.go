@@ -64,6 +64,12 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	if !onlyInput && s.Version.Has(rules.SourcedRollupSparesOthers) {
 		d.Header = rollingUpSubject(d.Header)
 	}
+	// The leader says so if the origin has only copied the total from a counter.
+	keepsEras := s.Config.AllowMsgCounter && s.Version.Has(rules.CountersOutliveOrigins)
+	relayed := keepsEras && parseFields(d.Header)["Nats-Counter-Sources"] == "relayed"
+	if relayed {
+		d.Header = withField(d.Header, "Nats-Counter-Sources", "")
+	}
 	fields := parseFields(d.Header)
 	// A total that has sources of its own changes at each stream, so it is compared by its ID alone.
 	_, hasSources := fields["Nats-Counter-Sources"]
@@ -74,7 +80,7 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 		if err := s.checkCopy(m, fields); err != nil {
 			return err
 		}
-		if err := s.countFrom(origin, &m, fields, s.Messages); err != nil {
+		if err := s.countFrom(origin, relayed || hasSources, &m, fields, s.Messages); err != nil {
 			return err
 		}
 		s.remember(now, identity, m.Seq)

@@ -66,7 +66,11 @@ type Update struct {
 
 // Era numbers the origins of one name that have each counted from zero; see package source. A counter keeps a total for each era from
 // Oldest on. That of era 0 is under the origin's name in Nats-Counter-Sources, and that of era 2 of ORDERS under "ORDERS.2".
-type Era struct{ Current, Oldest uint64 }
+type Era struct {
+	Current, Oldest uint64
+	// Relayed is set if the origin is no counter, and has copied the total from one.
+	Relayed bool
+}
 
 // key returns the name under which the totals of an era of a stream are kept. No stream has a dot in its name.
 func key(stream string, era uint64) string {
@@ -148,8 +152,8 @@ func (s sourceTotals) merge(u *Update) (*big.Int, bool) {
 // dropEras forgets the totals that other eras of a stream need no longer keep for a subject. It returns the sum of those that the total of
 // the update includes. The others stay in the counter for good.
 func (s sourceTotals) dropEras(stream, subject string, u *Update) *big.Int {
-	// An origin that adds up sources of its own copies them again when it is created anew, so it does not count from zero.
-	includesAll := header.Has(u.Header, header.CounterSources)
+	// An origin with sources of its own copies them again when it is created anew, so it does not count from zero.
+	includesAll := u.Era.Relayed || header.Has(u.Header, header.CounterSources)
 
 	included := new(big.Int)
 	for name, totals := range s { // order-free: a sum
