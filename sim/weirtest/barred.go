@@ -97,16 +97,22 @@ func (c *Cluster) explainFailure() {
 		return cmp.Or(cmp.Compare(a.subject, b.subject), cmp.Compare(a.to, b.to))
 	})
 	for _, b := range stopped {
-		far := c.sites[b.to]
+		far, where := c.sites[b.to], "the hub"
+		if b.to > 0 {
+			where = "the site " + far.options.siteName
+		}
 		if who := far.whoWants(b.subject); who != "" && len(c.denials.notes) < denialsMax {
-			c.noteIn(&c.denials, "the link has not let %s pass to the %s, where %s wants it", b.subject, cmp.Or(far.options.siteName, hubPlace), who)
+			c.noteIn(&c.denials, "the link has not let %s pass to %s, where %s wants it", b.subject, where, who)
 		}
 	}
 
 	for _, k := range c.links {
-		if s := k.dialed.session(); s != nil && (c.barred.hasDevices || c.hub().barred.hasDevices) {
-			if why := s.LeafStatus().Queue.KeepsNothing; why != "" {
-				c.noteIn(&c.problems, "%s queues no MQTT messages: %s", k.name(), why)
+		// Each end has its own queue, and the rules may stop only one direction.
+		for _, end := range []*conn{k.dialed, k.accepted} {
+			if s := end.session(); s != nil && (c.barred.hasDevices || c.hub().barred.hasDevices) {
+				if why := s.LeafStatus().Queue.KeepsNothing; why != "" {
+					end.c.noteIn(&c.problems, "%s queues no MQTT messages: %s", k.name(), why)
+				}
 			}
 		}
 	}

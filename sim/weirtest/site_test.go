@@ -306,9 +306,10 @@ func TestFailedTestListsWhatTheLinkHasStopped(t *testing.T) {
 
 	_, report, _ := strings.Cut(failed.log.String(), "missing permissions:")
 	for _, want := range []string{
-		"hub   the link has not let commands.valve pass to the shop, where MQTT client \"valve\" wants it",
+		"hub   the link has not let commands.valve pass to the site shop, where MQTT client \"valve\" wants it",
 		"shop  the link has not let readings.1 pass to the hub, where the stream ALL wants it",
-		"the link from shop-server-0 to server-0 queues no MQTT messages: ",
+		"shop  the link from shop-server-0 to server-0 queues no MQTT messages: ",
+		"hub   the link from shop-server-0 to server-0 queues no MQTT messages: ",
 		"server-0 > ALL: source_failing: ",
 	} {
 		if !strings.Contains(report, want) {
