@@ -152,7 +152,7 @@ guest_runs = $(filter $(1),$(GUEST_PARTS))
 guest: bin/guest/root.img
 	GOARCH=amd64 $(STATIC) -o bin/linux/amd64/weir ./cmd/weir
 	$(if $(call guest_runs,arm64),GOARCH=arm64 $(STATIC) -o bin/linux/arm64/weir ./cmd/weir)
-	$(if $(call guest_runs,systemd),$(MAKE) release PLATFORMS=linux/amd64)
+	$(if $(call guest_runs,systemd),$(MAKE) release CHECK_ZONES=true PLATFORMS=linux/amd64)
 	$(if $(call guest_runs,controls),GOARCH=amd64 $(STATIC) -o bin/guest/nats-server github.com/nats-io/nats-server/v2)
 	$(GO) run ./cmd/internal/servertest/guest -deb dist/weir_$(VERSION)_amd64.deb -reference bin/guest/nats-server $(ARGS) $(GUEST_PARTS)
 
@@ -172,7 +172,7 @@ stage:
 	deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/stage/site)" bin/stage
 
 installcheck: $(NATS)
-	$(MAKE) release PLATFORMS=linux/$$($(GO) env GOARCH)
+	$(MAKE) release CHECK_ZONES=true PLATFORMS=linux/$$($(GO) env GOARCH)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" deploy/installcheck $(ARGS)
 
 manual: $(NATS)

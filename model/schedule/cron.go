@@ -43,7 +43,9 @@ type cron struct {
 	values [cronFields]uint64
 	// anyDay is set if either day field is "*" or "?". Then both must match; otherwise one suffices.
 	anyDay bool
-	zone   *time.Location
+	// periodic is set if the minute or the hour is "*" or "?", with or without a step. Such an expression names no time of day.
+	periodic bool
+	zone     *time.Location
 }
 
 // parseCron parses an expression of six fields. A field is a list of values, ranges "a-b" and steps "a-b/n", separated by commas;
@@ -63,6 +65,7 @@ func parseCron(expression string, zone *time.Location) (c cron, ok bool) {
 				return c, false
 			}
 			c.values[i] |= values
+			c.periodic = c.periodic || (i == minute || i == hour) && (part[0] == '*' || part[0] == '?')
 			c.anyDay = c.anyDay || whole && (i == dayOfMonth || i == dayOfWeek)
 		}
 		if c.values[i] == 0 {

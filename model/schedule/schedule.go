@@ -1,8 +1,10 @@
 // Package schedule computes when scheduled messages are due (ADR-51), and what is published then.
 //
 // A schedule is a stored message whose header says when (Nats-Schedule) and where (Nats-Schedule-Target) a copy of it is to be
-// published. The package is pure: times are arguments, and time zones come from data in this package instead of the
-// machine's, so that all replicas of a stream compute the same times.
+// published. The package is pure: times are arguments, and time zones come from data in this package instead of the machine's.
+//
+// Governments change the rules of time zones, but a log must always replay alike. So a stream's leader computes local times with Of, and
+// puts them into commands. State machines use only Frozen, whose results never change.
 package schedule
 
 import (
@@ -20,6 +22,8 @@ type Timing struct {
 	once  bool
 	every time.Duration
 	cron  cron
+	// frozen says that the result is for a state machine; see Frozen.
+	frozen bool
 }
 
 // everyMin is the shortest interval of an @every schedule.
@@ -70,12 +74,23 @@ func (t *Timing) Next(from, now int64) (next time.Time, ok bool) {
 		}
 		return next, true
 	}
-	next, ok = t.cron.after(time.Unix(0, from))
+	next, ok = t.occurrenceAfter(time.Unix(0, from))
 	if ok && next.Before(time.Unix(0, now)) {
-		next, ok = t.cron.after(nearestSecond(now))
+		next, ok = t.occurrenceAfter(nearestSecond(now))
 	}
 	return next, ok
 }
+
+// occurrenceAfter returns the first time after from at which a cron expression fires.
+func (t *Timing) occurrenceAfter(from time.Time) (time.Time, bool) {
+	if t.IsLocal() && !t.cron.periodic && !t.frozen {
+		return t.cron.onceAfter(from)
+	}
+	return t.cron.after(from)
+}
+
+// IsLocal reports whether the times of the schedule depend on the rules of a time zone.
+func (t *Timing) IsLocal() bool { return t.cron.zone != nil && t.cron.zone != time.UTC }
 
 // following is Next for a schedule that fires because it was due at a time. An interval counts from exactly that time, since rounding it
 // at each firing would make the interval a whole number of seconds.
@@ -103,11 +118,21 @@ func Nanos(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Of parses the schedule in a message's header. scheduled is false if there is none.
-func Of(hdr []byte) (t Timing, scheduled bool, err error) {
+// Of parses the schedule in a message's header, with the current time zones. scheduled is false if there is none.
+func Of(hdr []byte) (t Timing, scheduled bool, err error) { return currentZones.parse(hdr) }
+
+// Frozen is Of for state machines. It has the time zones of the first release, and that release's treatment of the days on which clocks
+// change: a time that the clocks skip is left out, and one that they repeat counts twice.
+func Frozen(hdr []byte) (t Timing, scheduled bool, err error) {
+	t, scheduled, err = frozenZones.parse(hdr)
+	t.frozen = true
+	return t, scheduled, err
+}
+
+func (z zones) parse(hdr []byte) (t Timing, scheduled bool, err error) {
 	var zone *time.Location
 	if name := header.Get(hdr, header.ScheduleTimeZone); name != nil {
-		if zone = LoadZone(string(name)); zone == nil {
+		if zone = z.load(string(name)); zone == nil {
 			return t, true, ErrZone
 		}
 	}

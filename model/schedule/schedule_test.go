@@ -27,7 +27,7 @@ func TestNextTimes(t *testing.T) {
 		{"0 0 9 * * MON-fri", "", "2026-03-30T09:00:00Z"},
 		{"0 0 9 13 * 5", "", "2026-04-03T09:00:00Z"}, // the 13th or a Friday
 		{"0 0 0 29 2 *", "", "2028-02-29T00:00:00Z"},
-		{"0 30 2 29 3 *", "Europe/Berlin", "2027-03-29T02:30:00+02:00"}, // there is no 2:30 on that day in 2026
+		{"0 30 2 29 3 *", "Europe/Berlin", "2026-03-29T03:00:00+02:00"}, // there is no 2:30 on that day in 2026
 		{"0 30 0 * 10 sun", "Australia/Lord_Howe", "2026-10-04T00:30:00+10:30"},
 	} {
 		var zone *time.Location
@@ -69,12 +69,12 @@ func TestTimesAroundChangesOfTheClock(t *testing.T) {
 	}
 }
 
-// TestDayThatWasLeftOut asks for a day that did not exist in Samoa in 2011.
+// TestDayThatWasLeftOut asks for a day that did not exist in Samoa in 2011. The job runs when the clocks have passed it.
 func TestDayThatWasLeftOut(t *testing.T) {
 	zone := LoadZone("Pacific/Apia")
 	timing, _ := Parse("0 0 0 30 12 *", zone)
 	from := time.Date(2011, 12, 29, 12, 0, 0, 0, zone).UnixNano()
-	if next, ok := timing.Next(from, from); !ok || next.Year() != 2012 {
+	if next, ok := timing.Next(from, from); !ok || next.Format(time.DateTime) != "2011-12-31 00:00:00" {
 		t.Errorf("next is %v", next)
 	}
 }

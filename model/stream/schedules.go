@@ -132,9 +132,12 @@ func nextDue(f *admit.Fields) (int64, bool) {
 
 // firstDue returns when a newly stored schedule is due. A copied schedule has not been validated; an invalid one is never due.
 func (w *writer) firstDue(p *admit.Message) int64 {
-	timing, _, err := schedule.Of(p.Header)
+	timing, _, err := schedule.Frozen(p.Header)
 	if err != nil {
 		return deadline.Never
+	}
+	if timing.IsLocal() && w.entry.Rules.Has(rules.LeaderKnowsLocalTime) {
+		return schedule.FirstReview(max(w.index.LastTime(), w.entry.Time))
 	}
 	next, ok := timing.Next(w.index.LastTime(), w.entry.Time)
 	if !ok {

@@ -167,3 +167,25 @@ func TestScheduleLeavesTheMessageOfAnother(t *testing.T) {
 		s.want(want, 0)
 	}
 }
+
+// Vancouver has stayed at UTC-7 since 2026. Entries of older versions still replay with the winter time that their release knew.
+func TestLeaderNamesTheFirstLocalTime(t *testing.T) {
+	midnight := time.Date(2027, 1, 8, 0, 0, 0, 0, time.UTC).Unix()
+	fields := []string{"Nats-Schedule: 0 0 9 * * *", "Nats-Schedule-Time-Zone: America/Vancouver", "Nats-Schedule-Target: S.to"}
+	s := newScheduling(t)
+	s.now = midnight
+	s.apply(command.RaiseVersionArgs{To: rules.Version(rules.LeaderKnowsLocalTime) - 1}.Command())
+	s.publish("S.a", fields...)
+	s.want("a1", midnight+17*3600)
+
+	s.apply(command.RaiseVersionArgs{To: rules.Version(rules.LeaderKnowsLocalTime)}.Command())
+	s.publish("S.a", fields...)
+	due := s.DueSchedules(s.now*int64(time.Second), 10)
+	if len(due) != 1 {
+		t.Fatalf("the leader is asked about %v", due)
+	}
+	review := schedule.Due{Header: s.headers[due[0].Seq], At: due[0].Due, Now: s.now * int64(time.Second)}
+	hdr, _ := review.Review()
+	s.apply(command.Command{Kind: command.Fire, StreamSeq: due[0].Seq, Due: due[0].Due, Header: hdr})
+	s.want("a1", midnight+16*3600)
+}

@@ -69,6 +69,8 @@ func (r *machineRun) schedule() {
 // fire publishes what the schedules ask for that are due. Some of it is proposed twice, as by two leaders.
 func (r *machineRun) fire() {
 	r.flush()
+	r.reviewSchedules()
+	r.flush()
 	due := r.oracle.Due(r.now)
 	got := r.machine.DueSchedules(r.now, 100)
 	if len(got) != len(due) {

@@ -148,6 +148,10 @@ func (s *Stream) schedule(m *Message, fields map[string]string) {
 		if ok {
 			m.Due = next.UnixNano()
 		}
+		if zone := fields["Nats-Schedule-Time-Zone"]; ok && zone != "" && zone != "UTC" && s.Version.Has(rules.LeaderKnowsLocalTime) {
+			// It is due at once, for the leader to name its first time after this second.
+			m.Due = math.MinInt64 + time.Unix(0, max(m.Time, s.Clock)).Truncate(time.Second).UnixNano() + 1
+		}
 	}
 	if next, err := time.Parse(time.RFC3339Nano, fields["Nats-Schedule-Next"]); err == nil {
 		for i := range s.Messages {

@@ -36,7 +36,7 @@ func (c *Checker) checkTiming(p *Message) *jsapi.Error {
 		}
 		return nil
 	}
-	timing, scheduled, err := schedule.Of(p.Header)
+	timing, scheduled, err := schedule.Frozen(p.Header)
 	if scheduled && err == nil {
 		if _, ok := timing.Next(p.Now, p.Now); !ok {
 			err = schedule.ErrPattern
