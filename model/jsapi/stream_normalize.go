@@ -26,6 +26,9 @@ func ValidName(name string) bool {
 // Normalize fills in the defaults of a client's stream configuration and validates it, in the same order as nats-server. Checks against
 // other streams are left to the catalog. If pedantic is set, values that would be corrected are rejected instead. Metadata
 // is converted to its stored form. After an error the content of c is unspecified.
+//
+// It accepts every configuration that a stream reports, and leaves it as it is. Sealing overrides the discard policy and rollups, so a
+// sealed stream is exempt from what counters, delete markers and schedules demand of these.
 func (c *StreamConfig) Normalize(limits *Limits, pedantic bool) *Error {
 	return c.NormalizeWith(limits, pedantic, c.SubjectCheck(), func(*StreamConfig) *Error { return nil })
 }
@@ -139,9 +142,9 @@ func (c *StreamConfig) checkRollupAndDiscard(*Limits, bool) *Error {
 	}
 	if c.AllowMsgCounter {
 		switch {
-		case c.Discard == DiscardNew:
+		case c.Discard == DiscardNew && !c.Sealed:
 			return invalidStream("counter stream cannot use discard new")
-		case c.AllowMsgTTL:
+		case c.AllowMsgTTL && c.SubjectDeleteMarkerTTL == 0: // stored streams have both, so only the API refuses markers, in new streams
 			return invalidStream("counter stream cannot use message TTLs")
 		case c.AllowMsgSchedules:
 			return invalidStream("counter stream cannot use message schedules")
@@ -168,19 +171,19 @@ func (c *StreamConfig) normalizeMarkers(_ *Limits, pedantic bool) *Error {
 		return invalidStream("subject delete marker TTL must be at least 1 second")
 	case pedantic && !c.AllowMsgTTL:
 		return invalidStream("subject delete marker cannot be set if message TTLs are disabled")
-	case pedantic && !c.AllowRollup:
+	case pedantic && !c.AllowRollup && !c.Sealed:
 		return invalidStream("subject delete marker cannot be set if roll-ups are disabled")
 	}
 	// A marker is a rollup with a TTL, so markers imply both features.
 	c.AllowMsgTTL = true
-	if !c.AllowRollup {
+	if !c.AllowRollup && !c.Sealed {
 		c.AllowRollup, c.DenyPurge = true, false
 	}
 	return nil
 }
 
 func (c *StreamConfig) checkSchedulesAndPersist(_ *Limits, pedantic bool) *Error {
-	if c.AllowMsgSchedules {
+	if c.AllowMsgSchedules && !c.Sealed {
 		if c.Discard == DiscardNew {
 			return invalidStream("message scheduling cannot use discard new")
 		}

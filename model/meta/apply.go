@@ -53,7 +53,8 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
-	if p.Keeps && !p.Config.StillKeeps(p.Kept, old.Config) {
+	replicasChanged := p.KeepsReplicas && p.Config.Replicas != old.Config.Replicas
+	if replicasChanged || p.Keeps && !p.Config.StillKeeps(p.Kept, old.Config) {
 		return 0, jsapi.ExtensionsChanged()
 	}
 	if refused := m.CheckOrigin(old.Account, p.Config, false); refused != nil {

@@ -52,8 +52,9 @@ type proposal struct {
 	Shelve     ident.Group `json:"shelve,omitempty"`      // PlaceStream: the group of the stranded stream to shelve
 	ForRestore bool        `json:"for_restore,omitempty"` // PlaceStream: see Shelved.ForRestore
 
-	Keeps bool     `json:"keeps,omitempty"` // UpdateStream: see View.UpdateKeeping
-	Kept  []string `json:"kept,omitempty"`
+	Keeps         bool     `json:"keeps,omitempty"` // UpdateStream: see View.UpdateKeeping
+	Kept          []string `json:"kept,omitempty"`
+	KeepsReplicas bool     `json:"keeps_replicas,omitempty"`
 
 	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
 	taken *bool
@@ -91,10 +92,18 @@ func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.
 	return updateCommand(account, &proposal{Config: config, Limits: *limits, View: *v})
 }
 
-// UpdateKeeping is Update for a request that keeps the weir.* keys that it does not name. kept lists those that the proposer has added to
-// config. The command fails with jsapi.ExtensionsChanged if they are out of date. It needs rules.UpdatesKeepExtensions.
-func (v *View) UpdateKeeping(account string, config *jsapi.StreamConfig, kept []string, limits *jsapi.Limits) command.Command {
-	return updateCommand(account, &proposal{Config: config, Limits: *limits, View: *v, Keeps: true, Kept: kept})
+// Kept says what the proposer of an update has taken from the stream's configuration, because the request did not name it.
+type Kept struct {
+	// Keys are weir.* keys of the metadata.
+	Keys []string
+	// Replicas stands for the number of replicas. It needs rules.UpdatesKeepReplicas.
+	Replicas bool
+}
+
+// UpdateKeeping is Update for a request that keeps what it does not name. The command fails with jsapi.ExtensionsChanged if what it keeps
+// is out of date. It needs rules.UpdatesKeepExtensions.
+func (v *View) UpdateKeeping(account string, config *jsapi.StreamConfig, kept Kept, limits *jsapi.Limits) command.Command {
+	return updateCommand(account, &proposal{Config: config, Limits: *limits, View: *v, Keeps: true, Kept: kept.Keys, KeepsReplicas: kept.Replicas})
 }
 
 func updateCommand(account string, p *proposal) command.Command {

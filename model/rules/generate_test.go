@@ -574,7 +574,8 @@ func (g *generator) putCatalogStream(view *meta.View, name string, old *meta.Str
 		return view.Create("A", config, unlimited())
 	case g.version.Has(rules.UpdatesKeepExtensions) && g.oneIn(3):
 		config.Metadata[jsapi.MetadataKeepTTL] = "false"
-		return view.UpdateKeeping("A", config, pick(g, nil, []string{jsapi.MetadataKeepTTL}), unlimited())
+		kept := meta.Kept{Keys: pick(g, nil, []string{jsapi.MetadataKeepTTL}), Replicas: g.version.Has(rules.UpdatesKeepReplicas) && g.oneIn(2)}
+		return view.UpdateKeeping("A", config, kept, unlimited())
 	}
 	return view.Update("A", config, unlimited())
 }

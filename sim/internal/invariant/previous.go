@@ -85,6 +85,9 @@ func tooNewCommand(c *command.Command) string {
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && strings.Contains(string(args.Config), `"weir.hidden_subjects":`) {
 		return "a consumer with hidden subjects"
 	}
+	if args, ok := c.Args.(command.UpdateStreamArgs); ok && strings.Contains(string(args.Proposal), `"keeps_replicas":true`) {
+		return "an update that keeps the number of replicas"
+	}
 	if args, ok := c.Args.(command.RestoreConsumerArgs); ok {
 		progress, _ := consumer.ParseProgress(args.Progress)
 		if slices.ContainsFunc(progress.Pending, func(o consumer.Outstanding) bool { return o.Interrupted > 0 }) {

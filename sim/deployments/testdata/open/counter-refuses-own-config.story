@@ -1,5 +1,0 @@
-# A counter stream with delete markers is accepted, but refuses the configuration that it reports.
-breaks declared-again
-needs stream allow_msg_counter subject_delete_marker_ttl
-
-stream S1 allow_msg_counter subject_delete_marker_ttl=5s
