@@ -42,7 +42,7 @@ func TestNoOptionOfTheReferenceTurnsDurabilityOff(t *testing.T) {
 	}
 }
 
-func TestOnlyAckBeforeSyncReadsMillionsAsMinutes(t *testing.T) {
+func TestOnlyDurationsReadMillionsAsMinutes(t *testing.T) {
 	for written, want := range map[string]time.Duration{"2m": 2 * time.Minute, `"2m"`: 2 * time.Minute, "30": 30 * time.Second, "0": 0} {
 		c, _ := applied(t, "jetstream { unsafe_ack_before_sync: "+written+" }")
 		if got := time.Duration(c.JetStream.SyncIntervalNanos); got != want {
@@ -50,12 +50,9 @@ func TestOnlyAckBeforeSyncReadsMillionsAsMinutes(t *testing.T) {
 		}
 	}
 
-	c, warnings := applied(t, "authorization { timeout: 2m }")
-	if got := time.Duration(c.Authorization.TimeoutNanos); got != 2_000_000*time.Second {
-		t.Errorf("the timeout has changed to %v", got)
-	}
-	if len(warnings.WithoutAdvice()) > 0 || !strings.Contains(warnings.Error(), "23 days") {
-		t.Errorf("want only advice, with the resulting value: %v", warnings)
+	c, warnings := applied(t, "T: 2m\nauthorization { timeout: $T }\nmax_connections: $T")
+	if got := time.Duration(c.Authorization.TimeoutNanos); got != 2*time.Minute || c.MaxConnections != 2_000_000 || len(warnings) > 0 {
+		t.Errorf("the timeout is %v, and the limit %d, with the warnings %v", got, c.MaxConnections, warnings)
 	}
 }
 

@@ -198,7 +198,7 @@ const sizeMax = 1 << 60
 
 // duration reads a duration string. A bare number means seconds, as in old files, and causes a warning.
 func (v value) duration(dst *int64) {
-	switch raw := v.raw.(type) {
+	switch raw := v.timeValue().(type) {
 	case string:
 		d, err := time.ParseDuration(raw)
 		if err != nil || d < 0 {
@@ -212,7 +212,8 @@ func (v value) duration(dst *int64) {
 			return
 		}
 		*dst = raw * int64(time.Second)
-		v.warn("invalid use of field %q: %s should be converted to a duration; %s", v.key, v.key, v.explainSeconds(time.Duration(*dst)))
+		v.warn("invalid use of field %q: %s should be converted to a duration; a number means seconds, so write %q",
+			v.key, v.key, time.Duration(*dst))
 	default:
 		v.wrongType("a duration in quotes")
 	}
@@ -221,7 +222,7 @@ func (v value) duration(dst *int64) {
 // seconds reads a number of seconds, whole or not, or a duration as text.
 func (v value) seconds(dst *int64) {
 	text := ""
-	switch raw := v.raw.(type) {
+	switch raw := v.timeValue().(type) {
 	case string:
 		text = raw
 	case int64:
@@ -238,25 +239,14 @@ func (v value) seconds(dst *int64) {
 		return
 	}
 	*dst = int64(d)
-	if _, unquoted := v.unquotedMinutes(); unquoted {
-		v.advise("option %q is probably too long: %s", v.key, v.explainSeconds(d))
-	}
 }
 
-// unquotedMinutes recognizes a value such as 2m without quotes, which the parser has read as two million, and returns the 2.
-func (v value) unquotedMinutes() (minutes int64, ok bool) {
-	const million = 1_000_000
-	n, _ := v.raw.(int64)
-	return n / million, n > 0 && n%million == 0
-}
-
-// explainSeconds says that a bare number has been read as the duration d, and what to write instead.
-func (v value) explainSeconds(d time.Duration) string {
-	if minutes, unquoted := v.unquotedMinutes(); unquoted {
-		return fmt.Sprintf(`without quotes, %dm means %[1]d million seconds, which is %[2]v (%[3]d days); for minutes, write "%[1]dm"`,
-			minutes, d, int64(d/(24*time.Hour)))
+// timeValue returns the value as a duration is meant. The grammar reads 2m without quotes as two million, but nobody means 23 days by it.
+func (v value) timeValue() any {
+	if n, ok := v.raw.(int64); ok && v.node.Millions {
+		return fmt.Sprintf("%dm", n/1_000_000)
 	}
-	return fmt.Sprintf("a number means seconds, so write %q", d)
+	return v.raw
 }
 
 // texts reads a string or a list of strings.

@@ -249,7 +249,7 @@ func takeRemote(item value) (r LeafRemote) {
 		{"no_randomize dont_randomize", func(v value) { v.boolean(&r.NoRandomize) }},
 		{"ignore_discovered_servers", func(v value) { v.boolean(&r.IgnoreDiscovered) }},
 		{"account local", func(v value) { v.text(&r.Account) }},
-		{"creds credentials", func(v value) { v.text(&r.Credentials) }},
+		{"creds credentials", func(v value) { v.filePath(&r.Credentials) }},
 		{"nkey seed", func(v value) {
 			v.credential(&r.Seed)
 			if pair, err := nkeys.FromSeed([]byte(r.Seed)); err != nil {

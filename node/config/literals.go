@@ -3,6 +3,9 @@ package config
 import (
 	"fmt"
 	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"weir/node/config/syntax"
 )
@@ -65,6 +68,14 @@ func (v value) credential(dst *string) {
 	}
 }
 
+// filePath reads the path of a file.
+func (v value) filePath(dst *string) {
+	v.text(dst)
+	if text := controlCharacterIn(v.key, *dst); text != "" {
+		v.problem("%s", text)
+	}
+}
+
 // directory reads the path of a directory.
 func (v value) directory(dst *string) {
 	v.text(dst)
@@ -74,13 +85,29 @@ func (v value) directory(dst *string) {
 	}
 }
 
-// CheckDirectory returns a problem if the path that an option or a flag gives begins with something that only a shell expands.
+// CheckDirectory returns a problem if the path that an option or a flag gives has a control character, or begins with something that only
+// a shell expands.
 func CheckDirectory(option, path string) Problems {
-	if !shellVariable.MatchString(path) && !homeDirectory.MatchString(path) {
+	text := controlCharacterIn(option, path)
+	if shellVariable.MatchString(path) || homeDirectory.MatchString(path) {
+		text = fmt.Sprintf("%q is %q, but neither ~ nor a variable in a path is expanded; write an absolute path", option, path)
+	}
+	if text == "" {
 		return nil
 	}
-	text := fmt.Sprintf("%q is %q, but neither ~ nor a variable in a path is expanded; write an absolute path", option, path)
 	return Problems{{Text: text, Directory: path}}
+}
+
+// controlCharacterIn returns the text of a problem if a path has a control character, and otherwise "". The text does not show the path,
+// because a key or a credential may stand in its place.
+func controlCharacterIn(option, path string) string {
+	i := strings.IndexFunc(path, unicode.IsControl)
+	if i < 0 {
+		return ""
+	}
+	character, _ := utf8.DecodeRuneInString(path[i:])
+	return fmt.Sprintf("%q must be a path, but has the control character %q; in double quotes a backslash begins an escape, "+
+		"so put a path with backslashes in single quotes", option, character)
 }
 
 // Locate adds to each problem with a Directory where that directory lies. The function absolute resolves a relative path.

@@ -35,6 +35,8 @@ func TestMisreadFilesAreRefused(t *testing.T) {
 		return "accounts { A { users: [{ user: a, permissions { " + text + " } }] } }"
 	}
 	for text, want := range map[string]string{
+		`store_dir: "C:\nats\temp"`:                                      `"store_dir" must be a path, but has the control character '\n'`,
+		`log_file: "C:\temp\nats.log"`:                                   `"log_file" must be a path, but has the control character '\t'`,
 		login + "authorization { timeout: 5 }":                           `a.conf:2:1: "authorization" is already set at a.conf:1, and setting it again would drop`,
 		login + "authorization { user: a, password: b }":                 `replace a login, a key or a restriction in "password"`,
 		login + "Authorization { password: b }":                          "replace a login",

@@ -83,7 +83,7 @@ func (c *Config) listenOptions() []field {
 				c.ServerMetadata[pair.key] = text
 			}
 		}},
-		{"pid_file pidfile", func(v value) { v.text(&c.PidFile) }},
+		{"pid_file pidfile", func(v value) { v.filePath(&c.PidFile) }},
 		{"ports_file_dir", func(v value) { v.directory(&c.PortsFileDir) }},
 	}
 }
@@ -103,7 +103,7 @@ func (c *Config) logOptions() []field {
 		{"logtime", func(v value) { v.boolean(&c.Log.Time) }},
 		{"logtime_utc", func(v value) { v.boolean(&c.Log.TimeUTC) }},
 		{"log_format", c.Log.takeFormat},
-		{"log_file logfile", func(v value) { v.text(&c.Log.File) }},
+		{"log_file logfile", func(v value) { v.filePath(&c.Log.File) }},
 		{"syslog", func(v value) { v.boolean(&c.Log.Syslog) }},
 		{"remote_syslog", func(v value) { v.text(&c.Log.RemoteSyslog) }},
 		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.Log.SizeLimitBytes, 0, sizeMax) }},

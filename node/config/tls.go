@@ -64,10 +64,10 @@ func (t *TLS) common() []field {
 		return v
 	}
 	return []field{
-		{"cert_file", func(v value) { exclusive(v).text(&t.CertFile) }},
+		{"cert_file", func(v value) { exclusive(v).filePath(&t.CertFile) }},
 		{"certs certificates", func(v value) { t.takeCerts(exclusive(v)) }},
-		{"key_file", func(v value) { v.text(&t.KeyFile) }},
-		{"ca_file", func(v value) { v.text(&t.CAFile) }},
+		{"key_file", func(v value) { v.filePath(&t.KeyFile) }},
+		{"ca_file", func(v value) { v.filePath(&t.CAFile) }},
 		{"timeout", func(v value) {
 			v.seconds(&t.TimeoutNanos)
 			t.TimeoutNanos = cmp.Or(t.TimeoutNanos, DefaultTLSTimeoutNanos)
@@ -124,7 +124,7 @@ func (t *TLS) takeCerts(v value) {
 	list, _ := v.items("a list of certificates")
 	for i, item := range list {
 		var p KeyPair
-		item.block([]field{{"cert_file", func(v value) { v.text(&p.CertFile) }}, {"key_file", func(v value) { v.text(&p.KeyFile) }}})
+		item.block([]field{{"cert_file", func(v value) { v.filePath(&p.CertFile) }}, {"key_file", func(v value) { v.filePath(&p.KeyFile) }}})
 		switch {
 		case p.CertFile == "" || p.KeyFile == "":
 			item.problem("an entry of %q needs both 'cert_file' and 'key_file'", v.key)

@@ -33,7 +33,8 @@ func TestCheckCountsWarningsAsErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"port: 4222\n":      "",
 		"max_payload: 64M":  "",
-		"ping_interval: 2m": "should be converted to a duration",
+		"ping_interval: 2m": "",
+		"ping_interval: 20": "should be converted to a duration",
 		"prot: 4222\n":      `a.conf:1:0: unknown field "prot"`,
 		"# nothing\n":       "a.conf: config has no values or is empty",
 	} {

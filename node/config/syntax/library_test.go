@@ -113,7 +113,7 @@ func FuzzParse(f *testing.F) {
 					return
 				}
 			}
-			if splitDifferently.MatchString(source) {
+			if splitDifferently.MatchString(source) || unicodeAnywhere.MatchString(source) { // the library leaves that escape in a key
 				return
 			}
 		}

@@ -15,14 +15,21 @@ const (
 	// one before would otherwise take for ever.
 	ExpandedBytesMax int64 = 2 << 30
 
-	// Besides its text, each value and each included file or environment variable counts this much towards ExpandedBytesMax.
-	valueCost  = 64
-	sourceCost = 2 << 10
+	// ParsedBytesMax bounds the part of that which takes the parser's own time and memory: the values that it creates, and the text of
+	// includes and environment variables, which it reads anew for each reference. It allows 4 million values, or 60,000 includes.
+	ParsedBytesMax int64 = 256 << 20
+
+	// Besides their text, a value, an environment variable and an included file count this much towards both bounds.
+	valueCost       = 64
+	environmentCost = 512
+	includeCost     = 4 << 10
 )
 
 var (
 	errNesting  = fmt.Errorf("blocks, lists, includes and variables may be nested at most %d deep", NestingMax)
-	errExpanded = fmt.Errorf("with its variables and includes written out, a configuration may need at most %d GiB", ExpandedBytesMax>>30)
+	errExpanded = fmt.Errorf("this configuration is too large: with its variables and includes written out, it may need %d GiB, of which "+
+		"%d MiB may be new values and included text; look for variables or includes that each refer to another more than once",
+		ExpandedBytesMax>>30, ParsedBytesMax>>20)
 	errZeroByte = errors.New("this is not text, because it has a zero byte; save the file as UTF-8, or as UTF-16 with a byte order mark")
 	errNoKey    = errors.New("a key is missing here; a key that begins with punctuation needs quotes")
 	errNoValue  = errors.New("this key has no value; text with a comma, a semicolon or a space needs quotes")
@@ -45,7 +52,7 @@ type Host struct {
 // Parse returns the entries of a configuration, which are of type *Value. The error joins an *Error for each variable that cannot be
 // resolved, and one for the first mistake in the grammar.
 func Parse(file, text string, host Host) (map[string]any, error) {
-	job := &job{host: host}
+	job := &job{host: host, included: map[inclusion]includedFile{}}
 	tree, err := job.file(file, text, 0)
 	if err = errors.Join(append(job.unresolved, err)...); err != nil {
 		return nil, err
@@ -58,8 +65,10 @@ type job struct {
 	host Host
 	// files and variables are being read, the outermost first.
 	files, variables []string
-	// spent counts towards ExpandedBytesMax.
-	spent      int64
+	// spent counts towards ExpandedBytesMax, and parsed towards ParsedBytesMax.
+	spent, parsed int64
+	// included has the files that have been read, so that a repeated include costs no disk access.
+	included   map[inclusion]includedFile
 	unresolved []error
 }
 
@@ -74,8 +83,11 @@ type parser struct {
 
 func (p *parser) fail(err error) error { return &Error{p.position(), err} }
 
-func (j *job) spend(at Position, cost int64) error {
-	if j.spent += cost; j.spent > ExpandedBytesMax {
+// spend accounts for something that the configuration gains. parsed is the part of its cost that counts towards ParsedBytesMax too.
+func (j *job) spend(at Position, cost, parsed int64) error {
+	j.spent += cost
+	j.parsed += parsed
+	if j.spent > ExpandedBytesMax || j.parsed > ParsedBytesMax {
 		return &Error{at, errExpanded}
 	}
 	return nil
@@ -145,6 +157,9 @@ func (p *parser) entry(block map[string]any, top bool) error {
 		if key, err = p.verbatim(); err != nil {
 			return p.fail(err)
 		}
+		if c == '"' {
+			key = resolveUnicode(key)
+		}
 		at.Column++
 	default:
 		key = p.rest()
@@ -210,12 +225,14 @@ func (p *parser) value(at Position, inList bool) (v *Value, err error) {
 		if v.Data, name, err = p.unquoted(inList); name != nil {
 			return v, p.resolve(v, *name)
 		}
+		_, isNumber := v.Data.(int64)
+		v.Millions = isNumber && strings.ContainsAny(p.text[p.at-1:p.at], "mM")
 	}
 	if err != nil {
 		return nil, &Error{at, err}
 	}
 	v.cost += int64(p.at - start)
-	return v, p.spend(at, v.cost)
+	return v, p.spend(at, v.cost, valueCost)
 }
 
 // unquoted reads a value without quotes. It returns either its data, or the name of the variable that it refers to.
@@ -270,7 +287,7 @@ func (p *parser) container(v *Value) (err error) {
 	}
 	p.depth--
 	v.height++
-	return p.spend(opened, valueCost)
+	return p.spend(opened, valueCost, valueCost)
 }
 
 // contain accounts for an element of v.

@@ -16,6 +16,8 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 	for text, want := range map[string]any{
 		"1.5GB": int64(3 << 29), "1 GB": int64(1 << 30), "0.5 Ki": int64(512), "1G": int64(1e9), "1.5G": "1.5G", "1 G": "1 G",
 		"1.5s": "1.5s", "./data": "./data", "-x": "-x", "[1, 2]": []any{int64(1), int64(2)}, "[10.0.0.0/8]": []any{"10.0.0.0/8"},
+		`"a.\u003e"`: "a.>", `"\ud83d\ude00\/"`: "😀/", `"\\u003e"`: `\u003e`, `'\u003e'`: `\u003e`,
+		`{"a.\u003e": 1, 'b\u003e': 2}`: map[string]any{"a.>": int64(1), `b\u003e`: int64(2)},
 	} {
 		tree, err := Parse("", "a: "+text, Host{})
 		if got := plain(tree["a"], false, new(bool)); err != nil || !reflect.DeepEqual(got, want) {
@@ -61,6 +63,7 @@ func TestErrorsGiveThePositionAndNoValue(t *testing.T) {
 		{"a {\nb: hunter2", "", "f:1:2: this block or list is never closed"},
 		{"a: x hunter2", "", "f:1:5: the line goes on"},
 		{"a:\u00a0hunter2", "", "f:1:2: a non-breaking"},
+		{`a: "C:\users\hunter2"`, "", "backslash"},
 		{"a: 9000PB", "", "out of range"},
 		{"a\x00:\x00", "", "UTF-16"},
 	} {
@@ -78,11 +81,20 @@ func TestBounds(t *testing.T) {
 		switch {
 		case name == "deep":
 			return from + "d", "include deep", nil
+		case name == "large":
+			return name, "'" + strings.Repeat("x", int(ParsedBytesMax/2)) + "': 1", nil
 		case len(from) < 30:
 			return from + "w", "include wide\ninclude wide", nil
 		}
 		return from + "w", "", nil
 	}}
+	// Each variable refers twice to the next, until its name has more than 40 letters.
+	host.LookupEnv = func(name string) (string, bool) {
+		if len(name) > 40 {
+			return "end", true
+		}
+		return fmt.Sprintf("[$%sx, $%[1]sx]", name), true
+	}
 	for i, c := range []struct {
 		text string
 		want error
@@ -97,6 +109,9 @@ func TestBounds(t *testing.T) {
 		{fmt.Sprintf("a: %q\n", strings.Repeat("x", 1<<20)) + strings.Repeat("b: $a\n", int(ExpandedBytesMax>>20)), errExpanded},
 		{"include deep", errNesting},
 		{"include wide", errExpanded},
+		{"a: $E", errExpanded},
+		{strings.Repeat("a: $E"+strings.Repeat("x", 40)+"\n", 100_000), nil},
+		{"include large\ninclude large", errExpanded},
 	} {
 		if _, err := Parse("", c.text, host); !errors.Is(err, c.want) {
 			t.Errorf("case %d: got %v, want %v", i, err, c.want)

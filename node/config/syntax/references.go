@@ -50,10 +50,7 @@ func (p *parser) include(block map[string]any, at Position) (err error) {
 	if p.pinned {
 		from = ""
 	}
-	path, text, err := "", "", fs.ErrNotExist
-	if p.host.Include != nil {
-		path, text, err = p.host.Include(from, name)
-	}
+	path, text, err := p.read(inclusion{from, name})
 	if err != nil && p.pinned { // the name is a part of an environment variable
 		return &Error{at, errors.New("a file that it includes cannot be read")}
 	}
@@ -66,7 +63,8 @@ func (p *parser) include(block map[string]any, at Position) (err error) {
 	if slices.Contains(p.files, path) {
 		return &Error{at, fmt.Errorf("%s includes itself, directly or through other files", path)}
 	}
-	if err := p.spend(at, sourceCost+int64(len(text))); err != nil {
+	cost := includeCost + int64(len(text))
+	if err := p.spend(at, cost, cost); err != nil {
 		return err
 	}
 	entries, err := p.file(path, text, p.depth+1)
@@ -74,6 +72,25 @@ func (p *parser) include(block map[string]any, at Position) (err error) {
 		set(block, key, entries[key].(*Value))
 	}
 	return err
+}
+
+// inclusion is the name under which a file includes another.
+type inclusion struct{ from, name string }
+
+type includedFile struct{ path, text string }
+
+// read returns the path and the text of an included file.
+func (j *job) read(i inclusion) (path, text string, err error) {
+	if file, known := j.included[i]; known {
+		return file.path, file.text, nil
+	}
+	if j.host.Include == nil {
+		return "", "", fs.ErrNotExist
+	}
+	if path, text, err = j.host.Include(i.from, i.name); err == nil {
+		j.included[i] = includedFile{path, text}
+	}
+	return path, text, err
 }
 
 // resolve gives v the value of a variable: the nearest entry of that name so far, or else the environment variable.
@@ -85,7 +102,7 @@ func (p *parser) resolve(v *Value, name string) error {
 			if p.depth+int(v.height) > NestingMax {
 				return &Error{v.Position, errNesting}
 			}
-			return p.spend(v.Position, v.cost)
+			return p.spend(v.Position, v.cost, valueCost)
 		}
 	}
 
@@ -113,11 +130,12 @@ func (p *parser) resolve(v *Value, name string) error {
 			"begins with $ needs single quotes")
 	}
 	p.unresolved = append(p.unresolved, &Error{v.Position, err})
-	return p.spend(v.Position, sourceCost)
+	return p.spend(v.Position, environmentCost, environmentCost)
 }
 
 func (v *Value) copy(from *Value) {
 	v.Data, v.Cut, v.DoubleQuoted, v.height, v.cost = from.Data, from.Cut, from.DoubleQuoted, from.height, from.cost
+	v.Millions = from.Millions
 }
 
 // environment gives v the first value in the text of an environment variable, and notes whether more follows.
@@ -125,7 +143,8 @@ func (p *parser) environment(v *Value, name, text string) error {
 	if p.depth >= NestingMax {
 		return &Error{v.Position, errNesting}
 	}
-	if err := p.spend(v.Position, int64(len(text))); err != nil {
+	cost := environmentCost + int64(len(text))
+	if err := p.spend(v.Position, cost, cost); err != nil {
 		return err
 	}
 	p.variables = append(p.variables, name)

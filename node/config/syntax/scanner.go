@@ -2,7 +2,9 @@ package syntax
 
 import (
 	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"regexp"
 	"strings"
 	"unicode"
 )
@@ -22,7 +24,8 @@ const end = 0
 var (
 	errOpenQuote = errors.New("this quote is never closed")
 	errOpenText  = errors.New("text that begins with ( ends at a line that has only ); put other text in quotes")
-	errEscape    = errors.New(`a backslash must begin one of \\, \", \t, \n, \r and \xFF; put text with other backslashes in single quotes`)
+	errEscape    = errors.New(`a backslash must begin one of \\, \", \/, \t, \n, \r, \xFF and \uFFFF; ` +
+		"put text with other backslashes in single quotes")
 )
 
 // scanner reads the characters of a file or of an environment variable. It never moves backwards.
@@ -137,9 +140,12 @@ func (s *scanner) escaped(stops string) (string, error) {
 	}
 	text := []byte(part)
 	for s.accept(`\`) {
-		if i := strings.IndexByte(`\"tnr`, s.peek()); i >= 0 {
-			text = append(text, "\\\"\t\n\r"[i])
+		if i := strings.IndexByte(`\"/tnr`, s.peek()); i >= 0 {
+			text = append(text, "\\\"/\t\n\r"[i])
 			s.at++
+		} else if escape := unicodeAtStart.FindString(s.text[s.at-1:]); escape != "" {
+			text = append(text, resolveUnicode(escape)...)
+			s.at += len(escape) - 1
 		} else if s.accept("x") && len(s.rest()) >= 2 {
 			var err error
 			if text, err = hex.AppendDecode(text, []byte(s.rest()[:2])); err != nil {
@@ -152,4 +158,21 @@ func (s *scanner) escaped(stops string) (string, error) {
 		text = append(text, s.until(stops)...)
 	}
 	return string(text), nil
+}
+
+// unicodeEscape matches an escape of JSON such as \u003e, or the pair of surrogates for one character.
+const unicodeEscape = `\\u[dD][89abAB][[:xdigit:]]{2}\\u[dD][c-fC-F][[:xdigit:]]{2}|\\u[[:xdigit:]]{4}`
+
+var (
+	unicodeAtStart  = regexp.MustCompile(`^(?:` + unicodeEscape + `)`)
+	unicodeAnywhere = regexp.MustCompile(unicodeEscape)
+)
+
+// resolveUnicode resolves the escapes of the form \u003e, and leaves other backslashes alone. Encoders of JSON write the wildcard > in
+// this way, also in keys, which have no other escapes.
+func resolveUnicode(text string) string {
+	return unicodeAnywhere.ReplaceAllStringFunc(text, func(escape string) (character string) {
+		_ = json.Unmarshal([]byte(`"`+escape+`"`), &character) // every match is valid JSON
+		return character
+	})
 }

@@ -30,6 +30,8 @@ type Value struct {
 	Cut *Cut
 	// DoubleQuoted says that Data is text in double quotes.
 	DoubleQuoted bool
+	// Millions says that Data is a number that was written with the unit m, which a duration takes for minutes.
+	Millions bool
 	// Variable says that another value refers to this entry.
 	Variable bool
 
