@@ -321,6 +321,21 @@ func (h *History) CheckWatch() []check.Violation {
 	return c.found
 }
 
+// Unreceived returns the first message that a drained consumer owes, and that no client has got or acknowledged. It needs no consumer
+// sequences. Without those it proves no violation, because the consumer may have made deliveries that were lost.
+func (h *History) Unreceived() (seq uint64, found bool) {
+	if !h.Drained {
+		return 0, false
+	}
+	c := newChecker(h)
+	for _, m := range c.messages {
+		if len(m.deliveries) == 0 && m.ackSent == history.Never && !m.MayBeLate && c.owes(m, c.end) {
+			return m.Seq, true
+		}
+	}
+	return 0, false
+}
+
 // Rule 10: When a consumer is drained, each message that it owes has reached a client. An ack proves nothing here, because a cumulative
 // ack also covers messages that no client has got. A message is excused in two cases:
 //

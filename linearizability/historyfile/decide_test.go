@@ -102,3 +102,29 @@ func TestAcksAreNoLimitThatLetsAReservedMessageComeEarly(t *testing.T) {
 		t.Errorf("with max_age: %v", result)
 	}
 }
+
+func TestDrainedConsumerWithoutConsumerSeqHasGotEveryMessage(t *testing.T) {
+	const (
+		published = `
+			{"kind":"publish","id":1,"call":1,"return":1,"outcome":"ok","subject":"a","seq":1}
+			{"kind":"publish","id":2,"call":2,"return":2,"outcome":"ok","subject":"b","seq":2}`
+		first  = `{"kind":"deliver","id":3,"call":3,"return":3,"outcome":"ok","consumer":"c","seq":1,"value":1}` + "\n"
+		second = `{"kind":"deliver","id":4,"call":4,"return":4,"outcome":"ok","consumer":"c","seq":2,"value":2}` + "\n"
+	)
+	for _, c := range []struct{ options, deliveries, lost string }{
+		{options: `"drained":true`, deliveries: first + second},
+		{options: `"drained":true`, deliveries: second, lost: "lost message 1"},
+		{options: `"drained":true`, deliveries: first, lost: "lost message 2"},
+		{options: `"drained":true`, lost: "lost message 1"},
+		{options: `"drained":true,"subject":"b"`, deliveries: second},
+		{options: `"drained":true,"deliver_policy":"new","return":1`, deliveries: second},
+		{options: `"drained":false`, deliveries: first},
+	} {
+		result := decideLines(t, `{"kind":"stream"}
+			{"kind":"consumer","consumer":"c","call":0,`+c.options+"}"+published+"\n"+c.deliveries)
+		unchecked := strings.Join(result.Unchecked, "; ")
+		if result.Verdict != check.Linearizable || (unchecked == "") != (c.lost == "") || !strings.Contains(unchecked, c.lost) {
+			t.Errorf("%+v: %v, unchecked %q", c, result, unchecked)
+		}
+	}
+}
