@@ -43,6 +43,8 @@
 //	go test -vet=off -overlay bin/_planted/overlay.json -run Plant ./node/replica
 //
 // A plant that the property of deployments catches is such a survivor of the seeds. It has a story in sim/deployments/testdata/planted.
+// "weir sim --plant NAME" runs only seeds, so expect "not caught" for a survivor. Its test runs with the commands above, and with
+// "make plants".
 package plants
 
 import (
