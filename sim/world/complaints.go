@@ -49,7 +49,7 @@ var complaints = []complaint{
 	{[]string{
 		" - cid:", " reached for ", " reached (", "MQTT client ", "MQTT session ", "storage is used up", "Memory is running out",
 		"Restore of stream", "Backup of stream", "This server was removed", "Rescuing ", "Giving up the move", "has not recorded the choice",
-		"Postponed a purge of",
+		"Postponed a purge of", "comes from a backup",
 	}, func(*machine) bool { return true }},
 
 	{[]string{
@@ -63,7 +63,7 @@ var complaints = []complaint{
 	{[]string{"Clock differs"}, (*machine).mayDoubtClock},
 	{[]string{"The clock of "}, (*machine).anyClockWasWrong},
 	{[]string{"refused to send a snapshot", "The last pass of the repair"}, (*machine).transferMayHaveFailed},
-	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
+	{[]string{"Duplicate Remote LeafNode Connection", `the other server: "Stale Connection"`}, (*machine).leafMayHaveFailed},
 	{[]string{"has not confirmed the wills"}, func(m *machine) bool { return m.stopping != nil && m.stopping.HubIsDead }},
 	{[]string{"MQTT needs JetStream"}, func(m *machine) bool { return m.w.plan.Cluster.Bare == m.Index+1 }},
 }
@@ -194,7 +194,8 @@ func (m *machine) transferMayHaveFailed() bool {
 	return m.anyFaultIsRecent() || sitesAreRecent && slices.ContainsFunc(m.w.plan.Buggify, disturbs)
 }
 
-// leafMayHaveRedialed reports whether a leaf node may have connected again while the machine still had its earlier connection.
-func (m *machine) leafMayHaveRedialed() bool {
-	return m.anyFaultIsRecent() || slices.ContainsFunc(m.w.edges, (*machine).anyFaultIsRecent)
+// leafMayHaveFailed reports whether the other end may have given up a leaf connection that the machine still had.
+func (m *machine) leafMayHaveFailed() bool {
+	wasSilent := m.w.disturbances.leafSilentAt > max(m.w.now-complaintsLinger, 0)
+	return wasSilent || m.anyFaultIsRecent() || slices.ContainsFunc(m.w.edges, (*machine).anyFaultIsRecent)
 }

@@ -71,6 +71,8 @@ type disturbances struct {
 	clockWasWrong bool
 	// clockAhead is the most that any wall clock has been ahead of true time.
 	clockAhead int64
+	// leafSilentAt is when a line of a leaf connection was last seen to be silent, or 0.
+	leafSilentAt int64
 	// storageLimited is set once any server has had a limit on its storage.
 	storageLimited bool
 }

@@ -3,12 +3,10 @@ package world
 import (
 	"fmt"
 
-	"weir/node/event"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/spec/ident"
-	"weir/transport/wire"
 )
 
 // Inject begins a fault that Plan.Faults does not list. A single server is the target of every one.
@@ -49,8 +47,8 @@ func (w *World) countFault(f *plan.Fault, node int) {
 // breakLeafLinks resets the leaf connections of a server.
 func (m *machine) breakLeafLinks() {
 	for id := ident.Conn(1); id <= m.w.nextID; id++ {
-		if l := m.w.links[id]; l != nil && l.machine == m && l.leaf && l.nodeOpen && !l.refused {
-			m.sendThin(l, &event.ConnOut{Conn: id, Close: true, Abort: true, Reason: wire.ReadError})
+		if l := m.w.links[id]; l != nil && l.machine == m && l.leaf {
+			l.breakOff()
 		}
 	}
 }

@@ -23,10 +23,14 @@ type Uplink struct {
 	Up, Down []*network.Line
 	// Hub is the server that was dialed last, and Connections counts the connections so far.
 	Hub, Connections int
+	// DenyImports and DenyExports are the options of the remote. A change applies from the next connection on.
+	DenyImports, DenyExports []string
 
 	edge *machine
 	hub  *World
 	link *Link // the edge's end of the latest connection
+	// accepted has the hub's ends of the connections since the last ResetAtHub.
+	accepted []*Link
 }
 
 // NewUplink makes a server dial a hub, which is another world of the same Sites. All lines begin with the given shape.
@@ -45,12 +49,30 @@ func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
 func (u *Uplink) Connected() bool { return u.link.nodeOpen }
 
 // Reset breaks the present connection at the edge. The hub learns of that over its line.
-func (u *Uplink) Reset() { u.edge.breakLeafLinks() }
+func (u *Uplink) Reset() { u.link.breakOff() }
+
+// ResetAtHub breaks the connections that the hub has from the edge's server. The edge learns of that over its line.
+func (u *Uplink) ResetAtHub() {
+	for _, l := range u.accepted {
+		l.breakOff()
+	}
+	u.accepted = nil
+}
+
+// breakOff ends a leaf connection at one server, if it is open there. What that server has not read yet is lost.
+func (l *Link) breakOff() {
+	if l.nodeOpen && !l.refused {
+		l.machine.sendThin(l, &event.ConnOut{Conn: l.ID, Close: true, Abort: true, Reason: wire.ReadError})
+	}
+}
 
 func (u *Uplink) redialAfter(d time.Duration) { u.edge.w.lines.After(d, u.redial) }
 
 // redial tries the next server of the hub if there is no connection.
 func (u *Uplink) redial() {
+	if u.Up[u.Hub].Shape().Silent || u.Down[u.Hub].Shape().Silent {
+		u.edge.w.disturbances.leafSilentAt, u.hub.disturbances.leafSilentAt = u.hub.now, u.hub.now
+	}
 	if u.Connected() || !admits(u.edge) || u.edge.Paused || u.edge.stopping.shutsDown() {
 		u.redialAfter(leafReconnect)
 		return
@@ -71,10 +93,13 @@ func (u *Uplink) connect(hub *machine) {
 	dialed, accepted := u.edge.newLeafLink(), hub.newLeafLink()
 	joinLinks(dialed, accepted, u.Up[u.Hub])
 	joinLinks(accepted, dialed, u.Down[u.Hub])
-	u.link = dialed
+	u.link, u.accepted = dialed, append(u.accepted, accepted)
 	u.Connections++
 
-	remote := &event.Uplink{Account: "$G", Compression: wire.Compression{Mode: wire.CompressionOff}, Negotiated: wire.CompressionOff}
+	remote := &event.Uplink{
+		Account: "$G", DenyImports: u.DenyImports, DenyExports: u.DenyExports,
+		Compression: wire.Compression{Mode: wire.CompressionOff}, Negotiated: wire.CompressionOff,
+	}
 	u.edge.step(event.Input{Kind: event.Opened, Conn: dialed.ID, Text: clientAddress, ConnType: auth.LeafNode, Uplink: remote})
 	hub.step(event.Input{Kind: event.Opened, Conn: accepted.ID, Text: clientAddress, ConnType: auth.LeafNode})
 }

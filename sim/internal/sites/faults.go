@@ -47,8 +47,10 @@ func (p *Pair) FaultsBegun() int { return p.faults.begun }
 // UnderFaults runs a part of the story under the next of the scenario's random faults, and then lets the servers recover. Meanwhile clients
 // reconnect. The part must not switch servers on or off, except with PowerOff.
 func (p *Pair) UnderFaults(part func()) {
-	for _, c := range slices.Concat(p.Hub.clients, p.Edge.clients) {
-		c.ended = !c.link.Alive()
+	for _, s := range p.all {
+		for _, c := range s.clients {
+			c.ended = !c.link.Alive()
+		}
 	}
 
 	x := &p.faults
@@ -59,8 +61,9 @@ func (p *Pair) UnderFaults(part func()) {
 
 	if x.begun > before {
 		p.Sleep(time.Second)
-		p.Hub.Disarm()
-		p.Edge.Disarm()
+		for _, s := range p.all {
+			s.Disarm()
+		}
 		p.Sleep(plan.RecoveryTime)
 	}
 	x.redialing = false
@@ -74,8 +77,9 @@ func (p *Pair) runUnderFaults(end time.Duration, done func() bool) {
 		if p.faults.striking {
 			p.faults.elapsed += p.Now() - from
 		}
-		p.Hub.redial()
-		p.Edge.redial()
+		for _, s := range p.all {
+			s.redial()
+		}
 	}
 }
 
@@ -87,15 +91,19 @@ func (p *Pair) strike() time.Duration {
 			return min(wait, redialEvery)
 		}
 
-		// Keyed by the fault, so that it keeps its site when shrinking removes others.
-		hub, edge := uint64(p.Hub.Machines()), uint64(p.Edge.Machines())
-		if p.Hub.Key().Below(hub+edge, "site of a fault", uint64(f.AtMillis)) < hub {
-			p.Hub.Inject(f)
-		} else {
-			p.Edge.Inject(f)
-		}
+		p.target(f).Inject(f)
 	}
 	return redialEvery
+}
+
+// target draws the site of a fault, in proportion to the servers. The draw is keyed by the fault, so that it stays the same when shrinking
+// removes other faults.
+func (p *Pair) target(f plan.Fault) *Site {
+	var byServer []*Site
+	for _, s := range p.all {
+		byServer = append(byServer, slices.Repeat([]*Site{s}, s.Machines())...)
+	}
+	return byServer[p.Hub.Key().Below(uint64(len(byServer)), "site of a fault", uint64(f.AtMillis))]
 }
 
 // redial gives each client whose connection has broken a new one to the same server.

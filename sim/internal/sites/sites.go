@@ -34,7 +34,7 @@ type Config struct {
 	Configure func(server int, c *engine.Config)
 }
 
-// Pair is two sites with the JetStream domains "hub" and "edge".
+// Pair is two sites with the JetStream domains "hub" and "edge". StartLone and AddLeaf give it other shapes.
 type Pair struct {
 	Hub, Edge *Site
 	// Uplinks holds the link of each server of the edge.
@@ -42,11 +42,12 @@ type Pair struct {
 
 	outer   *world.World
 	sites   *world.Sites
+	all     []*Site // in the order in which they were added
 	failure *invariant.Violation
 	faults  exposure
 }
 
-// Site is the hub or the edge.
+// Site is a single server or a cluster.
 type Site struct {
 	*world.World
 	// Name is the JetStream domain.
@@ -61,11 +62,8 @@ type Site struct {
 func Start(outer *world.World, c Config) *Pair {
 	p := &Pair{outer: outer, sites: outer.NewSites(c.Key)}
 	p.Hub = p.add(world.SiteConfig{Name: "hub", Servers: c.HubServers, Configure: c.Configure})
-	p.Edge = p.add(world.SiteConfig{Name: "edge", Servers: c.EdgeServers, Configure: c.Configure})
+	p.Edge, p.Uplinks = p.AddLeaf(p.Hub, world.SiteConfig{Name: "edge", Servers: c.EdgeServers, Configure: c.Configure}, c.Shape)
 	p.Hub.recorder.Linked, p.Edge.recorder.Linked = p.Edge.recorder, p.Hub.recorder
-	for server := range c.EdgeServers {
-		p.Uplinks = append(p.Uplinks, p.Edge.NewUplink(server, p.Hub.World, c.Shape))
-	}
 
 	p.Expect("the start of the servers", func() bool {
 		unlinked := slices.ContainsFunc(p.Uplinks, func(u *world.Uplink) bool { return !u.Connected() })
@@ -78,10 +76,20 @@ func Start(outer *world.World, c Config) *Pair {
 	return p
 }
 
+// AddLeaf starts a site whose servers dial another site, and returns it with the link of each server. It does not wait for them.
+func (p *Pair) AddLeaf(hub *Site, c world.SiteConfig, shape network.Shape) (leaf *Site, uplinks []*world.Uplink) {
+	leaf = p.add(c)
+	for server := range c.Servers {
+		uplinks = append(uplinks, leaf.NewUplink(server, hub.World, shape))
+	}
+	return leaf, uplinks
+}
+
 func (p *Pair) add(c world.SiteConfig) *Site {
 	s := &Site{Name: c.Name, pair: p}
 	s.World = p.sites.Add(c, &s.clients)
 	s.recorder = p.outer.Recorders.Add(c.Name, s.World, s.Invariants)
+	p.all = append(p.all, s)
 	return s
 }
 
@@ -146,5 +154,9 @@ func (p *Pair) Failed() bool { return p.Failure() != nil }
 
 // Failure returns what was given to Fail, or a broken invariant of a site, or nil.
 func (p *Pair) Failure() *invariant.Violation {
-	return cmp.Or(p.failure, p.Hub.Invariants.Violated(), p.Edge.Invariants.Violated())
+	failure := p.failure
+	for _, s := range p.all {
+		failure = cmp.Or(failure, s.Invariants.Violated())
+	}
+	return failure
 }
