@@ -159,8 +159,8 @@ const (
 	// TrialCutsOnCorruptDisk ends the trial power cuts of a server whose disk has corrupted data, lost a write or ignored an fsync, because
 	// the checker does not work out which promises that disk has broken. (sim/world/trialcuts.go)
 	TrialCutsOnCorruptDisk Name = "trial-cuts-on-corrupt-disk"
-	// LastValueUnderFaults leaves out wills, retained values, messages at QoS 0 and messages that cross the leaf connection under random
-	// faults, because the checker does not follow which route or leaf connection was hit. (sim/internal/scenarios/lastvalue/lastvalue.go)
+	// LastValueUnderFaults leaves out wills and messages at QoS 0 under random faults, because the checker does not follow which route or
+	// leaf connection was hit. (sim/internal/scenarios/lastvalue/lastvalue.go)
 	LastValueUnderFaults Name = "last-value-under-faults"
 	// ProblemsAtTheEnd lets any problem remain at the end of a run, because a scenario that runs alone need not end its faults, and a
 	// single server cannot repair corrupt data. (sim/problems.go)

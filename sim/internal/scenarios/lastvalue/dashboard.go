@@ -137,7 +137,7 @@ func (d *dashboard) inOneOrder(m *reading) bool {
 
 // outlastsFaults reports whether a reading takes the log all the way. Wills are left out, since a fault decides how a connection ends.
 func (d *dashboard) outlastsFaults(m *reading) bool {
-	return m.sensor.site == d.site && min(m.qos, d.qos) > 0 && !strings.HasSuffix(m.topic, statusLevel)
+	return min(m.qos, d.qos) > 0 && !strings.HasSuffix(m.topic, statusLevel)
 }
 
 // due reports whether a reading has to arrive. Interest takes a while to reach the other servers.

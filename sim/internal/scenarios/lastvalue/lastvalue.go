@@ -2,7 +2,7 @@
 // Routes differ in speed and leaders change, but nothing breaks, so that even a message at QoS 0 has to arrive.
 //
 // Each dashboard gets every message once and in the order of its sensor, and ends on the last value of each topic. Absent sessions and
-// retained messages are right on both sides of the link. Under random faults that holds for QoS 1 and 2 within a site.
+// retained messages are right on both sides of the link. Under random faults that holds for QoS 1 and 2.
 // Without them a worker follows, whose jobs must hold up no other messages.
 package lastvalue
 
