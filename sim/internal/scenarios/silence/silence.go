@@ -19,7 +19,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "silence", PerMille: 17, Nodes: 3, Alone: true, Start: start,
+	Name: "silence", PerMille: 13, Nodes: 3, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 25 * time.Second, Progress: []string{sites.NoProgress, "silent-server", "thin-link-closed"}},
 	Draw:        func(d *scenario.Draw) { d.Values["case"] = int64(d.Rand.Below(cases)) },
 }
