@@ -188,13 +188,25 @@ var orderDifferences = []difference{
 		},
 	},
 	{
-		what: "an update is validated like a creation",
-		why:  "The reference server accepts delete markers in a new stream of counters, but refuses the same configuration in an update.",
-		script: `api STREAM.CREATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}
-			api STREAM.UPDATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}`,
-		reference: `cannot use message TTLs`, weir: `"allow_msg_ttl":true`,
+		what: "a stream of counters cannot be given delete markers",
+		why: "The reference server accepts them in a new stream. But it then refuses that configuration in an update and at its next start, " +
+			"and a marker makes its counter refuse increments.",
+		script:    `api STREAM.CREATE.S {"name":"S","allow_msg_counter":true,"subject_delete_marker_ttl":1000000000}`,
+		reference: `"allow_msg_ttl":true`, weir: `cannot use message TTLs`,
+		explains: func(s *sequence, _, _ []delivery) bool {
+			return s.lastStepHas("allow_msg_counter") && s.lastStepHas("subject_delete_marker_ttl")
+		},
+	},
+	{
+		what: "a sealed stream accepts the configuration that it reports",
+		why:  "Sealing sets the discard policy to new, which the reference server then refuses beside counters and schedules.",
+		script: `api STREAM.CREATE.S {"name":"S","allow_msg_counter":true}
+			api STREAM.UPDATE.S {"name":"S","allow_msg_counter":true,"sealed":true}
+			api STREAM.UPDATE.S {"name":"S","allow_msg_counter":true,"sealed":true,"discard":"new","deny_delete":true,"deny_purge":true}`,
+		reference: `cannot use discard new`, weir: `"sealed":true`,
 		explains: func(s *sequence, want, _ []delivery) bool {
-			return s.lastStepHas("STREAM.UPDATE") && s.lastStepHas("subject_delete_marker_ttl") && shows(want, "cannot use message TTLs")
+			overridden := shows(want, "cannot use discard new") || shows(want, "roll-ups are disabled")
+			return s.lastStepHas("STREAM.UPDATE") && s.lastStepHas(`"sealed":true`) && overridden
 		},
 	},
 	{

@@ -87,14 +87,30 @@ func TestSchedulesAreDueAlike(t *testing.T) {
 				t.Fatal(err)
 			}
 			want, _, valid := referenceSchedule(pattern, zone, after)
-			timing, _, err := schedule.Of([]byte(withFields("", "Nats-Schedule: "+pattern+"\r\nNats-Schedule-Time-Zone: "+name+"\r\n")))
-			got, ok := time.Time{}, false
-			if err == nil {
-				got, ok = timing.Next(after, after)
+			hdr := []byte(withFields("", "Nats-Schedule: "+pattern+"\r\nNats-Schedule-Time-Zone: "+name+"\r\n"))
+			next := func(timing schedule.Timing, _ bool, err error) (time.Time, bool) {
+				if err != nil {
+					return time.Time{}, false
+				}
+				return timing.Next(after, after)
 			}
+			got, ok := next(schedule.Frozen(hdr))
 			same(t, list{pattern, time.Unix(0, after).In(zone)}, list{got, ok}, list{want, valid})
+
+			// A leader differs on purpose where the clocks change: it makes up for a skipped time, and leaves out a repeated one.
+			got, ok = next(schedule.Of(hdr))
+			if !followsClockChange(got) && !followsClockChange(want) {
+				same(t, list{pattern, time.Unix(0, after).In(zone)}, list{got, ok}, list{want, valid})
+			}
 		})
 	})
+}
+
+// followsClockChange reports whether the offset of a time's zone has changed in the hour before that time.
+func followsClockChange(t time.Time) bool {
+	_, now := t.Zone()
+	_, before := t.Add(-time.Hour).Zone()
+	return now != before
 }
 
 func TestSubjectsMatchAlike(t *testing.T) {
