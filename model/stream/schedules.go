@@ -52,6 +52,9 @@ func (m *Machine) DueSchedules(now int64, limit int) (due []DueSchedule) {
 	return due
 }
 
+// Spares reports whether the message at seq is a pending schedule that only a client, its ack or its own TTL may remove.
+func (m *Machine) Spares(seq uint64) bool { return m.index.Spared().Contains(seq) }
+
 // firesSchedules reports whether a stream runs its schedules. A mirror only tracks them.
 func firesSchedules(config *jsapi.StreamConfig) bool {
 	return config.AllowMsgSchedules && !config.Sealed && !config.Restoring()
@@ -86,6 +89,24 @@ func (w *writer) fire(c *command.Command) {
 			next = deadline.Never
 		}
 		schedules.Set(w.index.SubjectID(seq), timetable.Entry{Seq: seq, Due: next})
+		w.releaseEnded()
+	}
+}
+
+// releaseEnded subjects the messages of the schedules that have just ended to the retention that has passed over them.
+func (w *writer) releaseEnded() {
+	for seq, ok := w.index.TakeUnspared(); ok; seq, ok = w.index.TakeUnspared() {
+		if !w.interest.Revisit(seq) {
+			w.expiry.Revisit(seq)
+			w.remover.EnforceLimits(w.index.SubjectID(seq), w.config)
+		}
+	}
+}
+
+// cancelUnheard lets an ordinary message cancel the schedule on its subject, although an interest stream has not stored that message.
+func (w *writer) cancelUnheard(p *admit.Message) {
+	if len(p.Fields.Scheduler) == 0 && w.index.Spared().Len() > 0 {
+		w.index.Schedules.Cancel(w.index.Subjects.Find(p.Subject))
 	}
 }
 
@@ -98,7 +119,7 @@ func (w *writer) updateSchedules(p *admit.Message, subjectID uint32, seq uint64)
 	case schedules.Len() == 0:
 		return
 	case len(f.Scheduler) == 0: // an ordinary message cancels the schedule on its subject
-		schedules.Remove(subjectID)
+		schedules.Cancel(subjectID)
 	}
 	if next, ok := nextDue(f); ok {
 		w.setDue(f.Scheduler, next)

@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -121,7 +122,7 @@ func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, be
 	case rollup != "sub" && rollup != "all":
 		return jsapi.CodeStreamRollupFailed.With("rollup value invalid: " + strconv.Quote(rollup))
 	}
-	return s.checkMemberLimits(*m, fields, before)
+	return cmp.Or(s.checkScheduleRoom(*m, before), s.checkMemberLimits(*m, fields, before))
 }
 
 // checkMemberLimits refuses a message that would not fit after the preceding ones.

@@ -61,7 +61,8 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 
 // ends returns when the message's own TTL expires; never if it has none.
 func (s *Stream) ends(m *Message) int64 {
-	if !s.Config.AllowMsgTTL || m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-s.ageStart(m)/int64(time.Second)-1 {
+	waits := s.frozen() || s.Config.Restoring() && s.Version.Has(rules.SealedStreamsKeepAll)
+	if waits || !s.Config.AllowMsgTTL || m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-s.ageStart(m)/int64(time.Second)-1 {
 		return math.MaxInt64
 	}
 	return s.ageStart(m) + m.Life*int64(time.Second)
@@ -80,14 +81,14 @@ func (s *Stream) TTLsDue(now int64) (due int) {
 // holdsUp reports whether max_age spares the later messages as long as it spares this one.
 func (s *Stream) holdsUp(m *Message, now int64) bool {
 	bucket := strings.HasPrefix(s.Config.Name, "KV_") && s.Version.Has(rules.KeysAgeOnTime)
-	return m.Life >= 0 && (s.ageStart(m) <= now || s.Config.MaxMsgsPerSubject > 1 && !bucket)
+	return m.Life >= 0 && !s.spares(*m) && (s.ageStart(m) <= now || s.Config.MaxMsgsPerSubject > 1 && !bucket)
 }
 
 // expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the
 // earliest expiry first. Each of the two ends when it has used up the span, of which a group takes 16 after what its messages take.
 func (s *Stream) expire(now int64, span uint64) {
-	if age := int64(s.Config.MaxAge); age > 0 {
-		old := func(m Message) bool { return s.ageStart(&m)+age <= now && m.Life >= 0 }
+	if age := int64(s.Config.MaxAge); age > 0 && !s.frozen() {
+		old := func(m Message) bool { return s.ageStart(&m)+age <= now && m.Life >= 0 && !s.spares(m) }
 		waitFrom := uint64(math.MaxUint64)
 		if i := slices.IndexFunc(s.Messages, func(m Message) bool { return !old(m) && s.holdsUp(&m, now) }); i >= 0 {
 			waitFrom = s.Messages[i].Seq
@@ -137,7 +138,7 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 			endedKeys[m.Subject] = strings.HasPrefix(m.Subject, "$KV.") && m.Seq <= upTo && expired(m)
 		}
 	}
-	over := func(m Message) bool { return m.Seq <= upTo && expired(m) || endedKeys[m.Subject] }
+	over := func(m Message) bool { return m.Seq <= upTo && expired(m) || endedKeys[m.Subject] && !s.spares(m) }
 	var marked []Message
 	for _, m := range s.Messages {
 		lasting := func(other Message) bool { return other.Subject == m.Subject && (other.Seq > m.Seq || !over(other)) }

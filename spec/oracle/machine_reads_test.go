@@ -101,6 +101,9 @@ func (r *machineRun) archive() {
 	if slices.ContainsFunc(m.Consumers(), func(s *consumer.State) bool { return len(s.Capture().Progress().Exhausted) > 0 }) {
 		version = rules.Latest // the base rules forget some exhausted messages, and have to go on doing so
 	}
+	if m.Config().Sealed || m.Config().AllowMsgSchedules && m.Version().Has(rules.PendingSchedulesStay) {
+		version = rules.Latest // earlier rules apply the limits to what this stream has kept
+	}
 	restored := stream.New(stream.Options{
 		Account: "A", Name: "S", Config: m.Config().ForRestore("test"), ConfigVersion: 1, Created: 1, Incarnation: 8,
 		Version: version,

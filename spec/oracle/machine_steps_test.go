@@ -364,6 +364,9 @@ func (r *machineRun) update() {
 	if r.config.Mirror == nil {
 		next.DuplicateWindow = min(next.DuplicateWindow, r.config.DuplicateWindow)
 	}
+	if next.Sealed || r.seals && oneOf(r.t, "seal", true, false) {
+		next.Sealed, next.DenyDelete, next.DenyPurge, next.AllowRollup, next.MaxAge, next.Discard = true, true, true, false, 0, jsapi.DiscardNew
+	}
 	r.config = next
 	r.version++
 	r.oracle.Update(next)

@@ -65,6 +65,8 @@ type machineRun struct {
 	extended bool
 	// sourced says that consumers may feed other streams.
 	sourced bool
+	// seals says that an update may seal the stream.
+	seals bool
 
 	// batch gathers the commands of the next entry, expect what each has to answer.
 	batch  []command.Command

@@ -70,17 +70,20 @@ func (s *Stream) publish(now int64, subject, header, payload, sent string, from 
 
 // keep stores a message that passed every check.
 func (s *Stream) keep(m Message, fields map[string]string) {
+	defer s.releaseEnded(s.sparedSeqs())
 	s.purgeBeforeChunk(m)
 	s.stamp(&m)
 	s.give(&m, fields)
 	s.Last, s.LastTime, s.lastID = m.Seq, m.Time, fields["Nats-Msg-Id"]
 	s.shownID = s.lastID
-	if s.Config.Retention != jsapi.InterestRetention || s.wanted(m) {
+	if s.Config.Retention != jsapi.InterestRetention || s.wanted(m) || fields["Nats-Schedule"] != "" && s.sparesSchedules() {
 		s.republish(m)
 		s.schedule(&m, fields)
 		s.noteUpload(m)
 		s.Messages = append(s.Messages, m)
 		s.purgeReplaced(m)
+	} else if fields["Nats-Scheduler"] == "" && len(s.sparedSeqs()) > 0 {
+		s.schedule(&m, nil) // it cancels the schedule on its subject all the same
 	}
 	switch len(s.Messages) {
 	case 0:
@@ -88,7 +91,9 @@ func (s *Stream) keep(m Message, fields map[string]string) {
 	case 1:
 		s.First = s.Messages[0].Seq
 	}
-	s.enforceLimits()
+	if s.at(m.Seq) != nil || !s.sparesSchedules() {
+		s.enforceLimits()
+	}
 	switch strings.ToLower(fields["Nats-Rollup"]) {
 	case "sub":
 		s.remove(func(old Message) bool { return matches(old.Subject, m.Subject) && old.Seq < m.Seq })
@@ -174,7 +179,7 @@ func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if _, valid := lifeOf(fields["Nats-TTL"]); !valid {
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m, fields), s.checkVersion(m))
+	return cmp.Or(s.checkLimits(m, fields), s.checkScheduleRoom(m, nil), s.checkChunks(m, fields), s.checkVersion(m))
 }
 
 // checkLimits refuses what a stream that discards new messages has no room for.

@@ -12,10 +12,17 @@ import (
 
 // enforceLimits drops old messages until the limits hold: of one subject, then in number, then in bytes. A stream that
 // discards new messages never drops old ones for its totals, not even when an update lowers them, nor for the limit per
-// subject when that discards new ones too.
+// subject when that discards new ones too. Spared messages stay. They do not count for their subject, and for at most half of a total.
 func (s *Stream) enforceLimits() {
+	if s.frozen() {
+		return
+	}
 	if limit := s.Config.MaxMsgsPerSubject; limit > 0 && !s.Config.DiscardNewPerSubject {
-		for subject, count := range s.PerSubject("") { // order-free: subjects do not affect each other
+		counts := s.PerSubject("")
+		for _, seq := range s.sparedSeqs() {
+			counts[s.at(seq).Subject]--
+		}
+		for subject, count := range counts { // order-free: subjects do not affect each other
 			for ; count > uint64(limit); count-- {
 				s.removeFirst(func(m Message) bool { return m.Subject == subject })
 			}
@@ -24,10 +31,11 @@ func (s *Stream) enforceLimits() {
 	if s.Config.Discard == jsapi.DiscardNew {
 		return
 	}
-	for s.Config.MaxMsgs > 0 && len(s.Messages) > int(s.Config.MaxMsgs) {
+	sparedMsgs, sparedBytes := s.sparedTotals()
+	for limit := s.Config.MaxMsgs; limit > 0 && int64(len(s.Messages))-sparedMsgs > limit-min(sparedMsgs, limit/2); {
 		s.removeFirst(func(Message) bool { return true })
 	}
-	for s.Config.MaxBytes > 0 && s.Bytes() > uint64(s.Config.MaxBytes) {
+	for limit := s.Config.MaxBytes; limit > 0 && int64(s.Bytes())-sparedBytes > limit-min(sparedBytes, limit/2); {
 		s.removeFirst(func(Message) bool { return true })
 	}
 }
@@ -146,16 +154,17 @@ func (s *Stream) Update(config *jsapi.StreamConfig) {
 		s.Copied = Copied{}
 	}
 	if changed && config.Retention == jsapi.InterestRetention && len(s.Consumers) == 0 && len(s.Messages) > 0 {
-		s.removeBelow(s.Last + 1)
+		s.removeUnread()
 	}
 	s.removeUnwanted()
 	s.enforceLimits()
 }
 
+// removeFirst removes the oldest selected message that is not spared.
 func (s *Stream) removeFirst(selected func(m Message) bool) {
 	done := false
 	s.remove(func(m Message) bool {
-		gone := !done && selected(m)
+		gone := !done && selected(m) && !s.spares(m)
 		done = done || gone
 		return gone
 	})

@@ -38,20 +38,38 @@ func (s *Stream) wanted(m Message) bool {
 
 // removeUnwanted removes what no consumer owes from a stream with interest retention.
 func (s *Stream) removeUnwanted() {
-	if s.Config.Retention == jsapi.InterestRetention {
-		s.remove(func(m Message) bool { return !s.wanted(m) })
+	if s.Config.Retention == jsapi.InterestRetention && !s.frozen() {
+		s.remove(func(m Message) bool { return !s.wanted(m) && !s.spares(m) })
 	}
 }
 
-// acked removes a message that was acknowledged, unless another consumer owes it.
+// removeUnread purges an interest stream without consumers, unless some of its messages must stay.
+func (s *Stream) removeUnread() {
+	if !s.frozen() && len(s.sparedSeqs()) == 0 {
+		s.removeBelow(s.Last + 1)
+	}
+}
+
+// ackUnsent acknowledges the unsent messages from first to last that a consumer without acks selects. It may still owe some of them.
+func (c *Consumer) ackUnsent(first, last uint64) {
+	for _, m := range c.stream.Messages {
+		if first > 0 && m.Seq >= first && m.Seq <= last && selects(c.Config, m.Subject) {
+			c.acked(m.Seq)
+		}
+	}
+}
+
+// acked removes a message that was acknowledged, unless another consumer owes it. Only the ack of a worker removes a pending schedule.
 func (c *Consumer) acked(seq uint64) {
-	if c.stream.Config.Retention != jsapi.LimitsRetention {
-		c.stream.remove(func(m Message) bool { return m.Seq == seq && !c.stream.wanted(m) })
+	s, byWorker := c.stream, c.Config.AckPolicy == jsapi.AckExplicit || c.Config.AckPolicy == jsapi.AckAll
+	if s.Config.Retention != jsapi.LimitsRetention {
+		s.remove(func(m Message) bool { return m.Seq == seq && !s.wanted(m) && (byWorker || !s.spares(m)) })
 	}
 }
 
 // sent ends what a consumer without acks owes, up to a message.
 func (c *Consumer) sent(seq uint64) {
+	defer c.ackUnsent(c.unsentFrom, min(seq, c.Delivered.Stream))
 	if c.unsentFrom > 0 && seq >= c.unsentFrom {
 		c.unsentFrom = seq + 1
 	}

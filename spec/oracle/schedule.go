@@ -263,6 +263,7 @@ func (s *Stream) Fire(now int64, of Message, d Draft) *jsapi.Error {
 		s.keep(m, fields)
 	}
 	if old := s.at(of.Seq); old != nil && old.Scheduled && old.Due == of.Due { // nothing was stored that says so
+		defer s.releaseEnded(s.sparedSeqs())
 		old.Due = math.MaxInt64
 		if next, err := time.Parse(time.RFC3339Nano, fields["Nats-Schedule-Next"]); err == nil {
 			old.Due = next.UnixNano()

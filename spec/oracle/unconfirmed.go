@@ -41,6 +41,7 @@ func (c *Consumer) ReleaseDelivery(seq, consumerSeq, deliveries uint64) {
 }
 
 func (c *Consumer) undoFrom(consumerSeq uint64) {
+	defer c.ackUnsent(c.unsentFrom, c.Delivered.Stream)
 	for n := len(c.Unconfirmed); n > 0 && c.Unconfirmed[n-1].Consumer >= consumerSeq; n-- {
 		seq := c.Unconfirmed[n-1].Stream
 		c.Unconfirmed = c.Unconfirmed[:n-1]

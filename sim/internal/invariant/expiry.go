@@ -13,7 +13,7 @@ func (m *Monitor) checkExpiry(at applied, s *stream.Machine) {
 		return
 	}
 	first, exists := s.Get(s.State().FirstSeq)
-	if !exists {
+	if !exists || s.Spares(first.Seq) {
 		return
 	}
 

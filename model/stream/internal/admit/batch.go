@@ -19,6 +19,8 @@ type Batch struct {
 	// growth sums up the room that the messages need. cleared is set if the first one rolls up the whole stream.
 	growth  Growth
 	cleared bool
+	// scheduled sums up what the schedules among them add.
+	scheduled scheduleGrowth
 	// subjects maps a subject to its position in perSubject and schedules.
 	subjects map[string]int
 	// perSubject counts the messages of each subject. schedules is set where the last of them is a schedule.
@@ -232,6 +234,9 @@ func (c *Checker) checkMemberLimits(p *Message, before *Batch) *jsapi.Error {
 	earlier := before.growth
 	before.add(p, growth)
 	if err := c.CheckSeq(c.index.Last() + before.count); err != nil {
+		return err
+	}
+	if err := c.checkScheduleRoom(p, &before.scheduled); err != nil {
 		return err
 	}
 	if config.Discard != jsapi.DiscardNew {

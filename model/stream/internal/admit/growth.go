@@ -114,12 +114,12 @@ func (c *Checker) displaced(p *Message, stored *index.Messages, size uint64, ahe
 		return 0, 0
 	}
 
-	if config.MaxMsgs > 0 && x.Len() >= uint64(config.MaxMsgs) {
-		bytes = c.smallestOfOldest(x.Live().Next, ahead+1)
+	if config.MaxMsgs > 0 && x.Len() >= x.MsgsAllowed(config.MaxMsgs) {
+		bytes = c.smallestOfOldest(x.NextUnspared, ahead+1)
 	}
-	if limit := uint64(config.MaxBytes); config.MaxBytes > 0 && x.Bytes()+size > limit {
+	if limit := x.BytesAllowed(config.MaxBytes); config.MaxBytes > 0 && x.Bytes()+size > limit {
 		// Whatever is ahead, max_bytes keeps the stream from growing by more than the little that it lacks now.
-		bytes = max(bytes, c.sizeOfOldest(x.Live().Next, x.Bytes()+size-limit))
+		bytes = max(bytes, c.sizeOfOldest(x.NextUnspared, x.Bytes()+size-limit))
 	}
 	return min(bytes, 1), bytes
 }
@@ -133,7 +133,7 @@ func (c *Checker) sizeOfOldest(next successor, enough uint64) (sum uint64) {
 		if seq, ok = next(seq + 1); !ok {
 			break
 		}
-		sum += c.sizeOf(seq)
+		sum += c.index.AccountedAt(seq)
 	}
 	return sum
 }
@@ -149,13 +149,9 @@ func (c *Checker) smallestOfOldest(next successor, count int) uint64 {
 		if i == LookaheadMax {
 			return 0
 		}
-		smallest = min(smallest, c.sizeOf(seq))
+		smallest = min(smallest, c.index.AccountedAt(seq))
 	}
 	return smallest
-}
-
-func (c *Checker) sizeOf(seq uint64) uint64 {
-	return c.index.Accounted(len(c.index.Subject(seq)), c.index.Size(seq))
 }
 
 // exceededLimit returns which limit of a stream with the discard policy "new" keeps a message out, or "". before is the growth by the

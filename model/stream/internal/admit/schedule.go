@@ -112,3 +112,29 @@ func (c *Checker) checkScheduler(p *Message, before *Batch) *jsapi.Error {
 	}
 	return nil
 }
+
+// scheduleGrowth is what messages add to the pending schedules of a stream.
+type scheduleGrowth struct{ msgs, bytes uint64 }
+
+// checkScheduleRoom refuses a schedule with which the pending ones would take more than half of max_msgs or max_bytes, because these limits
+// cannot remove them. A schedule counts only with what it adds to the one that it replaces. That is added to batch, which has the growth by
+// the earlier messages of an atomic batch.
+func (c *Checker) checkScheduleRoom(p *Message, batch *scheduleGrowth) *jsapi.Error {
+	x := c.index
+	if len(p.Fields.Schedule) == 0 || !x.SparesSchedules() {
+		return nil
+	}
+	msgs, bytes := uint64(1), x.Accounted(len(p.Subject), p.Size())
+	if replaced := x.SparedOn(x.Subjects.Find(p.Subject)); replaced != 0 {
+		msgs, bytes = 0, bytes-min(bytes, x.AccountedAt(replaced))
+	}
+	batch.msgs, batch.bytes = batch.msgs+msgs, batch.bytes+bytes
+
+	switch maxMsgs, maxBytes := c.config.MaxMsgs, c.config.MaxBytes; {
+	case maxMsgs > 0 && msgs > 0 && x.Spared().Len()+batch.msgs > uint64(max(maxMsgs/2, 1)):
+		return jsapi.CodeStreamStoreFailed.With(reasonScheduleMsgs)
+	case maxBytes > 0 && bytes > 0 && x.SparedBytes()+batch.bytes > uint64(maxBytes/2):
+		return jsapi.CodeStreamStoreFailed.With(reasonScheduleBytes)
+	}
+	return nil
+}

@@ -77,7 +77,8 @@ func (s *Set) Apply(c *command.Command) {
 	default:
 		assert.Unreachable("kind of a consumer command", uint64(c.Kind))
 	}
-	s.retention.RemoveAcked()
+	policy := state.Config().AckPolicy
+	s.retention.RemoveAcked(policy == jsapi.AckExplicit || policy == jsapi.AckAll)
 }
 
 // rejectMissing answers a command for a consumer that does not exist.

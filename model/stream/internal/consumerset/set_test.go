@@ -25,7 +25,7 @@ type fixture struct {
 	abandoned []string
 }
 
-func (f *fixture) RemoveAcked()                {}
+func (f *fixture) RemoveAcked(bool)            {}
 func (f *fixture) Abandoned(v *View, _ uint64) { f.abandoned = append(f.abandoned, v.Key()) }
 
 func newFixture(retention jsapi.RetentionPolicy) *fixture {

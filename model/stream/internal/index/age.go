@@ -55,7 +55,7 @@ func (x *Index) WalkAging(horizon int64, visit func(seq uint64, start int64) (mo
 
 // nextAging returns the first message in [first, last] to which max_age applies, or last+1.
 func (x *Index) nextAging(first, last uint64) uint64 {
-	for seq, ok := x.live.Next(first); ok && seq <= last; seq, ok = x.live.Next(seq + 1) {
+	for seq, ok := x.NextUnspared(first); ok && seq <= last; seq, ok = x.NextUnspared(seq + 1) {
 		if x.TTL(seq) != NeverExpires {
 			return seq
 		}

@@ -45,6 +45,9 @@ type Index struct {
 	// version is that of the stream's rules. firstAging is like that of a setback, for the messages before the first one.
 	version    rules.Version
 	firstAging uint64
+	// allowsSchedules is allow_msg_schedules. All messages below firstUnspared are spared; it is a cache. See spared.go.
+	allowsSchedules bool
+	firstUnspared   uint64
 
 	fileSizes   bool // account bytes as for file storage, not memory storage
 	compressed  bool
@@ -75,7 +78,8 @@ type Index struct {
 
 // New returns an empty index that starts at the configured first sequence.
 func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
-	x := &Index{Subjects: newSubjects(), Schedules: timetable.New(dirty), Counters: counter.NewTable(dirty), pages: newPageTable(), dirty: dirty}
+	x := &Index{Subjects: newSubjects(), Counters: counter.NewTable(dirty), pages: newPageTable(), dirty: dirty}
+	x.Schedules = timetable.New(dirty, x.AccountedAt)
 	x.talliedIn = make(map[uint64]*seqset.Set)
 	x.SetSlice(SliceDefault)
 	if config.FirstSeq > 0 {
@@ -85,12 +89,13 @@ func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 	return x
 }
 
-// Configure adopts the storage type, the compression, the subjects and the limit per subject of a configuration. The storage type must
-// not change while there are messages.
+// Configure adopts the storage type, the compression, the subjects, the limit per subject and allow_msg_schedules of a configuration.
+// The storage type must not change while there are messages.
 func (x *Index) Configure(config *jsapi.StreamConfig) {
 	x.fileSizes = config.Storage == jsapi.FileStorage
 	x.compressed = x.fileSizes && config.Compression != jsapi.NoCompression
 	x.perSubject = uint64(max(config.MaxMsgsPerSubject, 0))
+	x.allowsSchedules, x.firstUnspared = config.AllowMsgSchedules, 0
 	x.Scope.configure(config.Subjects, &x.Subjects)
 }
 
@@ -171,6 +176,9 @@ func (x *Index) Get(seq uint64) (Meta, bool) {
 func (x *Index) Accounted(subjectLen int, size Size) uint64 {
 	return Accounted(x.fileSizes, subjectLen, size)
 }
+
+// AccountedAt is Accounted for a stored message.
+func (x *Index) AccountedAt(seq uint64) uint64 { return x.Accounted(len(x.Subject(seq)), x.Size(seq)) }
 
 // Accounted is Index.Accounted for any stream in files, or in memory.
 func Accounted(inFiles bool, subjectLen int, size Size) uint64 {

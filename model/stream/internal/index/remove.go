@@ -71,7 +71,7 @@ func (x *Index) Clear(last uint64) {
 	x.talliedIn = make(map[uint64]*seqset.Set)
 	x.effort = x.Effort()
 	x.pages, x.Subjects, x.expiries = newPageTable(), newSubjects(), expiryQueue{}
-	x.Schedules, x.Counters = timetable.New(x.dirty), counter.NewTable(x.dirty)
+	x.Schedules, x.Counters = timetable.New(x.dirty, x.AccountedAt), counter.NewTable(x.dirty)
 	x.bytes, x.sum = 0, 0
 	x.first, x.last = last+1, last
 }
@@ -80,7 +80,7 @@ func (x *Index) Clear(last uint64) {
 func (x *Index) Restart(last uint64) {
 	assert.True(x.Len() == 0, "a stream that restarts is empty", x.Len())
 	x.Clear(last)
-	x.lastTime, x.timeline, x.firstAging = 0, nil, 0
+	x.lastTime, x.timeline, x.firstAging, x.firstUnspared = 0, nil, 0, 0
 	x.generation++
 }
 
@@ -100,10 +100,14 @@ func (x *Index) OldSize() uint64 {
 }
 
 // Excess replaces the content of into with the oldest messages that must be removed so that at most msgs messages and bytes bytes
-// remain. The index must not be empty.
+// remain. It passes over the spared messages. The index must not be empty.
 func (x *Index) Excess(msgs, bytes uint64, into *seqset.Set) {
 	const sparsePage = 2 // so few messages are cheaper to visit than to skip
 	into.Clear()
+	if x.Spared().Len() > 0 {
+		x.excessBesideSpared(msgs, bytes, into)
+		return
+	}
 	seq, left, leftBytes := x.first, x.live.Len(), x.bytes
 	few := left-min(left, msgs) <= pageRows && leftBytes-min(leftBytes, bytes) <= pageRows*memoryRecordBytes
 	for {

@@ -29,7 +29,7 @@ func (r *Remover) TerminatesMore(most int, messages iter.Seq2[[]byte, uint64], c
 
 // predictEvictions returns about the messages that make room for a batch, and the length of the batch.
 func (r *Remover) predictEvictions(messages iter.Seq2[[]byte, uint64], config *jsapi.StreamConfig) (gone seqset.Set, count int) {
-	x, limit, room := r.index, uint64(max(config.MaxMsgsPerSubject, 0)), totalLimits(config)
+	x, limit, room := r.index, uint64(max(config.MaxMsgsPerSubject, 0)), r.totalLimits(config)
 	added := map[uint32]uint64{}
 	for text, size := range messages {
 		count++

@@ -76,14 +76,15 @@ func (in *Interest) Wanted(text []byte, seq uint64) bool {
 }
 
 // RemoveAcked implements consumerset.Retention. It removes the acked messages that no other consumer owes.
-func (in *Interest) RemoveAcked() {
+func (in *Interest) RemoveAcked(byWorker bool) {
 	if len(in.entry.Acked) == 0 {
 		return
 	}
 	gone := &in.orphans
 	gone.Clear()
 	for _, seq := range in.entry.Acked {
-		if in.index.Live().Contains(seq) && !in.views.Owed(seq, in.index.Subject(seq)) {
+		spared := !byWorker && in.index.Spared().Contains(seq)
+		if !spared && in.index.Live().Contains(seq) && !in.views.Owed(seq, in.index.Subject(seq)) {
 			gone.Add(seq)
 		}
 	}
@@ -91,15 +92,32 @@ func (in *Interest) RemoveAcked() {
 	in.remover.removeAll(gone, consumer.Limited)
 }
 
+// Revisit removes a message that is no longer spared from an interest stream, unless a consumer owes it. It reports whether it did.
+func (in *Interest) Revisit(seq uint64) (removed bool) {
+	if in.config.Retention != jsapi.InterestRetention || in.views.Owed(seq, in.index.Subject(seq)) {
+		return false
+	}
+	in.remover.remove(seq, consumer.Limited)
+	return true
+}
+
 // Abandoned implements consumerset.Retention. It queues a sweep and takes one step.
 func (in *Interest) Abandoned(v *consumerset.View, from uint64) {
 	if in.config.Retention != jsapi.InterestRetention { // a work queue keeps the messages for a future consumer
 		return
 	}
+	if in.remover.frozen(in.config) {
+		return
+	}
 	if in.remover.consumers.Len() == 0 {
 		in.dropSweeps()
-		in.remover.PurgeBelow(in.index.Last() + 1)
-		return
+		if in.index.Spared().Len() == 0 {
+			in.remover.PurgeBelow(in.index.Last() + 1)
+			return
+		}
+		// A purge would take the spared messages too.
+		v, from = in.views.Acquire(nil), 0
+		defer in.views.Release(v)
 	}
 	from = max(from, in.index.First())
 	s := sweep{view: v, from: from, to: in.views.LowestCursor(v, from, in.entry.Rules) - 1}
@@ -124,6 +142,9 @@ func (in *Interest) Sweeps() int { return len(in.sweeps) }
 
 // Sweep continues the queued sweeps for up to SweepMax messages.
 func (in *Interest) Sweep() {
+	if in.remover.frozen(in.config) {
+		in.dropSweeps()
+	}
 	if len(in.sweeps) == 0 {
 		return
 	}
@@ -144,6 +165,7 @@ func (in *Interest) Sweep() {
 		in.views.Release(s.view)
 		in.sweeps = slices.Delete(in.sweeps, 0, 1)
 	}
+	gone.Subtract(in.index.Spared())
 	in.remover.removeUnowed(gone)
 }
 

@@ -34,8 +34,11 @@ func (r *Remover) PreparePurge(c command.PurgeArgs) Task {
 
 // PrepareLimits returns the work that can precede EnforceNewLimits, in order.
 func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) {
+	if r.frozen(config) {
+		return nil
+	}
 	if limit := r.newSubjectLimit(old, config); limit > 0 {
-		r.surplus = newSurplus(r.index, limit, totalLimits(config))
+		r.surplus = newSurplus(r.index, limit, r.totalLimits(config))
 		tasks = append(tasks, r.surplus.step)
 	}
 	return append(tasks, r.plan(func() []*seqset.Set {
@@ -51,7 +54,7 @@ func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) 
 
 // PrepareEviction returns the work that can precede storing a message of that size, or nil if there is little.
 func (r *Remover) PrepareEviction(size uint64, config *jsapi.StreamConfig) Task {
-	most := totalLimits(config)
+	most := r.totalLimits(config)
 	if size > most.bytes || r.index.Bytes() <= most.bytes-size {
 		return nil
 	}
@@ -75,7 +78,7 @@ func (e *Expiry) PrepareTick(now int64, span uint64) Task {
 			parts = append(parts, new(e.expired.Clone()))
 		}
 	}
-	if e.config.MaxAge != 0 {
+	if e.maxAge() != 0 {
 		e.span = span
 		e.findAged(now)
 		predict()
@@ -84,7 +87,7 @@ func (e *Expiry) PrepareTick(now int64, span uint64) Task {
 			aged.Add(seq)
 		}
 	}
-	if !e.config.AllowMsgTTL {
+	if !e.ttlsRun() {
 		return e.remover.planIfCostly(parts...)
 	}
 

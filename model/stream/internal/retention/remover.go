@@ -2,11 +2,15 @@
 //
 // Remover carries out removals, purges, rollups and size limits. Expiry removes messages by age and TTL, and Interest those that
 // consumers no longer need. Time always comes from the log, so every replica removes the same messages in the same entry.
+//
+// Limits, max_age and the loss of interest pass over pending schedules (index.Index.Spared), and only acks remove from a sealed stream.
 package retention
 
 import (
 	"weir/model/consumer"
 	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/consumerset"
 	"weir/model/stream/internal/index"
@@ -37,6 +41,11 @@ type Remover struct {
 // NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
 func NewRemover(x *index.Index, set *consumerset.Set, entry *consumer.Batch) *Remover {
 	return &Remover{index: x, consumers: set, entry: entry, sizes: map[uint64]uint64{}}
+}
+
+// frozen reports whether only acks may remove messages under a configuration.
+func (r *Remover) frozen(config *jsapi.StreamConfig) bool {
+	return config.Sealed && r.index.Rules().Has(rules.SealedStreamsKeepAll)
 }
 
 // remove removes one message.

@@ -10,6 +10,7 @@ import (
 type surplus struct {
 	index  *index.Index
 	state  uint64 // digest of the index, which must not change during the search
+	spared uint64 // number of spared messages, which depends on the configuration too
 	limit  uint64
 	totals totals
 
@@ -24,7 +25,7 @@ type surplus struct {
 }
 
 func newSurplus(x *index.Index, limit uint64, most totals) *surplus {
-	s := &surplus{index: x, state: x.Digest(0), limit: limit, totals: most, left: x.Subjects.IDs(), at: x.Last()}
+	s := &surplus{index: x, state: x.Digest(0), spared: x.Spared().Len(), limit: limit, totals: most, left: x.Subjects.IDs(), at: x.Last()}
 	s.search = x.NewOldest(&s.seqs)
 	return s
 }
@@ -34,15 +35,25 @@ func (s *surplus) step(budget int) (done bool) {
 	if !s.left.Drain(&budget, s.visitSubject) || !s.search.Step(&budget) {
 		return false
 	}
-	// If no subject is over its limit, enforceTotals finds the oldest messages faster.
-	return s.seqs.Len() == 0 || !s.totals.exceededBy(s.index) || s.findOldest(budget)
+	s.seqs.Subtract(s.index.Spared())
+	// If no subject is over its limit, enforceTotals finds the oldest messages faster. It also knows how to pass over spared ones.
+	return s.seqs.Len() == 0 || s.spared > 0 || !s.totals.exceededBy(s.index) || s.findOldest(budget)
 }
 
 func (s *surplus) visitSubject(id uint64) (cost int) {
-	if count := s.index.Subjects.Seqs(uint32(id)).Len(); count > s.limit {
-		return s.search.Want(uint32(id), count-s.limit)
+	seqs := s.index.Subjects.Seqs(uint32(id))
+	if seqs.Len() <= s.limit {
+		return 1
 	}
-	return 1
+	oldest := seqs.Len() - s.limit
+	// A spared message does not count. If it is among the oldest, step takes it out of the result.
+	if spared := s.index.SparedOn(uint32(id)); spared != 0 && spared > seqs.Select(oldest) {
+		oldest--
+	}
+	if oldest == 0 {
+		return 1
+	}
+	return s.search.Want(uint32(id), oldest)
 }
 
 func (s *surplus) findOldest(budget int) (done bool) {

@@ -17,7 +17,7 @@ func TestNewSubjectLimitReadsTheRowsOnce(t *testing.T) {
 			f.store(strconv.Itoa(i%subjects), index.Attrs{})
 		}
 		before := f.index.Searches()
-		s := newSurplus(f.index, limit, totalLimits(f.config))
+		s := newSurplus(f.index, limit, f.totalLimits(f.config))
 		for done := false; !done; {
 			done = s.step(100)
 		}

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"weir/model/deadline"
 	"weir/model/fields"
 	"weir/model/heap"
 	"weir/model/seqset"
@@ -39,19 +40,28 @@ type Sum struct {
 	Times uint64
 	// Entries also covers which message each time belongs to.
 	Entries uint64
+	// Bytes is the accounted size of the pending schedules among them. No checkpoint stores it.
+	Bytes uint64
 }
 
 // Plus returns the digest of the schedules of both sums.
-func (s Sum) Plus(o Sum) Sum { return Sum{s.Times + o.Times, s.Entries + o.Entries} }
+func (s Sum) Plus(o Sum) Sum { return Sum{s.Times + o.Times, s.Entries + o.Entries, s.Bytes + o.Bytes} }
 
 // Minus returns the digest of the schedules of s without those of o.
-func (s Sum) Minus(o Sum) Sum { return Sum{s.Times - o.Times, s.Entries - o.Entries} }
+func (s Sum) Minus(o Sum) Sum {
+	return Sum{s.Times - o.Times, s.Entries - o.Entries, s.Bytes - o.Bytes}
+}
 
 // Table holds the schedules of a stream. Subjects are identified by their IDs in the message index.
 type Table struct {
 	seqOf map[uint32]uint64 // by subject
 	slots map[uint64]slot   // by sequence
 	seqs  seqset.Set
+	// pending holds those of seqs that are due at some time.
+	pending seqset.Set
+	// ended holds the sequences that were pending until a call of Set or Cancel, and that TakeEnded has yet to return.
+	ended  seqset.Set
+	sizeOf func(seq uint64) uint64
 	// garbage holds the sequences that RemoveAll has removed and that are still in the maps.
 	garbage seqset.Set
 	// queue orders the schedules. Entries that disagree with DueOf are stale and are dropped lazily.
@@ -63,11 +73,26 @@ type Table struct {
 type slot struct {
 	due     int64
 	subject uint32
+	bytes   uint32 // 0 unless the schedule is pending
 }
 
-// New returns an empty table.
-func New(dirty *section.Dirty) Table {
-	return Table{seqOf: make(map[uint32]uint64), slots: make(map[uint64]slot), dirty: dirty}
+// New returns an empty table. sizeOf returns the accounted size of a stored message.
+func New(dirty *section.Dirty, sizeOf func(seq uint64) uint64) Table {
+	return Table{seqOf: make(map[uint32]uint64), slots: make(map[uint64]slot), dirty: dirty, sizeOf: sizeOf}
+}
+
+// Pending returns the schedules that have yet to fire. The caller must not modify the set.
+func (t *Table) Pending() *seqset.Set { return &t.pending }
+
+// FirstEnded returns the lowest sequence whose schedule was replaced, cancelled or finished. Its message may have been removed.
+func (t *Table) FirstEnded() (seq uint64, ok bool) { return t.ended.First() }
+
+// TakeEnded is FirstEnded, and forgets that sequence.
+func (t *Table) TakeEnded() (seq uint64, ok bool) {
+	if seq, ok = t.ended.First(); ok {
+		t.ended.Remove(seq)
+	}
+	return seq, ok
 }
 
 // Len returns the number of schedules.
@@ -92,11 +117,17 @@ func (t *Table) DueOf(seq uint64) (int64, bool) {
 
 // Set makes e the schedule of a subject, replacing any previous one.
 func (t *Table) Set(subject uint32, e Entry) {
-	t.Remove(subject)
-	t.seqOf[subject], t.slots[e.Seq] = e.Seq, slot{e.Due, subject}
+	t.Cancel(subject)
+	s := slot{due: e.Due, subject: subject}
+	if e.Due != deadline.Never {
+		s.bytes = uint32(t.sizeOf(e.Seq))
+		t.pending.Add(e.Seq)
+		t.ended.Remove(e.Seq)
+	}
+	t.seqOf[subject], t.slots[e.Seq] = e.Seq, s
 	t.seqs.Add(e.Seq)
 	t.queue.Push(e)
-	t.sum = t.sum.Plus(e.hash())
+	t.sum = t.sum.Plus(t.Share(e.Seq))
 	t.dirty.Add(section.Schedules | e.Seq/chunkLen)
 	if t.queue.Len() > 2*len(t.slots)+64 {
 		// Most entries are stale. Rebuilding is amortized over the calls that made them so.
@@ -115,6 +146,14 @@ func (t *Table) ChangeAll(change func(due int64) int64) {
 	}
 }
 
+// Cancel is Remove for a schedule whose message stays in the stream.
+func (t *Table) Cancel(subject uint32) {
+	if seq := t.SeqOf(subject); t.pending.Contains(seq) {
+		t.ended.Add(seq)
+	}
+	t.Remove(subject)
+}
+
 // Remove drops the schedule of a subject, if it has one.
 func (t *Table) Remove(subject uint32) {
 	seq := t.SeqOf(subject)
@@ -125,13 +164,14 @@ func (t *Table) Remove(subject uint32) {
 	delete(t.seqOf, subject)
 	delete(t.slots, seq)
 	t.seqs.Remove(seq)
+	t.pending.Remove(seq)
 	t.dirty.Add(section.Schedules | seq/chunkLen)
 }
 
 // Share returns the part of Digest that belongs to a message.
 func (t *Table) Share(seq uint64) Sum {
 	if due, ok := t.DueOf(seq); ok {
-		return Entry{seq, due}.hash()
+		return Entry{seq, due}.hash().Plus(Sum{Bytes: uint64(t.slots[seq].bytes)})
 	}
 	return Sum{}
 }
@@ -141,6 +181,7 @@ func (t *Table) RemoveAll(gone *seqset.Set, shares Sum) {
 	removed := t.seqs.Clone()
 	t.seqs.Subtract(gone)
 	removed.Subtract(&t.seqs)
+	t.pending.Subtract(&removed)
 	t.garbage.Unite(&removed)
 	t.sum = t.sum.Minus(shares)
 	t.dirty.AddAll(section.AppendIDs(nil, section.Schedules, &removed, chunkLen))

@@ -14,7 +14,7 @@ import (
 
 func TestTableAgreesWithAMap(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	table, plain := New(section.NewDirty()), map[uint32]Entry{}
+	table, plain := New(section.NewDirty(), sizeOf), map[uint32]Entry{}
 	for range 3000 {
 		subject := random.Uint32N(8)
 		if random.IntN(4) == 0 {
@@ -42,7 +42,7 @@ func TestTableAgreesWithAMap(t *testing.T) {
 // TestRemovedSchedulesAreSkippedInBoundedSteps removes all schedules but the last at once.
 func TestRemovedSchedulesAreSkippedInBoundedSteps(t *testing.T) {
 	const last = 2*staleMax + 2
-	table := New(section.NewDirty())
+	table := New(section.NewDirty(), sizeOf)
 	for seq := uint64(1); seq <= last; seq++ {
 		table.Set(uint32(seq), Entry{Seq: seq, Due: 1})
 	}
@@ -60,7 +60,7 @@ func TestRemovedSchedulesAreSkippedInBoundedSteps(t *testing.T) {
 func TestDigestTellsWhichMessageIsDue(t *testing.T) {
 	seen := map[uint64]bool{}
 	for seq := uint64(1); seq <= 100; seq++ {
-		table := New(section.NewDirty())
+		table := New(section.NewDirty(), sizeOf)
 		table.Set(0, Entry{Seq: seq, Due: 5})
 		sum := table.Digest()
 		if seen[sum.Entries] || sum.Times != digest.Mix(digest.Mix(seq, digest.Salt), 5) {
@@ -69,3 +69,5 @@ func TestDigestTellsWhichMessageIsDue(t *testing.T) {
 		seen[sum.Entries] = true
 	}
 }
+
+func sizeOf(seq uint64) uint64 { return 30 + seq%7 }

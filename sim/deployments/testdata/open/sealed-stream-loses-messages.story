@@ -1,7 +1,0 @@
-# A TTL, a limit or a change of retention removes messages from a sealed stream.
-breaks sealed
-needs update sealed
-
-stream S0 subject_delete_marker_ttl=5s subjects=[a.>,b.>]
-publish a.x ttl=5s
-update S0 sealed
