@@ -186,7 +186,7 @@ var irrelevantOptions = map[string][]string{
 		"Nats-Num-Pending", "Nats-UpTo-Sequence", "Nats-Msg-Size", "Nats-Last-Consumer", "Nats-Last-Stream", "Nats-Consumer-Stalled",
 		"Nats-Pending-Messages", "Nats-Pending-Bytes", "Nats-Pin-Id", "Nats-Response-Type", "Nats-Trace-Hop", "Nats-Trace-Origin-Account",
 		"Weir-Stream-Shared", "Weir-Resume-After", "Weir-Stream-Lineage", "Weir-Release", "Weir-Chunks-Sent", "Weir-Unserved",
-		"Weir-Selection-End", "Weir-Captured", "Weir-Crossing",
+		"Weir-Stream-Retention", "Weir-Selection-End", "Weir-Captured", "Weir-Crossing",
 		"Weir-Limited-Client", "Weir-Guarded-Response",
 	},
 }

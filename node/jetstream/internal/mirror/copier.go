@@ -15,7 +15,7 @@
 // To read the side of the copy, begin with lifecycle.go, which has the states of a mirror, and go on with task.go, ask.go and follower.go.
 // origin.go is the side that answers.
 //
-// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed, OriginFound and
+// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed, ConsumerCreated, OriginFound and
 // ReconcileFeeds on stream events; HandleRequest and
 // HandleResponse for frames; Flush and Tick for due work.
 package mirror
@@ -178,6 +178,7 @@ func (c *Copier) Configure(group ident.Group) {
 		delete(before, source)
 		if f == nil {
 			f = newFollower(group, source)
+			f.audience.begin(c.step.Mono)
 			begin = append(begin, f)
 		}
 		f.config = origin

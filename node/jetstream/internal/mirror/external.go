@@ -59,6 +59,8 @@ type external struct {
 	// consumer is the name of the consumer if it takes acknowledgements, otherwise "". userOwned is set if the user created it.
 	consumer  string
 	userOwned bool
+	// mayBeQueue is set if the consumer takes acknowledgements, unless the origin has said that it is no work queue. Only Weir says so.
+	mayBeQueue bool
 	// requested is the name that was asked for, unless the origin is legacy.
 	requested string
 	// name is the one that the origin has given the consumer, whatever its kind, and deliver its subject.

@@ -216,6 +216,8 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 			a.ackFloor, a.ackPendingMax = r.AckFloor.Stream, uint64(max(r.Config.MaxAckPending, 0))
 			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
 		}
+		retention := string(header.Get(m.Header, header.StreamRetention))
+		a.mayBeQueue = acked && (retention == "" || retention == jsapi.WorkQueueRetention.String())
 		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields
 		a.requested = ""
 		if r.Config.Sourcing && f.config.Consumer == nil {

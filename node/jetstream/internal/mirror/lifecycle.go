@@ -50,10 +50,11 @@ const (
 type taskEvent uint8
 
 const (
-	// blocked says that the stream's own limits refuse the next message, or that a mirror holds messages of an origin that was recreated.
+	// blocked says that the stream's own limits refuse the next message, that a mirror holds messages of an origin that was recreated, or
+	// that jobs wait for a consumer (audience.go).
 	blocked taskEvent = iota
-	// resumed says that another attempt may succeed: the stream has lost messages or was updated, an origin was created or has elected
-	// a leader, or the alarm has rung.
+	// resumed says that another attempt may succeed: the stream has lost messages, was updated or has got a consumer, an origin was created
+	// or has elected a leader, or the alarm has rung.
 	resumed
 	// dismissed says that the stream is no longer led here, that an update has removed the task, or that its work is done.
 	dismissed

@@ -1,9 +1,0 @@
-# An interest stream without consumers takes the jobs of a work queue, and drops them.
-breaks kept|copied
-needs stream retention=interest from
-needs stream retention=workqueue
-
-stream S0 subjects=[b.>]
-stream S1 from=[S0] retention=workqueue
-stream S3 from=[S1] retention=interest
-publish b.x
