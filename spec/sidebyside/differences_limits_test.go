@@ -53,6 +53,24 @@ var limitDifferences = []difference{
 			api STREAM.PURGE.OBJ_O {"filter":"$O.O.C.1"}`,
 		reference: `"purged":1`, weir: `"purged":0`,
 	},
+	{
+		what: "limits and interest retention remove no pending schedule",
+		why:  "The reference server acknowledges a schedule and then removes it like any message, so that it never fires.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"allow_msg_schedules":true,"retention":"interest"}
+			pub s.a [Nats-Schedule: @every 13s][Nats-Schedule-Target: s.b] x
+			api STREAM.INFO.S`,
+		reference: `"messages":0`, weir: `"messages":1`, // random streams with schedules have neither
+	},
+	{
+		what: "a new limit removes nothing from a sealed stream",
+		why:  "The reference server enforces it, although a sealed stream is meant to keep its messages.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			pub s.a x
+			pub s.a y
+			api STREAM.UPDATE.S {"name":"S","subjects":["s.>"],"sealed":true,"max_msgs_per_subject":1}
+			api STREAM.INFO.S`,
+		reference: `"messages":1`, weir: `"messages":2`, // random sequences change no limit of a sealed stream with messages
+	},
 }
 
 // onlyReferenceIsFull reports whether the reference server names a limit of the stream that Weir does not.

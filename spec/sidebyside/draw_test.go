@@ -68,7 +68,7 @@ func (s *sequence) putStream(verb string) {
 	config := object{"name": s.stream(), "subjects": []string{s.name + ".>"}, "storage": pick(s, "memory", "file")}
 	if s.retention == "" {
 		s.retention = pick(s, "limits", "interest", "workqueue")
-		if s.orderly || s.kind.name == "copies" {
+		if s.orderly || s.kind.name == "copies" || s.kind.name == "schedules" && s.retention == "interest" {
 			s.retention = "limits"
 		}
 	}

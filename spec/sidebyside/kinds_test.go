@@ -30,7 +30,7 @@ var kinds = []kind{
 	},
 	{
 		name: "schedules", stream: object{"allow_msg_schedules": true, "discard": nil, "discard_new_per_subject": nil, "max_age": nil, "max_msgs": nil,
-			"max_msg_size": nil},
+			"max_bytes": nil, "max_msg_size": nil},
 		begin: func(s *sequence) { s.marks = true }, actions: []func(*sequence){(*sequence).publishSchedule, (*sequence).sleepLong},
 	},
 	{name: "groups", actions: []func(*sequence){(*sequence).putGrouped, (*sequence).pullGrouped, (*sequence).pullGrouped, (*sequence).publish}},
