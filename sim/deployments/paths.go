@@ -69,6 +69,25 @@ func (l *ledger) adjoin(a, b string) bool {
 	return !betweenLeaves(a, b) || !l.isolated(a, b) && !withholds(a) && !withholds(b)
 }
 
+// queuedFor reports whether a link keeps a message for a stream at its other end while it is down.
+func (l *ledger) queuedFor(s *stream, m *message) bool {
+	// For a leaf node, all other sites are on the hub's side.
+	onSendersSide := func(origin string) bool {
+		site := l.stream(origin).site
+		return site == m.site || s.site != "hub" && site != s.site
+	}
+	hasSourceThere := slices.ContainsFunc(s.configs, func(c step) bool { return slices.ContainsFunc(originsOf(c), onSendersSide) })
+	return m.fromMQTT() && m.number("qos") > 0 && m.site != s.site && !betweenLeaves(m.site, s.site) && !hasSourceThere
+}
+
+// writtenOnBothSides reports whether a message is retained, and another site has written its topic at about that time or during a fault.
+func (l *ledger) writtenOnBothSides(m *message) bool {
+	return m.has("retain") && slices.ContainsFunc(l.messages, func(other *message) bool {
+		unaware := other.sent.Sub(m.sent).Abs() <= transit || !l.calm(other, m.site) || !l.calm(m, other.site)
+		return other.has("retain") && other.subject == m.subject && other.site != m.site && unaware
+	})
+}
+
 // crosses reports whether the rules of the links have let a subject pass from one site to another, at or after a time.
 func (l *ledger) crosses(from, to, name string, since time.Time) bool {
 	denied := matchesAny(name, append(l.site(from).list("remote.deny_exports"), l.site(to).list("remote.deny_imports")...))
