@@ -71,6 +71,14 @@ var limitDifferences = []difference{
 			api STREAM.INFO.S`,
 		reference: `"messages":1`, weir: `"messages":2`, // random sequences change no limit of a sealed stream with messages
 	},
+	{
+		what: "a sealed stream cannot change to interest retention",
+		why:  "The reference server accepts the change, and then removes the messages that no consumer needs.",
+		script: `api STREAM.CREATE.S {"name":"S"}
+			api STREAM.UPDATE.S {"name":"S","sealed":true,"retention":"interest"}`,
+		reference: `"sealed":true`, weir: `cannot change to interest retention`,
+		explains: func(_ *sequence, _, got []delivery) bool { return shows(got, "cannot change to interest retention") },
+	},
 }
 
 // onlyReferenceIsFull reports whether the reference server names a limit of the stream that Weir does not.
