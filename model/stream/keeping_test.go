@@ -124,6 +124,13 @@ func TestPendingSchedulesStayFromVersion17(t *testing.T) {
 			r.do(hourly("s"))
 			r.publishAll("a b c d e f g h i j")
 		}},
+		{"a message that cannot stay beside them is refused", func(c *jsapi.StreamConfig) { c.MaxBytes = 300 }, "large", "s a", func(r *ruleRun) {
+			r.do(hourly("s"))
+			r.publishAll("a")
+			large := message("large")
+			large.Payload = make([]byte, 250)
+			r.accepts(large)
+		}},
 		{"max_msgs_per_subject", func(c *jsapi.StreamConfig) { c.MaxMsgsPerSubject = 1 }, "s", "s s", func(r *ruleRun) {
 			r.do(hourly("s"))
 			r.do(firedByAnother)

@@ -31,7 +31,7 @@ func (s *Stream) sparedTotals() (msgs, bytes int64) {
 }
 
 // checkScheduleRoom refuses a schedule that makes the pending ones grow beyond half of a limit. One schedule always fits into max_msgs.
-// before are the earlier messages of its batch.
+// It refuses any other message that cannot stay beside them under max_bytes. before are the earlier messages of its batch.
 func (s *Stream) checkScheduleRoom(m Message, before []Message) *jsapi.Error {
 	if !s.sparesSchedules() {
 		return nil
@@ -56,6 +56,9 @@ func (s *Stream) checkScheduleRoom(m Message, before []Message) *jsapi.Error {
 		return jsapi.CodeStreamStoreFailed.With("maximum messages exceeded: pending schedules may take only half of max_msgs")
 	case s.Config.MaxBytes > 0 && last.bytes > 0 && 2*bytes > s.Config.MaxBytes:
 		return jsapi.CodeStreamStoreFailed.With("maximum bytes exceeded: pending schedules may take only half of max_bytes")
+	case parseFields(m.Header)["Nats-Schedule"] == "" && s.Config.MaxBytes > 0 && bytes > 0 &&
+		int64(s.size(m))+min(bytes, s.Config.MaxBytes/2) > s.Config.MaxBytes:
+		return jsapi.CodeStreamStoreFailed.With("maximum bytes exceeded: the message does not fit into max_bytes beside the pending schedules")
 	}
 	return nil
 }

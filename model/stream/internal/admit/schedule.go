@@ -119,12 +119,22 @@ type scheduleGrowth struct{ msgs, bytes uint64 }
 // checkScheduleRoom refuses a schedule with which the pending ones would take more than half of max_msgs or max_bytes, because these limits
 // cannot remove them. A schedule counts only with what it adds to the one that it replaces. That is added to batch, which has the growth by
 // the earlier messages of an atomic batch.
+//
+// It also refuses any other message that is larger than what the schedules leave of max_bytes, because that limit would remove it at once.
 func (c *Checker) checkScheduleRoom(p *Message, batch *scheduleGrowth) *jsapi.Error {
 	x := c.index
-	if len(p.Fields.Schedule) == 0 || !x.SparesSchedules() {
+	if !x.SparesSchedules() {
 		return nil
 	}
 	msgs, bytes := uint64(1), x.Accounted(len(p.Subject), p.Size())
+	if len(p.Fields.Schedule) == 0 {
+		limit, spared := uint64(max(c.config.MaxBytes, 0)), x.SparedBytes()+batch.bytes
+		if limit > 0 && spared > 0 && bytes > limit-min(spared, limit/2) {
+			return jsapi.CodeStreamStoreFailed.With(reasonBesideSpared)
+		}
+		return nil
+	}
+
 	if replaced := x.SparedOn(x.Subjects.Find(p.Subject)); replaced != 0 {
 		msgs, bytes = 0, bytes-min(bytes, x.AccountedAt(replaced))
 	}
