@@ -58,9 +58,17 @@ func (*Settings) Type() string { return "setting" }
 
 // lifetime returns the age at which a stream removes a message, or 0.
 func lifetime(config *jsapi.StreamConfig, m *archive.Message) time.Duration {
+	if config.Sealed {
+		return 0
+	}
+	maxAge := config.MaxAge
+	if config.AllowMsgSchedules && len(header.Get(m.Header, header.Schedule)) > 0 {
+		maxAge = 0 // only its own TTL ends a pending schedule
+	}
+
 	text := header.Get(m.Header, header.TTL)
 	if !config.AllowMsgTTL || len(text) == 0 {
-		return config.MaxAge
+		return maxAge
 	}
 	if header.EqualFold(text, "never") {
 		return 0
@@ -70,8 +78,8 @@ func lifetime(config *jsapi.StreamConfig, m *archive.Message) time.Duration {
 	if err != nil {
 		ttl, _ = time.ParseDuration(string(text) + "s")
 	}
-	if ttl <= 0 || config.MaxAge > 0 && config.MaxAge < ttl {
-		return config.MaxAge
+	if ttl <= 0 || maxAge > 0 && maxAge < ttl {
+		return maxAge
 	}
 	return ttl
 }
