@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -113,9 +114,14 @@ func controlCharacterIn(option, path string) string {
 // Locate adds to each problem with a Directory where that directory lies. The function absolute resolves a relative path.
 func (p Problems) Locate(absolute func(path string) string) {
 	for i := range p {
-		if p[i].Directory != "" {
-			p[i].Text += fmt.Sprintf(". A server that was started with this value in the current working directory has its data in %s; "+
-				"name that path, or move the data first, because the server starts empty in any other directory", absolute(p[i].Directory))
+		if p[i].Directory == "" {
+			continue
 		}
+		path, remedy := absolute(p[i].Directory), "name that path, or move the data first"
+		if strings.ContainsFunc(path, unicode.IsControl) {
+			path, remedy = strconv.Quote(path), "move the data first"
+		}
+		p[i].Text += fmt.Sprintf(". A server that was started with this value in the current working directory has its data in %s; "+
+			"%s, because the server starts empty in any other directory", path, remedy)
 	}
 }

@@ -134,3 +134,11 @@ func TestSizesInQuotes(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectoryWithControlCharacterIsQuoted(t *testing.T) {
+	problems := config.CheckDirectory("store_dir", "C:\nats")
+	problems.Locate(func(path string) string { return "/srv/" + path })
+	if want := `has its data in "/srv/C:\nats"; move the data first`; !strings.Contains(problems[0].Text, want) {
+		t.Errorf("the problem is %q, want %q in it", problems[0].Text, want)
+	}
+}
