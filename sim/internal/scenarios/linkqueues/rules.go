@@ -257,7 +257,7 @@ func (r *run) judgeTopic(last *message, surveys []*subscriber) {
 }
 
 // mayBeUndone reports whether a site may disagree with the others about the last retained message of a topic, because a site that has
-// written the topic was then restored. The others give the message back, unless a rule denies that, or it would have to go up to the root.
+// written the topic was then restored. A restored site gets the values of the others again, but not always its own.
 func (r *run) mayBeUndone(last *message, at *place) bool {
 	var restored *place
 	for later := r.round; later != last.round; later = later.previous {
@@ -265,9 +265,9 @@ func (r *run) mayBeUndone(last *message, at *place) bool {
 	}
 
 	if last.topic == door {
-		return restored == r.places[0]
+		return restored != nil && restored.hasDevices
 	}
-	return restored == at && at == last.origin() && (at == r.places[0] || last.kind == secrets)
+	return restored == at && at == last.origin()
 }
 
 func (m *message) String() string {
