@@ -175,6 +175,10 @@ func TestARequestIsHeldToTheRulesOfEachUserOnItsWay(t *testing.T) {
 	gate.Only(t, "runs a hub and its sites for each kind of link")
 
 	all := []string{"open", "secret", "private"}
+	// allowing adds the subjects of responses and deliveries.
+	allowing := func(subjects ...string) auth.PermissionsConfig {
+		return auth.PermissionsConfig{Subscribe: auth.Rules{Allow: append(subjects, "_INBOX.>", "$JS.>", "$JSC.R.>")}}
+	}
 	for _, c := range []struct {
 		name   string
 		link   auth.PermissionsConfig
@@ -186,17 +190,17 @@ func TestARequestIsHeldToTheRulesOfEachUserOnItsWay(t *testing.T) {
 	}{
 		{name: "a deny rule", link: denying("orders.secret"), readable: []string{"open", "private"}, logs: "orders.secret"},
 		{
-			name: "an allow list", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.open", "orders.private", "_INBOX.>", "$JS.>"}}},
+			name: "an allow list", link: allowing("orders.open", "orders.private"),
 			readable: []string{"open", "private"}, logs: "orders.*",
 		},
 		{name: "a rule for another stream", link: denying("payroll.>"), readable: all},
-		{name: "a list with the whole stream", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.>", "_INBOX.>", "$JS.>"}}}, readable: all},
-		{name: "a list without any stream", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "$JS.>"}}}, readable: all},
+		{name: "a list with the whole stream", link: allowing("orders.>"), readable: all},
+		{name: "a list without any stream", link: allowing(), readable: all},
 		{name: "a rule for queue groups", link: denying("> _weir_.>"), readable: all},
 		{name: "a publish rule", link: auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"orders.>"}}}, readable: all},
 		{name: "deny_imports and deny_exports", uplink: event.Uplink{DenyImports: []string{"orders.>"}, DenyExports: []string{"orders.>"}}, readable: all},
 		{
-			name: "a pinned hub", link: auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"orders.open", "_INBOX.>", "$JS.>"}}},
+			name: "a pinned hub", link: allowing("orders.open"),
 			hold: rules.Oldest, readable: all, logs: "once the upgrade is finalized",
 		},
 	} {
