@@ -96,22 +96,27 @@ func (f *linkedSites) open(w leafWire, uplink event.Uplink) {
 // settle carries bytes over routes and links until none are left.
 func (f *linkedSites) settle() {
 	for moved := true; moved; {
-		moved = false
 		f.hub.settle()
-		for _, w := range f.wires {
-			for _, ends := range [][2]*rig{{w.hub, w.site}, {w.site, w.hub}} {
-				for rest := []byte(ends[0].read(w.conn)); len(rest) > 0; moved = true {
-					ops, used, err := ends[1].parsers[w.conn].Feed(rest, nil)
-					if err != nil {
-						f.t.Fatalf("%v in %q", err, rest)
-					}
-					ends[1].node.Step(event.Input{Kind: event.Ops, Conn: w.conn, Ops: ops})
-					ends[1].settle()
-					rest = rest[used:]
+		moved = f.carry()
+	}
+}
+
+// carry carries bytes over each link once in each direction, and reports whether there were any.
+func (f *linkedSites) carry() (moved bool) {
+	for _, w := range f.wires {
+		for _, ends := range [][2]*rig{{w.hub, w.site}, {w.site, w.hub}} {
+			for rest := []byte(ends[0].read(w.conn)); len(rest) > 0; moved = true {
+				ops, used, err := ends[1].parsers[w.conn].Feed(rest, nil)
+				if err != nil {
+					f.t.Fatalf("%v in %q", err, rest)
 				}
+				ends[1].node.Step(event.Input{Kind: event.Ops, Conn: w.conn, Ops: ops})
+				ends[1].settle()
+				rest = rest[used:]
 			}
 		}
 	}
+	return moved
 }
 
 func (f *linkedSites) runFor(d time.Duration) {

@@ -148,15 +148,20 @@ func (c *cluster) settle() {
 		if len(c.queue) == 0 {
 			return
 		}
-		queue := c.queue
-		c.queue = nil
-		for _, q := range queue {
-			if c.down[q.to] || c.down[q.from] || c.cut[[2]int{q.from, q.to}] {
-				continue
-			}
-			c.rigs[q.to].node.Step(event.Input{Kind: event.FromPeer, Peer: ident.Server(101 + q.from), Frames: q.frames})
-			c.rigs[q.to].settle()
+		c.deliver()
+	}
+}
+
+// deliver delivers the frames that are under way, but not those that they cause.
+func (c *cluster) deliver() {
+	queue := c.queue
+	c.queue = nil
+	for _, q := range queue {
+		if c.down[q.to] || c.down[q.from] || c.cut[[2]int{q.from, q.to}] {
+			continue
 		}
+		c.rigs[q.to].node.Step(event.Input{Kind: event.FromPeer, Peer: ident.Server(101 + q.from), Frames: q.frames})
+		c.rigs[q.to].settle()
 	}
 }
 

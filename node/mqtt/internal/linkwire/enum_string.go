@@ -19,14 +19,17 @@ func _() {
 	_ = x[Evict-9]
 	_ = x[DiskFull-10]
 	_ = x[Ask-11]
+	_ = x[Pause-12]
+	_ = x[Paused-13]
+	_ = x[Resume-14]
 }
 
-const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAsk"
+const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAskPausePausedResume"
 
-var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66}
+var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66, 71, 77, 83}
 
 func (i Kind) String() string {
-	if i < 1 || i > 11 {
+	if i < 1 || i > 14 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1
