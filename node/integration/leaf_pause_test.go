@@ -12,13 +12,15 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/mqtt"
 	"weir/transport/mqttwire"
 	"weir/transport/peerwire"
 )
 
 // commandsWhileFinalizing finalizes the upgrade of a linked site while a client of the other hub server publishes commands, one for each
-// trip over the routes. It returns the commands that were sent and those that a device at the site has got, and the servers' log.
-func commandsWhileFinalizing(t *testing.T, linkServer int, drops func(from, to int, f *peerwire.Frame) bool) (sent, got []string, log string) {
+// trip over the routes. It returns the commands that were sent and those that a device at the site has got, and the servers' log. The
+// commands must be held up for about as long as stall.
+func commandsWhileFinalizing(t *testing.T, linkServer int, stall time.Duration, drops func(int, int, *peerwire.Frame) bool) (sent, got []string, log string) {
 	const office, valve = 7, 8
 	users := usersNamed(t, nil)
 	f := newLinkedSites(t, users, 0)
@@ -54,14 +56,22 @@ func commandsWhileFinalizing(t *testing.T, linkServer int, drops func(from, to i
 			f.carry()
 		}
 	}
-	f.runFor(10 * time.Second)
+
+	const margin = 500 * time.Millisecond
+	if stall > 0 {
+		f.runFor(stall - margin)
+		if strings.Contains(site.out[valve].String(), sent[len(sent)-1]) {
+			t.Errorf("the publisher has gone on before %v", stall)
+		}
+	}
+	f.runFor(2 * margin)
 
 	return sent, regexp.MustCompile(`<\d+>`).FindAllString(site.read(valve), -1), f.log.String()
 }
 
 func TestCommandsCrossOnceWhileAHubClusterCreatesAQueue(t *testing.T) {
 	for linkServer := range 2 { // one of the two leads the sessions
-		if sent, got, log := commandsWhileFinalizing(t, linkServer, nil); !slices.Equal(got, sent) {
+		if sent, got, log := commandsWhileFinalizing(t, linkServer, 0, nil); !slices.Equal(got, sent) {
 			t.Errorf("with the link at server %d, the device has got %v\n%s", linkServer, got, log)
 		}
 	}
@@ -72,11 +82,12 @@ func TestPublishersGoOnIfAPauseForAQueueDoesNotEnd(t *testing.T) {
 		name string
 		// kind is that of node/mqtt/internal/linkwire.
 		kind  uint64
+		stall time.Duration
 		warns bool
-	}{{"Paused", 13, true}, {"Resume", 14, false}} {
+	}{{"Paused", 13, mqtt.PauseStepMax, true}, {"Resume", 14, mqtt.PauseMax, false}} {
 		t.Run(lost.name, func(t *testing.T) {
 			dropped := 0
-			sent, got, log := commandsWhileFinalizing(t, 0, func(_, _ int, f *peerwire.Frame) bool {
+			sent, got, log := commandsWhileFinalizing(t, 0, lost.stall, func(_, _ int, f *peerwire.Frame) bool {
 				drops := f.Kind == peerwire.MQTT && f.Hops == lost.kind
 				if drops {
 					dropped++

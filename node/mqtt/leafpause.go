@@ -24,11 +24,11 @@ import (
 // That takes two commits. Connections that change at the same time share a pause.
 
 const (
-	// pauseStepMax bounds the wait for the answers, and then that for the queue. After it, a few messages may be lost or doubled, which is
+	// PauseStepMax bounds the wait for the answers, and then that for the queue. After it, a few messages may be lost or doubled, which is
 	// better than to stop all publishers for one server.
-	pauseStepMax = 2 * time.Second
-	// pauseMax is how long a server waits for Resume.
-	pauseMax = 2*pauseStepMax + time.Second
+	PauseStepMax = 2 * time.Second
+	// PauseMax is how long a server waits for Resume.
+	PauseMax = 2*PauseStepMax + time.Second
 )
 
 // pauseState is the state of the pause that a link asks for.
@@ -88,7 +88,7 @@ func (l *link) mayCreateQueue() bool {
 	if len(p.awaited) == 0 {
 		return true
 	}
-	p.state, p.deadline = asking, s.Step.Mono+int64(pauseStepMax)
+	p.state, p.deadline = asking, s.Step.Mono+int64(PauseStepMax)
 	p.number++
 	l.markDirty()
 	return false
@@ -104,7 +104,7 @@ func (s *Service) grantPause(from ident.Server, m *linkwire.Message) {
 
 	l := s.linkFor(a)
 	l.endGrantedPause(from)
-	l.pauses.granted = append(l.pauses.granted, grantedPause{server: from, number: m.Attempt, through: l.last(), deadline: s.Step.Mono + int64(pauseMax)})
+	l.pauses.granted = append(l.pauses.granted, grantedPause{server: from, number: m.Attempt, through: l.last(), deadline: s.Step.Mono + int64(PauseMax)})
 	l.markDirty()
 }
 
@@ -169,7 +169,7 @@ func (l *link) advancePauses() {
 			s.Step.Log(event.Warn, fmt.Sprintf("MQTT: the server %s has not paused in time for a new leaf queue of account %q; a few of its "+
 				"messages may be lost or doubled on that leaf connection", p.awaited[0].Short(), l.account.Name()))
 		}
-		p.state, p.awaited, p.through, p.deadline = creating, nil, 0, s.Step.Mono+int64(pauseStepMax)
+		p.state, p.awaited, p.through, p.deadline = creating, nil, 0, s.Step.Mono+int64(PauseStepMax)
 		s.leafs.reviewAfter(0) // Service.Flush reviews the ends before it comes here again
 	default:
 		p.state = unpaused
