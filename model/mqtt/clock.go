@@ -84,6 +84,9 @@ func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
 	s.willAt = move(s.willAt, s.willDelay)
 	s.advanceAt = move(s.advanceAt, 0)
 	s.handOverAt = move(s.handOverAt, uint32(HandOverDelay/time.Second))
+	if s.leaf != nil {
+		s.leaf.awaited.until = move(s.leaf.awaited.until, uint32(StreamPatience/time.Second))
+	}
 	if lifetimeStays && !s.ended {
 		return
 	}

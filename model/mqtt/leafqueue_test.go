@@ -180,6 +180,55 @@ func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	}
 }
 
+func TestOperatorsRemovalCrosses(t *testing.T) {
+	f := newFixture()
+	value := retainOp("t", "1")
+	value.Kind, value.Conn, value.Crossing.Version.Stamp = Cross, hubConn, 100
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), openOp(shopConn), value, subscribeOp(deviceConn, "t"))
+	f.drainLeaf(shopConn)
+	f.do(awayOp(shopConn))
+
+	if removed, _, _ := f.Control(RemoveRetained(Filter{Pattern: ">"})); removed != 1 {
+		t.Fatalf("%d values were removed", removed)
+	}
+	f.do(openOp(shopConn))
+	for _, conn := range []ident.Conn{hubConn, shopConn} {
+		s := f.Gateway(1).Session(conn)
+		offered := s.Offered(0)
+		if len(offered) != 1 || f.sizes[offered[0].Seq] != 0 {
+			t.Fatalf("%s is offered %v, want the removal", s.clientID, offered)
+		}
+		if c := f.CrossingOf(s, &offered[0], []byte("t")); c.Passage != Resync || c.Version.Stamp <= value.Crossing.Version.Stamp {
+			t.Errorf("the removal crosses to %s as %+v", s.clientID, c)
+		}
+	}
+
+	value.Crossing.Passage = Resync
+	f.do(value)
+	if values, got := f.Stats().Retained, f.byClientID["device"].messages(); values != 0 || got != 1 {
+		t.Errorf("after the hub has sent the value again, %d are retained and the subscriber has %d messages", values, got)
+	}
+}
+
+func TestRefusedValueIsNotAnsweredWithTheWinner(t *testing.T) {
+	f := newFixture()
+	f.now = 100
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), retainOp("t", "winner"), subscribeOp(deviceConn, "t"))
+	loser := retainOp("t", "loser")
+	loser.Kind, loser.Conn, loser.Crossing.Version.Stamp = Cross, hubConn, 1
+	device := f.byClientID["device"]
+	before := device.messages()
+
+	f.bound = func(b *Batch) { b.Full = true }
+	if outcome := f.do(loser); outcome != Refused || device.messages() != before {
+		t.Errorf("at full storage, the outcome is %v and the subscriber gets %d messages", outcome, device.messages()-before)
+	}
+	f.bound = nil
+	if f.do(loser); device.messages() != before+2 {
+		t.Errorf("the subscriber gets %d messages, want the loser and the winner", device.messages()-before)
+	}
+}
+
 func TestOldestRemovalsAreForgotten(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), awayOp(shopConn))
@@ -221,6 +270,9 @@ func drawLeafOp(t *rapid.T) Op {
 		op := openOp(ident.Conn(rapid.IntRange(int(hubConn), int(depotConn)).Draw(t, "far")))
 		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf}).Draw(t, "open"), conn
 		op.Leaf.Login.Isolated = rapid.IntRange(0, 5).Draw(t, "isolated") == 0
+		if op.Leaf.Login.Up && rapid.Bool().Draw(t, "rebuilt") {
+			op.Leaf.Login.System = rebuiltSystem
+		}
 		return op
 	case 2:
 		return awayOp(conn)
@@ -268,6 +320,10 @@ func TestReplicasAgreeOnLeafQueues(t *testing.T) {
 				if len(leafs) > 0 {
 					control = EndSession(leafs[0].ClientID)
 				}
+			case 2:
+				control = RemoveRetained(Filter{Pattern: "a.>"})
+			case 3:
+				elapsed = StreamPatience
 			}
 
 			for _, f := range both {

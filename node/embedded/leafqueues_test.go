@@ -74,3 +74,35 @@ func TestOperatorsSeeTheBacklogOfALink(t *testing.T) {
 		t.Errorf("the queue outlives its end: %s", listed)
 	}
 }
+
+func TestIsolationStopsWhatWasQueuedBeforeIt(t *testing.T) {
+	gate.Only(t, "starts three servers")
+
+	const config = `server_name: %[1]s, jetstream { store_dir: "@DIR@", domain: %[1]s }, mqtt { listen: "127.0.0.1:-1" }, leafnodes { %s }`
+	const port = `listen: "127.0.0.1:-1"`
+	hub := newTestServer(t, true).start(fmt.Sprintf(config, "hub", port))
+	remote := fmt.Sprintf(`remotes: [{url: "nats-leaf://%s"}]`, hub.addresses[auth.LeafNode])
+	shop := newTestServer(t, true).start(fmt.Sprintf(config, "shop", remote))
+	shop.subscriber("till", "prices/#").Disconnect(uint(patience.Milliseconds()))
+	nc := connect(t, hub.weir)
+	converges(t, func() string {
+		if listed := must(nc.Request("$JS.API.MQTT.SESSION.LIST", nil, patience)); !strings.Contains(string(listed.Data), `"prices/#"`) {
+			return "the hub does not know the shop's session: " + string(listed.Data)
+		}
+		return ""
+	})
+	shop.stop()
+	hub.shows(map[string]any{"/leafz mqtt_queues.connected": false})
+
+	depot := newTestServer(t, true).start(fmt.Sprintf(config, "depot", remote))
+	atDepot := connect(t, depot.weir)
+	succeed(t, atDepot, "$MQTT.msgs.other", "creates the sessions")
+	depot.shows(map[string]any{"/leafz mqtt_queues.connected": true})
+	succeed(t, atDepot, "$MQTT.msgs.prices.tea", "depot")
+	hub.lists("/metrics", `weir_leaf_backlog_messages\{.*session="\$leaf/shop"\} 1\n`)
+
+	hub.reload(fmt.Sprintf(config, "hub", port+", isolate_leafnode_interest: true"))
+	succeed(t, nc, "$MQTT.msgs.prices.tea", "hub")
+	shop.start(fmt.Sprintf(config, "shop", remote))
+	shop.device(shop.deviceOptions("till").SetCleanSession(false)).expect("prices/tea=hub 1")
+}

@@ -59,7 +59,7 @@ func (d *diagnosis) checkLeafQueues(g *Group, sessions *mqtt.Table) {
 		backlog := int64(s.Queued + s.InFlight)
 		pressing := backlog >= min(length, int64(s.Leaf.Bound)/pressingShare) || s.BacklogBytes >= bytes
 		overdue := !s.Connected && s.LeftAt != 0 && d.overdue(s.LeftAt, int(backlog))
-		if backlog > 0 && (pressing || overdue) {
+		if backlog > 0 && (pressing || overdue || s.Connected && s.Leaf.Awaited != "") {
 			d.addLeafBacklog(g, s)
 			listed++
 		}
@@ -104,6 +104,11 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	case s.Leaf.Stream != "":
 		p.What = fmt.Sprintf("the stream %s does not take %s from leaf connections", s.Leaf.Stream, backlog)
 		p.Remedy = "Make room in that stream, or give it a leader. It then gets the messages in order."
+	case s.Connected && s.Leaf.Awaited != "":
+		p.What = fmt.Sprintf("%.256q has been replaced by a system without a stream for %.256q, so the link keeps a backlog of %s",
+			s.Leaf.Name, s.Leaf.Awaited, backlog)
+		p.Remedy = fmt.Sprintf("Restore or create that stream there. The backlog crosses without it %.0f minutes after the new system first answered.",
+			mqtt.StreamPatience.Minutes())
 	case s.Connected:
 		p.What = fmt.Sprintf("the link to %.256q is up, but has yet to carry %s", s.Leaf.Name, backlog)
 		p.Remedy = "After an outage, the backlog shrinks by itself. If it grows, give the link more bandwidth, or deny topics that need not cross it."
