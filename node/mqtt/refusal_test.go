@@ -33,6 +33,11 @@ var finalByCode = map[string]bool{
 var finalByStoreFailure = map[string]bool{
 	"maximum messages exceeded": false, "maximum bytes exceeded": false, "maximum messages per subject exceeded": false,
 	"message too large": true, "maximum sequence exceeded": true, jsapi.ChunksMissing: true, jsapi.ObjectReplaced: true,
+
+	// There is room again once schedules have ended.
+	"maximum messages exceeded: pending schedules may take only half of max_msgs":                  false,
+	"maximum bytes exceeded: pending schedules may take only half of max_bytes":                    false,
+	"maximum bytes exceeded: the message does not fit into max_bytes beside the pending schedules": false,
 }
 
 // inSource returns the submatches of an expression in the files that match the patterns, except for tests.
