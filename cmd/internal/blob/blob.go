@@ -20,7 +20,8 @@ const objectBytesMax = 2 << 30
 
 var errTooLarge = fmt.Errorf("the object has more than %d bytes", int64(objectBytesMax))
 
-// Store holds objects. Names are relative paths with slashes. It is safe for concurrent use.
+// Store holds objects. Names are relative paths with slashes. It is safe for concurrent use. An object must not begin like XML or
+// HTML, because a bucket takes such a response for an error page.
 type Store interface {
 	// Put creates an object, whole and durable, and does not retain data. It returns ErrExists if the name holds other bytes, and ErrFull without room.
 	// After any other error the object may exist, or still appear later.

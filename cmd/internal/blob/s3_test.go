@@ -24,6 +24,7 @@ func scripted(t *testing.T, answers ...http.HandlerFunc) *bucket {
 			t.Errorf("not a plain, conditional PUT: %q with %v", body, r.Header)
 		}
 		w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+		w.Header().Set("ETag", `"0"`)
 		w.Header().Set("Connection", "close")
 		answers[min(int(count.Add(1)), len(answers))-1](w, r)
 	}))
@@ -227,6 +228,7 @@ type recorder struct{ last *http.Request }
 func (r *recorder) RoundTrip(request *http.Request) (*http.Response, error) {
 	r.last = request
 	w := httptest.NewRecorder()
+	w.Header().Set("ETag", `"0"`)
 	if request.Method == http.MethodGet {
 		refusal(404, "NoSuchKey")(w, request)
 	}
@@ -264,7 +266,9 @@ type hostRecorder struct{ target string }
 
 func (h *hostRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
 	h.target = r.URL.Host + r.URL.Path
-	return httptest.NewRecorder().Result(), nil
+	w := httptest.NewRecorder()
+	w.Header().Set("ETag", `"0"`)
+	return w.Result(), nil
 }
 
 func TestAddressing(t *testing.T) {
