@@ -201,7 +201,7 @@ func (o *checkFlags) run(flags *pflag.FlagSet) (*check.Report, error) {
 }
 
 func (o *checkFlags) loadConnection() (err error) {
-	o.ConnectHint = o.server.IgnoredVariables()
+	o.ConnectHint = o.server.IgnoredContext()
 	if o.server, err = o.server.Resolve(); err != nil {
 		return err
 	}
@@ -212,10 +212,17 @@ func (o *checkFlags) loadConnection() (err error) {
 	for i, address := range o.Servers {
 		o.Servers[i] = strings.TrimSuffix(strings.TrimSpace(address), "/")
 	}
+	if len(o.Servers) == 0 {
+		return nil // validate says what is missing
+	}
 
+	var hint string
+	o.server.Server = strings.Join(o.Servers, ",")
+	o.server, hint = o.server.WithEnvironmentLogin()
+	o.ConnectHint = hint + o.ConnectHint
 	options, err := o.server.Options()
 	if err != nil {
-		return err
+		return fmt.Errorf("%w%s", err, hint)
 	}
 	o.Connection = func() []nats.Option { return options }
 	o.TLS, err = o.server.TLS()
@@ -235,7 +242,7 @@ func commandWithoutSecrets(flags *pflag.FlagSet) string {
 		for i, value := range values {
 			at := strings.LastIndexByte(value, '@')
 			switch {
-			case f.Name == "fault" || f.Name == "heal" || f.Name == "password" || f.Name == "token":
+			case f.Name == "fault" || f.Name == "heal" || f.Name == "password" || f.Name == "token" || connect.IsEmbedded(value):
 				values[i] = hidden
 			case f.Name == "server" && at >= 0:
 				values[i] = hidden + value[at:]

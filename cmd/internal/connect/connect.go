@@ -1,5 +1,5 @@
-// Package connect has the flags with which commands reach a server: URL, credentials, TLS, JetStream domain, and the contexts of the
-// nats tool. The flags have the names that they have there.
+// Package connect has the flags with which commands reach a server: URL, credentials, TLS, JetStream domain, and the contexts and
+// variables of the nats tool. The flags have the names that they have there. Flags override a context, and both override the variables.
 //
 // Unlike the nats tool, it uses a context only if one is named, so that a command line alone says which servers it changes.
 package connect
@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 
@@ -38,17 +37,6 @@ type Settings struct {
 	InboxPrefix string `json:"inbox_prefix"`
 }
 
-// Login identifies a user. Creds and NKey are names of files.
-type Login struct {
-	User     string `json:"user"`
-	Password string `json:"password"`
-	Token    string `json:"token"`
-	Creds    string `json:"creds"`
-	NKey     string `json:"nkey"`
-	JWT      string `json:"user_jwt"`
-	Seed     string `json:"user_seed"`
-}
-
 // AddFlags adds --server and all other flags. account says whose user the command needs, such as "the system account".
 func (s *Settings) AddFlags(f *pflag.FlagSet, account string) {
 	f.StringVarP(&s.Server, "server", "s", "", "`URL` of any server, which may hold a user of "+account+" and its password (default "+nats.DefaultURL+")")
@@ -58,25 +46,17 @@ func (s *Settings) AddFlags(f *pflag.FlagSet, account string) {
 // AddPrefixedFlags adds all flags but the one for the URL, with a prefix such as "from-".
 func (s *Settings) AddPrefixedFlags(f *pflag.FlagSet, prefix string) {
 	f.StringVar(&s.Context, prefix+"context", "", "`NAME` or file of a context of the nats tool; other flags override it")
-	f.StringVar(&s.User, prefix+"user", "", "`NAME` of the user")
-	f.StringVar(&s.Password, prefix+"password", "", "`PASSWORD` of that user")
-	f.StringVar(&s.Token, prefix+"token", "", "authentication `TOKEN`")
-	f.StringVar(&s.Creds, prefix+"creds", "", "`FILE` with the credentials of a user")
-	f.StringVar(&s.NKey, prefix+"nkey", "", "`FILE` with the nkey seed of a user")
-	f.StringVar(&s.CA, prefix+"tlsca", "", "`FILE` with the certificates of trusted authorities")
-	f.StringVar(&s.Cert, prefix+"tlscert", "", "`FILE` with the client certificate")
-	f.StringVar(&s.Key, prefix+"tlskey", "", "`FILE` with the key of the client certificate")
+	f.StringVar(&s.User, prefix+"user", "", "`NAME` of the user (default: $NATS_USER)")
+	f.StringVar(&s.Password, prefix+"password", "", "`PASSWORD` of that user (default: $NATS_PASSWORD)")
+	f.StringVar(&s.Token, prefix+"token", "", "authentication `TOKEN` (default: $NATS_TOKEN)")
+	f.StringVar(&s.Creds, prefix+"creds", "", "`FILE` with the credentials of a user (default: $NATS_CREDS)")
+	f.StringVar(&s.NKey, prefix+"nkey", "", "`FILE` with the nkey seed of a user (default: $NATS_NKEY)")
+	f.StringVar(&s.CA, prefix+"tlsca", "", "`FILE` with the certificates of trusted authorities (default: $NATS_CA)")
+	f.StringVar(&s.Cert, prefix+"tlscert", "", "`FILE` with the client certificate (default: $NATS_CERT)")
+	f.StringVar(&s.Key, prefix+"tlskey", "", "`FILE` with the key of the client certificate (default: $NATS_KEY)")
 	f.BoolVar(&s.TLSFirst, prefix+"tlsfirst", false, "begin with the TLS handshake, for servers with handshake_first")
 	f.StringVar(&s.Domain, prefix+"js-domain", "", "JetStream `DOMAIN`, such as that of a leaf node")
 	f.StringVar(&s.InboxPrefix, prefix+"inbox-prefix", "", "`PREFIX` of reply subjects, for a user who may not subscribe to _INBOX")
-}
-
-// OrEnvironment returns the settings with the server in NATS_URL, as the nats tool has it, unless they name a server or a context.
-func (s Settings) OrEnvironment() Settings {
-	if s.Server == "" && s.Context == "" {
-		s.Server = os.Getenv("NATS_URL")
-	}
-	return s
 }
 
 // Conn is a connection that knows where its JetStream API is.
@@ -94,42 +74,28 @@ func (c *Conn) API(request string) string { return cmp.Or(c.Prefix, "$JS.API") +
 
 // Connect connects under a client name such as "weir import". Its errors hold no secret.
 func (s Settings) Connect(name string, more ...nats.Option) (*Conn, error) {
-	ignored := s.IgnoredVariables()
+	ignored := s.IgnoredContext()
 	s, err := s.Resolve()
 	if err != nil {
 		return nil, err
 	}
+	s, hint := s.WithEnvironmentLogin()
 	options, err := s.Options()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w%s", err, hint)
 	}
 
 	urls := cmp.Or(s.Server, nats.DefaultURL)
 	options = append(options, nats.Name(name))
 	nc, err := nats.Connect(urls, append(options, more...)...)
 	if err != nil {
-		return nil, fmt.Errorf("%w%s", connectError(urls, err), ignored)
+		return nil, fmt.Errorf("%w%s%s", connectError(urls, err), hint, ignored)
 	}
 
 	if s.Domain != "" {
 		return &Conn{Conn: nc, Prefix: "$JS." + s.Domain + ".API"}, nil
 	}
 	return &Conn{Conn: nc, Prefix: strings.TrimSuffix(s.APIPrefix, ".")}, nil
-}
-
-// IgnoredVariables returns, for the end of an error about connecting, the variables of the nats tool that are set and have no effect
-// here, with the flags that replace them.
-func (s Settings) IgnoredVariables() (hints string) {
-	if s.Context != "" {
-		return "" // whoever names a context does not rely on the environment
-	}
-	if name := os.Getenv("NATS_CONTEXT"); name != "" {
-		hints += fmt.Sprintf("; weir ignores NATS_CONTEXT, so pass --context %s to use that context", name)
-	}
-	if file := os.Getenv("NATS_CA"); file != "" && s.CA == "" {
-		hints += fmt.Sprintf("; weir ignores NATS_CA, so pass --tlsca %s to trust that authority", file)
-	}
-	return hints
 }
 
 func connectError(urls string, err error) error {
@@ -166,30 +132,6 @@ func (s Settings) Options() ([]nats.Option, error) {
 	return options, nil
 }
 
-func (l Login) options() ([]nats.Option, error) {
-	var options []nats.Option
-	if l.User != "" {
-		options = append(options, nats.UserInfo(l.User, l.Password))
-	}
-	if l.Token != "" {
-		options = append(options, nats.Token(l.Token))
-	}
-
-	switch {
-	case l.Creds != "":
-		options = append(options, credentialsOption(l.Creds))
-	case l.JWT != "":
-		options = append(options, nats.UserJWTAndSeed(l.JWT, l.Seed))
-	case l.NKey != "":
-		option, err := nkeyOption(l.NKey)
-		if err != nil {
-			return nil, fmt.Errorf("--nkey: %w", err)
-		}
-		options = append(options, option)
-	}
-	return options, nil
-}
-
 // TLS loads the certificates of resolved settings. It returns nil if they name none.
 func (s Settings) TLS() (*tls.Config, error) {
 	if s.CA == "" && s.Cert == "" && s.Key == "" {
@@ -198,19 +140,19 @@ func (s Settings) TLS() (*tls.Config, error) {
 
 	config := &tls.Config{}
 	if s.CA != "" {
-		pem, err := readText(s.CA)
+		pem, err := readSource(s.CA)
 		if err != nil {
 			return nil, fmt.Errorf("--tlsca: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--tlsca: %s holds no certificate", s.CA)
+			return nil, fmt.Errorf("--tlsca: %s holds no certificate", printable(s.CA))
 		}
 	}
 
 	if s.Cert != "" || s.Key != "" {
-		certificate, certificateErr := readText(s.Cert)
-		key, keyErr := readText(s.Key)
+		certificate, certificateErr := readSource(s.Cert)
+		key, keyErr := readSource(s.Key)
 		pair, err := tls.X509KeyPair(certificate, key)
 		if err := cmp.Or(certificateErr, keyErr, err); err != nil {
 			return nil, fmt.Errorf("--tlscert and --tlskey: %w", err)

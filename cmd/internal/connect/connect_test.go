@@ -72,17 +72,16 @@ func (d *refusingDialer) Dial(_, address string) (net.Conn, error) {
 	return nil, errors.New("refused")
 }
 
-func TestFailureNamesTheFlagsForIgnoredVariables(t *testing.T) {
+func TestFailureNamesTheFlagForAnIgnoredContext(t *testing.T) {
 	saved := filepath.Join(t.TempDir(), "other.json")
 	if err := os.WriteFile(saved, []byte(`{"url": "nats://127.0.0.1:2"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("NATS_CONTEXT", saved)
-	t.Setenv("NATS_CA", "ca.pem")
 
 	s, dialer := Settings{Server: "nats://127.0.0.1:1"}, &refusingDialer{}
 	_, err := s.Connect("test", nats.SetCustomDialer(dialer))
-	if text := err.Error(); !strings.Contains(text, "--context "+saved) || !strings.Contains(text, "--tlsca ca.pem") {
+	if !strings.Contains(err.Error(), "--context "+saved) {
 		t.Error(err)
 	}
 	if dialer.address != "127.0.0.1:1" {
