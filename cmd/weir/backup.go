@@ -23,6 +23,7 @@ import (
 const backupHelp = `Copies all streams of one account from a running server to a directory or to S3, with their consumers and the MQTT sessions.
 Each run creates a restore point, and after the first run only the changes are sent. "weir restore" brings a restore point back.
 Without --server and --context, the command connects to $NATS_URL. If that is a nats-server, every run copies all messages.
+If the server encrypts its data, a new backup needs either --key or --unencrypted.
 
 With --keep, the last restore point before that period stays too. Restore points are deleted in batches, up to a thirtieth of the period
 late, and only when they have expired by the clocks of both this machine and the server. If all your streams are created anew after each
@@ -74,7 +75,7 @@ func backupCommand() *cobra.Command {
 		defer nc.Close()
 
 		schedule.Server, schedule.Out = importer.NewClient(nc), backupOutput()
-		schedule.Open = func(ctx context.Context) (*points.Repository, error) { return to.open(ctx, points.Create) }
+		schedule.Open = func(ctx context.Context) (*points.Repository, error) { return to.open(ctx, schedule.Create) }
 		return schedule.Run(ctx)
 	})
 
@@ -85,8 +86,10 @@ func backupCommand() *cobra.Command {
 	flags.Var((*longDuration)(&schedule.Keep), "keep", "how far back a restore must be possible, such as 30d; older data is deleted (default: keep all)")
 	flags.BoolVar(&schedule.Full, "full", false, "send all messages again, and share no data with earlier restore points")
 	flags.BoolVar(&schedule.SameOrigin, "same-origin", false, "declare that all earlier restore points came from this cluster, so that --keep may delete them")
+	flags.BoolVar(&schedule.Unencrypted, "unencrypted", false, "begin a backup without --key although the server encrypts its data")
 	flags.StringVar(&schedule.MetricsAddress, "metrics", "", "serve /metrics at `HOST:PORT`")
 	flags.StringVar(&schedule.MetricsFile, "metrics-file", "", "write the metrics to `FILE` after each complete run")
+	c.MarkFlagsMutuallyExclusive("key", "unencrypted")
 
 	c.AddCommand(backupListCommand(), backupVerifyCommand(), backupExportCommand(), backupKeygenCommand())
 	return c

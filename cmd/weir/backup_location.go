@@ -27,7 +27,7 @@ func (l *backupLocation) addFlags(flags *pflag.FlagSet, name string) {
 	flags.DurationVar(&l.s3.Timeout, "s3-timeout", blob.DefaultTimeout, "time for one attempt of an S3 request")
 }
 
-// open opens the backup with points.Open or points.Create.
+// open opens the backup with a function such as points.Open or points.Create.
 func (l *backupLocation) open(
 	ctx context.Context, with func(context.Context, blob.Store, *points.Key) (*points.Repository, error),
 ) (*points.Repository, error) {

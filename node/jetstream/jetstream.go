@@ -52,6 +52,8 @@ type Config struct {
 	SystemAccount string
 	// Strict refuses requests with unknown JSON fields.
 	Strict bool
+	// Encrypted says that this server encrypts its data directory.
+	Encrypted bool
 	// Uncaptured, if not nil, selects subjects whose messages no stream stores.
 	Uncaptured func(subject []byte) bool
 	// ScopedReplies puts the domain and a hash of the account into the subjects for acks and flow control.
@@ -160,7 +162,7 @@ func (s *Service) newAPI() *api.API {
 	}
 	return api.New(api.Config{
 		ServerName: c.ServerName, ServerID: c.ServerID, Domain: c.Domain, SystemAccount: c.SystemAccount, Strict: c.Strict,
-		PendingBytes: c.PendingBytes, Cluster: c.Cluster, UniqueTag: c.UniqueTag, Panicked: s.logReadPanic,
+		PendingBytes: c.PendingBytes, Cluster: c.Cluster, UniqueTag: c.UniqueTag, Encrypted: c.Encrypted, Panicked: s.logReadPanic,
 	}, s.step, api.Backend{State: backend, Groups: backend, Broker: backend, Cluster: backend, Backups: s.backups})
 }
 

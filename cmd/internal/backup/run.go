@@ -32,7 +32,9 @@ type Options struct {
 	Full bool
 	// SameOrigin takes the server for the origin of all earlier points.
 	SameOrigin bool
-	Out        *Output
+	// Unencrypted allows a new backup without a key of a server that encrypts its data.
+	Unencrypted bool
+	Out         *Output
 
 	// suspects are the streams with an index that a collection could not read. anew are those of which a run sends all messages.
 	suspects, anew []string

@@ -53,7 +53,10 @@ func (s *Schedule) Run(ctx context.Context) (err error) {
 		}
 		defer server.Close()
 	}
-	if s.repository, err = s.Open(ctx); err != nil {
+	s.repository, err = s.Open(ctx)
+	// A continuous backup may start before its cluster has a leader. Each run then tries to open the repository again.
+	awaitsServer := s.Every > 0 && errors.Is(err, errEncryptionUnknown)
+	if err != nil && !awaitsServer {
 		return err
 	}
 

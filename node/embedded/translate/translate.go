@@ -57,6 +57,7 @@ func JetStream(j *config.JetStream, dir string) engine.JetStream {
 		Domain:   j.Domain,
 
 		UniqueTag: j.UniqueTag, ReadLease: j.ReadLease, ScopedReplies: j.ScopedReplies, RequestQueue: j.RequestQueue(),
+		Encrypted: j.Key != "",
 		Limits: jsapi.Limits{
 			DuplicateWindow:     time.Duration(j.Limits.DuplicateWindowNanos),
 			ServerMaxAckPending: int(max(j.Limits.MaxAckPending, 0)),

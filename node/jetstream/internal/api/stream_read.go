@@ -114,9 +114,22 @@ func (c *call) selected(filter string) []*meta.Stream {
 	return streams
 }
 
+// namesRequest and namesResponse extend STREAM.NAMES, so that `weir backup` learns whether this server encrypts its data. Only a client
+// that asks gets the field, because some libraries refuse unknown fields.
+type (
+	namesRequest struct {
+		jsapi.StreamsRequest
+		AsksEncryption bool `json:"weir_encryption"`
+	}
+	namesResponse struct {
+		jsapi.StreamNamesResponse
+		Encrypted bool `json:"weir_encrypted,omitempty"`
+	}
+)
+
 // streamNames answers STREAM.NAMES.
 func (c *call) streamNames(body []byte) {
-	var request jsapi.StreamsRequest
+	var request namesRequest
 	if !c.decodeOptional(body, &request) {
 		return
 	}
@@ -129,7 +142,7 @@ func (c *call) streamNames(body []byte) {
 			for _, entry := range streams[lo:hi] {
 				response.Streams = append(response.Streams, entry.Name)
 			}
-			return response, nil
+			return namesResponse{StreamNamesResponse: response, Encrypted: request.AsksEncryption && c.api.config.Encrypted}, nil
 		})
 	})
 }
