@@ -127,6 +127,17 @@ func (a RestoreConsumerArgs) append(b []byte) []byte {
 	return append(b, a.Progress...)
 }
 
+// RestoreInputsArgs are the arguments of RestoreInputs.
+type RestoreInputsArgs struct {
+	// Record is one of the records in archive.State.Once.
+	Record []byte
+}
+
+// Command implements Args.
+func (a RestoreInputsArgs) Command() Command { return Command{Kind: RestoreInputs, Args: a} }
+
+func (a RestoreInputsArgs) append(b []byte) []byte { return fields.AppendBytes(b, a.Record) }
+
 // SeekConsumerArgs are the arguments of SeekConsumer.
 type SeekConsumerArgs struct {
 	Name string
@@ -488,6 +499,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return readSeekConsumer(r)
 	case RestoreConsumer:
 		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
+	case RestoreInputs:
+		return RestoreInputsArgs{Record: r.Bytes()}
 	case Purge:
 		return PurgeArgs{Filter: string(r.Bytes()), Below: r.Uvarint(), Keep: r.Uvarint()}
 	case DeleteMsg:

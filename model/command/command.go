@@ -148,6 +148,8 @@ const (
 	// RetryDeadLetter removes a dead letter and stores its message again, or does neither: StreamSeq and Due (the sequence and the timestamp
 	// of the dead letter), Subject, Header, Payload.
 	RetryDeadLetter Kind = 76
+	// RestoreInputs adds to the inputs that a stream under restore remembers for the header field Weir-Once: RestoreInputsArgs.
+	RestoreInputs Kind = 79
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind

@@ -78,6 +78,8 @@ func drawCommand(t *rapid.T) Command {
 		c.Args = rapid.Make[SeekConsumerArgs]().Draw(t, "args")
 	case RestoreConsumer:
 		c.Args = rapid.Make[RestoreConsumerArgs]().Draw(t, "args")
+	case RestoreInputs:
+		c.Args = rapid.Make[RestoreInputsArgs]().Draw(t, "args")
 	case Purge:
 		c.Args = rapid.Make[PurgeArgs]().Draw(t, "args")
 	case DeleteMsg:

@@ -15,7 +15,7 @@ var kindNames = map[Kind]string{
 	PutLineage: "put lineage", ConfirmDeparture: "confirm departure",
 	RaiseVersion: "raise version", BeginEpoch: "begin epoch", Redistribute: "redistribute replicas", MQTT: "mqtt", MQTTControl: "control mqtt",
 	SetClockBack: "set clock back", SeekConsumer: "seek consumer", Sent: "sent", Expedite: "expedite", Forwarded: "forwarded",
-	SetOutlets: "set outlets", RetryDeadLetter: "retry dead letter",
+	SetOutlets: "set outlets", RetryDeadLetter: "retry dead letter", RestoreInputs: "restore inputs",
 }
 
 // String implements fmt.Stringer.

@@ -69,6 +69,15 @@ func Delete(hdr []byte, name string) []byte {
 	return deleteLines(hdr, func(from int) int { return find(hdr, name, from) })
 }
 
+// AppendDeleted is Delete, but makes its copy at the end of dst. It returns the extended dst and the result of Delete.
+func AppendDeleted(dst, hdr []byte, name string) (extended, deleted []byte) {
+	extended = appendOtherLines(dst, hdr, find(hdr, name, 0), func(from int) int { return find(hdr, name, from) })
+	if len(extended)-len(dst) <= emptyBytes {
+		return extended[:len(dst)], nil
+	}
+	return extended, extended[len(dst):len(extended):len(extended)]
+}
+
 // DeletePrefix returns hdr without any field whose name starts with the prefix; the result is as that of Delete.
 func DeletePrefix(hdr []byte, prefix string) []byte {
 	return deleteLines(hdr, func(from int) int { return findPrefix(hdr, prefix, from) })
@@ -100,18 +109,22 @@ func deleteLines(hdr []byte, next func(from int) int) []byte {
 	if at < 0 {
 		return hdr
 	}
-	kept := make([]byte, 0, len(hdr))
-	copied := 0
-	for at >= 0 {
-		kept = append(kept, hdr[copied:at]...)
-		copied = min(lineEndAt(hdr, at)+len(lineEnd), len(hdr))
-		at = next(copied)
-	}
-	kept = append(kept, hdr[copied:]...)
+	kept := appendOtherLines(make([]byte, 0, len(hdr)), hdr, at, next)
 	if len(kept) <= emptyBytes {
 		return nil
 	}
 	return kept
+}
+
+// appendOtherLines appends hdr without the line that starts at the position at, and without those that next finds after it.
+func appendOtherLines(dst, hdr []byte, at int, next func(from int) int) []byte {
+	copied := 0
+	for at >= 0 {
+		dst = append(dst, hdr[copied:at]...)
+		copied = min(lineEndAt(hdr, at)+len(lineEnd), len(hdr))
+		at = next(copied)
+	}
+	return append(dst, hdr[copied:]...)
 }
 
 // findPrefix returns the position of the first field at or after from whose name starts with the prefix, or -1.

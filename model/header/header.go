@@ -69,6 +69,12 @@ func Get(hdr []byte, name string) []byte {
 // Has reports whether a field of the name is present.
 func Has(hdr []byte, name string) bool { return find(hdr, name, 0) >= 0 }
 
+// CutOnce splits a value of the field Once into the ack subject of a delivery, and the label that may follow a blank.
+func CutOnce(value []byte) (ack, label []byte) {
+	ack, label, _ = bytes.Cut(value, []byte(" "))
+	return ack, label
+}
+
 // Status returns the status and the description of the first line, slices of hdr, nil when absent.
 func Status(hdr []byte) (code, description []byte) {
 	line, _, ok := cutLine(hdr)

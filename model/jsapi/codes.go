@@ -230,3 +230,13 @@ const (
 	CodeMessageSourceHdrNotAllowed                 Code = 10227 // message stream source header is not allowed
 	CodeSourceConsumerFlowControlStalled           Code = 10228 // stream source consumer stalled on flow control
 )
+
+// The error codes that only Weir has, all for the header field Weir-Once. They are far from the range that nats-server uses.
+const (
+	CodeOnceInvalid        Code = 20001 // a malformed value, or a kind of publish that cannot have the field
+	CodeOncePartlyDone     Code = 20002 // some of the inputs have had their effect, and others have not
+	CodeOnceTooOld         Code = 20003 // the stream may have forgotten the input
+	CodeOnceNeedsUpgrade   Code = 20004 // the cluster version does not allow the field yet
+	CodeOnceOtherSubject   Code = 20005 // the input has had its effect on another subject
+	CodeOnceTooManyReaders Code = 20006 // the stream has no room for another consumer name or label
+)

@@ -235,4 +235,14 @@ var errorRows = map[Code]errorRow{
 	CodeStreamReconfigureInProgress:                {400, "stream reconfiguration already in progress"},
 	CodeMessageSourceHdrNotAllowed:                 {400, "message stream source header is not allowed"},
 	CodeSourceConsumerFlowControlStalled:           {500, "stream source consumer stalled on flow control"},
+
+	CodeOnceInvalid:    {400, "invalid Weir-Once: {reason}"},
+	CodeOncePartlyDone: {400, "some of the inputs in Weir-Once have had their effect; repeat the write for each input alone"},
+	CodeOnceTooOld: {400, "the input in Weir-Once is older than all that the stream remembers, and may have had its effect; " +
+		"check the result before you write without the header"},
+	CodeOnceNeedsUpgrade: {503, "Weir-Once needs cluster version 17: upgrade all servers and remove hold_version"},
+	CodeOnceOtherSubject: {400, "the input in Weir-Once has had its effect on another subject; " +
+		"give each output of an input its own label, after a blank, or use an atomic batch"},
+	CodeOnceTooManyReaders: {400, "the stream remembers too many consumer names and labels for Weir-Once; " +
+		"use durable consumers and fixed labels, or purge the whole stream"},
 }

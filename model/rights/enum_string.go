@@ -15,14 +15,15 @@ func _() {
 	_ = x[Cancel-4]
 	_ = x[Remove-5]
 	_ = x[Pull-6]
+	_ = x[Ack-7]
 }
 
-const _Right_name = "NoneAnswerWriteReadCancelRemovePull"
+const _Right_name = "NoneAnswerWriteReadCancelRemovePullAck"
 
-var _Right_index = [...]uint8{0, 4, 10, 15, 19, 25, 31, 35}
+var _Right_index = [...]uint8{0, 4, 10, 15, 19, 25, 31, 35, 38}
 
 func (i Right) String() string {
-	if i < 0 || i > 6 {
+	if i < 0 || i > 7 {
 		return "Right(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

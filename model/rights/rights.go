@@ -34,6 +34,8 @@ const (
 	Remove
 	// Pull is the right to pull from the consumer that an ack subject names.
 	Pull
+	// Ack is the right to acknowledge the delivery that an ack subject names.
+	Ack
 )
 
 // Everything is the subject of the need to remove all messages of a stream.
@@ -70,7 +72,9 @@ func AppendNeeds(dst []Need, to, reply, hdr, payload []byte) []Need {
 			continue
 		}
 		for _, effect := range streamFields[i].effects {
-			if affected := effect.affected(to, hdr); affected != nil {
+			if effect.repeats {
+				dst = effect.appendEach(dst, to, hdr)
+			} else if affected := effect.affected(to, hdr); affected != nil {
 				dst = append(dst, Need{Cause: effect.name, Right: effect.right, Subject: affected})
 			}
 		}
@@ -88,7 +92,7 @@ func MayNeed(to, reply, hdr, payload []byte) bool {
 			continue
 		}
 		for _, effect := range streamFields[i].effects {
-			if effect.affected(to, hdr) != nil {
+			if effect.repeats || effect.affected(to, hdr) != nil {
 				return true
 			}
 		}
@@ -124,6 +128,19 @@ func (e *effect) affected(to, hdr []byte) []byte {
 	return e.subject(value, to, hdr)
 }
 
+// appendEach appends the needs of all occurrences of a field that can be repeated.
+func (e *effect) appendEach(dst []Need, to, hdr []byte) []Need {
+	for name, value := range header.Fields(hdr) {
+		if string(name) != e.name || len(value) == 0 {
+			continue
+		}
+		if affected := e.subject(value, to, hdr); affected != nil {
+			dst = append(dst, Need{Cause: e.name, Right: e.right, Subject: affected})
+		}
+	}
+	return dst
+}
+
 func isAckWithNeed(payload []byte) bool {
 	if len(payload) == 0 || payload[0] != '+' && payload[0] != '-' {
 		return false
@@ -141,6 +158,8 @@ func (n *Need) Concerns(stream *jsapi.StreamConfig) bool {
 	switch {
 	case n.Right == Pull:
 		return false
+	case n.Right == Ack:
+		return true
 	case n.Cause == header.Rollup:
 		return stream.AllowRollup && !stream.DenyPurge
 	}
@@ -156,6 +175,8 @@ func (n *Need) Rule() string {
 	case Pull:
 		ack, _ := jsapi.ParseAckReply(string(n.Subject))
 		return needs + "pull from the consumer" + n.grant("CONSUMER.MSG.NEXT."+ack.Stream+"."+ack.Consumer) + ", or send +ACK"
+	case Ack:
+		return needs + "acknowledge that delivery; let the sender publish to " + quote(string(jsapi.AckPrefix(n.Subject))+">")
 	case Write:
 		return needs + "publish to " + affected + grantAffected + orOmit
 	case Read:
@@ -191,6 +212,15 @@ func named(value, _, _ []byte) []byte {
 		return nil // streams refuse it
 	}
 	return value
+}
+
+// delivery returns the ack subject in a value of header.Once.
+func delivery(value, to, hdr []byte) []byte {
+	ack, _ := header.CutOnce(value)
+	if jsapi.AckPrefix(ack) == nil {
+		return nil // streams refuse it
+	}
+	return named(ack, to, hdr)
 }
 
 // replaced returns the subject of the message if it has a wildcard, because a stream then takes it for a filter.

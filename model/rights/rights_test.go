@@ -65,6 +65,7 @@ func TestNeeds(t *testing.T) {
 		{to: "a", fields: "Nats-Schedule-Target: t|Nats-Schedule-Source: s"},
 		{to: "a", fields: "Nats-Scheduler: s|Nats-Schedule-Next: purge", want: "s"},
 		{to: "a", fields: "Nats-Scheduler: s|Nats-Schedule-Next: 2030-01-01T00:00:00Z"},
+		{to: "a", fields: "Weir-Once: " + ack + " label|Weir-Once: a.b|Weir-Once:|Weir-Once: " + ack + "1", want: ack + " " + ack + "1"},
 		{to: ack, reply: "r", body: "+NXT 5", want: ack},
 		{to: ack, body: "+NXT"},
 		{to: ack, reply: "r", body: "+ACK"},

@@ -12,7 +12,8 @@ const (
 	uploadBytes         = 80
 )
 
-// EstimateMemory returns about how many bytes the index, with the duplicate window, and the consumers take. It goes by their counts.
+// EstimateMemory returns about how many bytes the index, with the duplicate window and the remembered inputs, and the consumers take. It
+// goes by their counts.
 func (m *Machine) EstimateMemory() (index, consumers int64) {
 	state := m.State()
 	perMessage := int64(indexedMessageBytes)
@@ -27,9 +28,13 @@ func (m *Machine) EstimateMemory() (index, consumers int64) {
 	}
 
 	index = int64(state.Msgs)*perMessage + int64(state.NumSubjects)*perSubject + int64(m.uploads.Len())*uploadBytes + m.EstimateMessageIDs()
+	index += m.EstimateInputs()
 	consumers = int64(state.Consumers)*consumerStateBytes + int64(m.consumers.AckPending())*ackPendingBytes
 	return index, consumers
 }
 
 // EstimateMessageIDs returns about how many bytes the duplicate window takes.
 func (m *Machine) EstimateMessageIDs() int64 { return int64(m.window.Len()) * messageIDBytes }
+
+// EstimateInputs returns about how many bytes the inputs take that writes have named in header.Once.
+func (m *Machine) EstimateInputs() int64 { return m.once.EstimateMemory() }

@@ -15,6 +15,8 @@ func (g *guard) AliasesRequest(to []byte) bool {
 	return g.broker.services.AliasesRequest(g.routes, g.mappings, to)
 }
 
+func (g *guard) Account() string { return g.name }
+
 func (g *guard) Destinations(to []byte) [][]byte { return g.mappings.Destinations(to) }
 
 func (g *guard) Withheld(rule violations.Rule, subject []byte) {

@@ -43,6 +43,7 @@ var publishRows = []optionRow{
 	{most: 3},
 	{headers: "Nats-Msg-Id: {n}", stream: `"duplicate_window":` + anHour, most: 3},
 	{headers: "Nats-Msg-Id: {n}|Nats-Expected-Last-Msg-Id: {n-1}", most: 3},
+	{headers: "Weir-Once: $JS.ACK.IN.w.1.{n}.1.{n}.0", most: 3},
 	{headers: "Nats-Expected-Stream: S|Nats-Expected-Last-Sequence: {n-1}", most: 3},
 	{headers: "Nats-Expected-Last-Subject-Sequence: {n-1}", subjects: 1, most: 3},
 	{headers: "Nats-Expected-Last-Subject-Sequence: {n-1}|Nats-Expected-Last-Subject-Sequence-Subject: s.*", subjects: 10, most: 3},

@@ -113,6 +113,9 @@ func (in *ingest) checkBatchStorage(g *multiraft.Group, c *command.Command, size
 	total := stream.Growth{Marker: true}
 	ahead, r := g.Unapplied(), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
+		if needsNoRoom(g, subject, hdr) {
+			return nil
+		}
 		growth := g.Stream.Estimator().Growth(subject, hdr, payload, ahead)
 		total.Bytes += growth.Bytes
 		total.Doubtful += growth.Doubtful

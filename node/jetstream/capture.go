@@ -35,7 +35,7 @@ func withoutSpentFields(hdr []byte) []byte {
 	hdr = header.DeletePrefix(hdr, header.ExpectedPrefix)
 	hdr = header.DeletePrefix(hdr, header.BatchPrefix)
 	hdr = header.DeletePrefix(hdr, header.Schedule) // this is a prefix of Nats-Scheduler too
-	return header.Delete(hdr, header.StreamSource)
+	return header.Delete(header.Delete(hdr, header.Once), header.StreamSource)
 }
 
 // markIfOutput returns the message to store. Its header is marked if, and only if, it is the output of a stream.

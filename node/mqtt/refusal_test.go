@@ -15,7 +15,7 @@ import (
 var finalByCode = map[string]bool{
 	"AccountResourcesExceeded": false, "AtomicPublishTooManyInflight": false, "BatchPublishTooManyInflight": false, "ClusterNotAvail": false,
 	"InsufficientResources": false, "NoLimits": false, "StreamGeneralError": false, "StreamStoreFailed": false,
-	"StreamTooManyRequests": false, "StreamWrongLastSequenceConstant": false,
+	"StreamTooManyRequests": false, "StreamWrongLastSequenceConstant": false, "OnceNeedsUpgrade": false,
 
 	"AtomicPublishContainsDuplicateMessage": true, "AtomicPublishDisabled": true, "AtomicPublishIncompleteBatch": true,
 	"AtomicPublishInvalidBatchCommit": true, "AtomicPublishInvalidBatchID": true, "AtomicPublishMissingSeq": true,
@@ -27,7 +27,7 @@ var finalByCode = map[string]bool{
 	"MessageSchedulesTimeZoneInvalid": true, "MessageSourceHdrNotAllowed": true, "MessageTTLDisabled": true, "MessageTTLInvalid": true,
 	"RequiredApiLevel": true, "StreamExpectedLastSeqPerSubjectInvalid": true, "StreamHeaderExceedsMaximum": true,
 	"StreamMessageExceedsMaximum": true, "StreamNotMatch": true, "StreamRollupFailed": true, "StreamSealed": true,
-	"StreamWrongLastMsgID": true, "StreamWrongLastSequence": true,
+	"StreamWrongLastMsgID": true, "StreamWrongLastSequence": true, "OnceInvalid": true,
 }
 
 var finalByStoreFailure = map[string]bool{

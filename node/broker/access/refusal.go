@@ -40,7 +40,7 @@ func lacking(need *rights.Need, to []byte) *Refusal {
 	switch need.Right {
 	case rights.Read:
 		r.Violation = SubscribeViolation(need.Subject)
-	case rights.Write, rights.Cancel:
+	case rights.Write, rights.Cancel, rights.Ack:
 		r.Violation = PublishViolation(need.Subject)
 	default:
 		r.Violation = PublishViolation(to)

@@ -21,6 +21,8 @@ type user struct {
 	permissions *auth.Permissions
 	// origin is the subs.Link.Origin of a leaf connection.
 	origin string
+	// responder is nil unless the permissions have allow_responses.
+	responder *responder
 }
 
 // Permissions returns nil if everything is allowed.
@@ -44,6 +46,11 @@ func (u *user) MayPublish(to []byte) bool {
 	}
 	allowed := u.permissions.MayPublishAll(to) || u.allowedByDomain(to)
 	return allowed && !u.deniedByDomain(to)
+}
+
+// MayAck implements subs.Sender. It does not use up a permission to respond.
+func (u *user) MayAck(ack []byte) bool {
+	return u.permissions == nil || u.permissions.MayPublish(ack) || u.responder != nil && !u.Denies(ack) && u.responder.replies.Holds(ack)
 }
 
 // Denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.

@@ -252,6 +252,9 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
 	}
 	back.Header = r.admitResponseTopic(back.Header, ofConsumer)
+	if !ofConsumer && header.Has(back.Header, header.Once) && r.to.Captured(r.reply) {
+		back.Header = r.from.ClaimInputs(back.Header)
+	}
 	var next *response
 	switch {
 	case len(m.Reply) == 0 || ofConsumer:

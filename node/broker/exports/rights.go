@@ -165,6 +165,11 @@ type target struct {
 
 // allows reports whether the sender meets the need of a header field in each stream of the account that may capture the subject.
 func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
+	// No stream obeys the field in a delivery, which has it only if a server has stored it without knowing it.
+	if n.Right == rights.Ack && (jsapi.IsAck(claim.Reply) || r.mayAck(n.Subject)) {
+		return true
+	}
+
 	stream := r.account.Guard.Capturer(to)
 	if stream != nil && n.Concerns(stream) && !r.meets(n, &target{name: stream.Name, subjects: stream.Subjects}) {
 		return false
@@ -192,6 +197,8 @@ func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
 		return true
 	case n.Right == rights.Read:
 		return r.sender.MaySubscribe(n.Subject)
+	case n.Right == rights.Ack:
+		return false
 	}
 	return r.permits(n.Subject) || r.meets(n, &far)
 }
@@ -317,6 +324,8 @@ func ownPrefix(pattern string) string {
 func (r *reach) meets(n *rights.Need, t *target) bool {
 	n.Stream, n.API = t.name, t.api
 	switch {
+	case n.Right == rights.Ack:
+		return r.mayAck(n.Subject)
 	case n.Right == rights.Read:
 		return r.mayRead(t, n.Subject)
 	case r.mayWrite(t, n.Subject):
@@ -331,6 +340,30 @@ func (r *reach) meets(n *rights.Need, t *target) bool {
 	forbidden := func(pattern string) bool { return !r.mayWrite(t, []byte(pattern)) }
 	writesAll := len(t.subjects) > 0 && !slices.ContainsFunc(t.subjects, forbidden)
 	return writesAll || r.mayCall(t, "STREAM.PURGE."+t.name)
+}
+
+// mayAck reports whether the sender may acknowledge a delivery in its own account. It needs no import for that, because the stream of
+// another account keeps the sender's inputs apart from its own.
+func (r *reach) mayAck(to []byte) bool {
+	if r.sender == nil {
+		return true
+	}
+	if !r.sender.MayAck(to) {
+		return false
+	}
+
+	// The longer form of an ack subject has a domain and an account hash where the shorter one has the stream and the consumer. So the
+	// permission for "$JS.ACK.A.mine.>" also covers "$JS.ACK.A.mine.B.theirs...", which names another consumer.
+	if bytes.Count(jsapi.AckPrefix(to), []byte(".")) == strings.Count("$JS.ACK.stream.consumer.", ".") {
+		return true
+	}
+	own := r.account
+	if len(r.via) > 0 {
+		own = r.via[0]
+	}
+	ack, _ := jsapi.ParseAckReply(string(to))
+	disguised := own.Guard.TakesAck(jsapi.AckReply{Stream: ack.Domain}) && !own.Guard.TakesAck(ack)
+	return !disguised || r.sender.MayAck(jsapi.AppendAckReply(nil, &ack))
 }
 
 // mayWrite reports whether the sender may publish to a subject or pattern of a stream, directly or as a put through a domain.

@@ -11,6 +11,7 @@ import (
 type acker struct{}
 
 func (acker) MayPublish([]byte) bool    { return false }
+func (acker) MayAck([]byte) bool        { return true }
 func (acker) MaySubscribe([]byte) bool  { return true }
 func (acker) PublishPatterns() []string { return []string{"$JS.ACK.>"} }
 

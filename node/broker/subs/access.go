@@ -5,6 +5,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/jsapi/advisory"
 	"weir/model/readrules"
 	"weir/model/rights"
 	"weir/model/subject"
@@ -36,12 +37,16 @@ type Guard interface {
 	TakesAck(ack jsapi.AckReply) bool
 	// DomainAPI returns the prefix of the API subjects that name this server's domain, or "".
 	DomainAPI() string
+	// Account returns the name of the account.
+	Account() string
 }
 
 // Sender has the permissions of a connection.
 type Sender interface {
 	// MayPublish reports whether they allow a subject that is mapped already, or all of a pattern.
 	MayPublish(to []byte) bool
+	// MayAck reports whether they allow an ack on a subject.
+	MayAck(ack []byte) bool
 	// MaySubscribe reports whether they allow a subscription without a queue group.
 	MaySubscribe(to []byte) bool
 	// PublishPatterns returns the patterns of their allow list for publishing. Deny rules still apply. The slice is read-only.
@@ -68,6 +73,7 @@ func (ownerless) UnmetByExporter(*Table, ident.Conn, Claim) *rights.Need { retur
 func (ownerless) Capturer([]byte) *jsapi.StreamConfig                    { return nil }
 func (ownerless) TakesAck(jsapi.AckReply) bool                           { return false }
 func (ownerless) DomainAPI() string                                      { return "" }
+func (ownerless) Account() string                                        { return "" }
 
 // LeadsToRequest reports whether a server would execute what a client of this account publishes to the subject, as a request (see
 // jsapi.IsRequest) or as a post.
@@ -96,10 +102,19 @@ func (t *Table) admitHeader(exporter *Table, m *Message) []byte {
 		return m.Header
 	}
 	if t.Guard.UnmetByExporter(exporter, m.From, Claim{To: m.To, Shown: m.Subject, Header: m.Header}) == nil {
-		return m.Header
+		return exporter.ClaimInputs(m.Header)
 	}
 	t.Guard.Withheld(violations.FieldsExceedImport, m.To)
 	return rights.WithoutNeeds(m.Header)
+}
+
+// ClaimInputs returns the header with which a message of this account reaches a stream of another account. If the message names inputs,
+// the result names this account as a service import would, because a stream keeps the inputs of each account apart.
+func (t *Table) ClaimInputs(hdr []byte) []byte {
+	if !header.Has(hdr, header.Once) {
+		return hdr
+	}
+	return header.Set(hdr, header.RequestInfo, string(jsapi.AppendJSON(nil, &advisory.ClientInfo{Account: t.Guard.Account()})))
 }
 
 // MayLeave reports whether a message on the subject to may be sent over a route or a leaf connection. This server never executes what it

@@ -27,7 +27,7 @@ func AppendPostHeader(dst, hdr []byte) (_ []byte, qos uint8) {
 }
 
 // streamOnlyFields begin the names of the fields that ask a stream for more than to store a message.
-var streamOnlyFields = [...]string{"Nats-Expected-", "Nats-Batch-", "Nats-Schedule", header.Rollup, header.Incr}
+var streamOnlyFields = [...]string{"Nats-Expected-", "Nats-Batch-", "Nats-Schedule", header.Rollup, header.Incr, header.Once}
 
 // StreamOnlyField returns the name of a field in hdr that MQTT sessions would have to ignore, or nil.
 func StreamOnlyField(hdr []byte) []byte {

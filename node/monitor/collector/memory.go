@@ -43,7 +43,7 @@ func (s *subsystems) WaitingPullBytes(group ident.Group) int64 {
 type resident struct {
 	account, stream            string
 	index, consumers, messages int64
-	// unlimited is no part of bytes, except that index includes the message IDs.
+	// unlimited is no part of bytes, except that index includes the message IDs and the inputs.
 	unlimited unlimited
 }
 
@@ -74,7 +74,9 @@ func (v *survey) residents() (all []resident, sum resident) {
 		if g := v.env.Group(entry.Group); g != nil && g.runs() {
 			r := resident{account: entry.Account, stream: entry.Name}
 			r.index, r.consumers = g.Stream.EstimateMemory()
-			r.unlimited = unlimited{messageIDs: g.Stream.EstimateMessageIDs(), pulls: v.env.WaitingPullBytes(entry.Group)}
+			r.unlimited = unlimited{
+				messageIDs: g.Stream.EstimateMessageIDs(), inputs: g.Stream.EstimateInputs(), pulls: v.env.WaitingPullBytes(entry.Group),
+			}
 			if sessions := g.Stream.MQTT(); sessions != nil {
 				r.unlimited.sessions = int64(sessions.StateBytes())
 			}

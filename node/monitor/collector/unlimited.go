@@ -6,9 +6,9 @@ import (
 )
 
 // unlimited estimates the bytes of memory that no limit of an account bounds. A small tenant can fill a server with them.
-type unlimited struct{ sessions, messageIDs, pulls int64 }
+type unlimited struct{ sessions, messageIDs, inputs, pulls int64 }
 
-func (u unlimited) bytes() int64 { return u.sessions + u.messageIDs + u.pulls }
+func (u unlimited) bytes() int64 { return u.sessions + u.messageIDs + u.inputs + u.pulls }
 
 // largestUnlimited names the account that holds the most of such memory, or returns "" if that would be shown as nothing.
 func largestUnlimited(streams []resident) string {
@@ -17,6 +17,7 @@ func largestUnlimited(streams []resident) string {
 		sum := sums[r.account]
 		sum.sessions += r.unlimited.sessions
 		sum.messageIDs += r.unlimited.messageIDs
+		sum.inputs += r.unlimited.inputs
 		sum.pulls += r.unlimited.pulls
 		sums[r.account] = sum
 		if sum.bytes() > sums[largest].bytes() {
@@ -32,6 +33,7 @@ func largestUnlimited(streams []resident) string {
 	}
 	add("MQTT sessions", sums[largest].sessions)
 	add("message IDs", sums[largest].messageIDs)
+	add("inputs of Weir-Once", sums[largest].inputs)
 	add("waiting pull requests", sums[largest].pulls)
 	if len(parts) == 0 {
 		return ""

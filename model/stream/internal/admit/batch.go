@@ -95,6 +95,9 @@ func (c *Checker) Atomic(p *Message, before *Batch) *jsapi.Error {
 
 // Fast checks a message of a fast batch. If it is a duplicate, Fast returns the sequence of the original.
 func (c *Checker) Fast(p *Message) (original uint64, err *jsapi.Error) {
+	if p.Fields.Once {
+		return 0, jsapi.CodeOnceInvalid.With("a fast batch has no PubAck for each message; use single publishes or an atomic batch")
+	}
 	if err := c.checkMemberForm(p); err != nil { // takes precedence over deduplication
 		return 0, err
 	}

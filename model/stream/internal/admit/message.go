@@ -76,6 +76,8 @@ func (p *Message) Size() index.Size {
 type Fields struct {
 	MsgID, Rollup, StreamSource       []byte
 	Schedule, ScheduleNext, Scheduler []byte
+	// Once is set if the header has header.Once, and the rules give that a meaning.
+	Once bool
 
 	expectedStream, expectedLastMsgID                   []byte
 	expectedLastSeq, expectedSubjectSeq, expectedFilter []byte
@@ -108,6 +110,7 @@ func parseFields(hdr []byte, v rules.Version) (f Fields) {
 				f.chunksSent = value
 			}
 			f.hideLastID = f.hideLastID || string(name) == header.HideLastMsgID && v.Has(rules.LastIDHidden)
+			f.Once = f.Once || string(name) == header.Once && v.Has(rules.InputsActOnce)
 			continue
 		}
 		if field := f.slot(name); field != nil {

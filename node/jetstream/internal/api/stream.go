@@ -48,6 +48,8 @@ type Stream interface {
 	ConsumerByName(name string) *consumer.State
 	// MQTT returns the sessions that the stream holds, or nil.
 	MQTT() *mqtt.Table
+	// CaptureOnce returns the inputs that writes have named, or nil if there are none.
+	CaptureOnce() *stream.OnceCapture
 	// Scale is that of its thresholds.
 	Scale() consumer.Scale
 }

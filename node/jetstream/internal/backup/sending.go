@@ -206,7 +206,7 @@ func (s *sending) pack() {
 	if s.first {
 		s.order.State.Time = order.Now
 		order.State = new(s.order.State)
-		s.order.State.EncodeMQTT = nil
+		s.order.State.EncodeMQTT, s.order.State.EncodeOnce = nil, nil
 		order.Consumers = s.order.Consumers
 		s.order.Consumers, s.order.Capture = nil, nil
 	}

@@ -143,6 +143,10 @@ func (s *Stage) Take(now int64, of Owner, id []byte, m *bridge.Message) Outcome 
 		s.remove(b)
 		return Outcome{Refused: jsapi.CodeAtomicPublishInvalidBatchCommit.Err()}
 	}
+	if ends && header.Has(hdr, header.Once) {
+		s.remove(b)
+		return Outcome{Refused: jsapi.CodeOnceInvalid.With("the end marker of a batch is not stored; set the header on a message of the batch")}
+	}
 	if level := header.Get(hdr, header.RequiredAPILevel); len(level) > 0 {
 		if !SupportsLevel(level) {
 			return s.abandon(b, Unsupported, jsapi.CodeRequiredApiLevel.Err())
