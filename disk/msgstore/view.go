@@ -59,6 +59,31 @@ func (v *View) Blocks() []BlockID {
 	return ids
 }
 
+// RemovedBytes returns the size of the blocks that only the view still needs, because the index from which it was made has since emptied or
+// rewritten them. It must precede Take.
+func (v *View) RemovedBytes(x *Index) (bytes int) {
+	present := x.blocks
+	for i := range v.blocks {
+		viewed := &v.blocks[i]
+		for len(present) > 0 && present[0].First < viewed.First {
+			present = present[1:]
+		}
+		if len(present) == 0 || !viewed.shares(present[0]) {
+			bytes += viewed.Size
+		}
+	}
+	return bytes
+}
+
+// shares reports whether the stream still needs the bytes of a viewed block, as part of b.
+func (viewed *viewBlock) shares(b *block) bool {
+	if b.ID != viewed.ID || b.live.Len() == 0 {
+		return false
+	}
+	// In memory, a block keeps its ID when it is compacted.
+	return viewed.data == nil || &viewed.data[0] == &b.data[0]
+}
+
 // Taken is a batch of a View: locations, or for a memory stream the immutable messages themselves.
 type Taken struct {
 	// Locs are the places of messages on disk.

@@ -5,11 +5,13 @@ import (
 	"weir/model/seqset"
 )
 
-// SnapshotRequest is the body of STREAM.SNAPSHOT, with the member that only Weir knows.
+// SnapshotRequest is the body of STREAM.SNAPSHOT, with the members that only Weir knows.
 type SnapshotRequest struct {
 	jsapi.SnapshotRequest
 	// Since, if set, asks for an archive with an Increment.
 	Since *Since `json:"weir_since,omitempty"`
+	// Moment, if set, asks for the stream as it was at a moment of its whole account, or manages such a moment.
+	Moment *Moment `json:"weir_moment,omitempty"`
 }
 
 // Since describes the messages that a client has from an earlier archive.

@@ -14,10 +14,12 @@ import (
 	"weir/spec/ident"
 )
 
-// backups runs the sessions of package backup against the streams, clients and disk of a server. It implements api.Backups and backup.Env.
+// backups runs the sessions of package backup against the streams, clients and disk of a server. It implements api.Backups,
+// backup.Env and backup.Logs.
 type backups struct {
 	*shared
 	sessions *backup.Sessions
+	moments  *backup.Moments
 	packs    map[event.Ticket]func(*event.Completion) // operations under way
 	// chunks and watched map each backup session to the tokens of its subscription and its interest watch.
 	chunks, watched map[uint64]uint64
@@ -29,7 +31,7 @@ type backups struct {
 
 func newBackups(s *shared) *backups {
 	b := &backups{shared: s, packs: map[event.Ticket]func(*event.Completion){}, chunks: map[uint64]uint64{}, watched: map[uint64]uint64{}}
-	b.sessions = backup.New(b, s.step)
+	b.sessions, b.moments = backup.New(b, s.step), backup.NewMoments(b, s.step)
 	return b
 }
 
@@ -40,15 +42,42 @@ func (b *backups) flush(out *event.Outputs) {
 	b.holds = b.holds[:0]
 }
 
+func (b *backups) Moments() *backup.Moments { return b.moments }
+
+func (b *backups) HoldProposals(account string, until int64) { b.groups.HoldProposals(account, until) }
+
+func (b *backups) Position(id ident.Group) (_ backup.Position, leads bool) {
+	g := b.groups.Get(id)
+	if g == nil || g.Health.Stopped() || !g.Leads() {
+		return backup.Position{}, false
+	}
+	return backup.Position{Term: g.Replica.Term(), Applied: g.Replica.Applied().Index, Last: g.Replica.LastIndex()}, true
+}
+
+func (b *backups) BeforeApply(id ident.Group, f func() bool) {
+	b.groups.Get(id).Replica.BeforeApply = f
+}
+
+func (b *backups) DiskRoom() int64 { return b.groups.DiskRoom() }
+
+func (b *backups) CheckBackup(account string) error { return b.sessions.CheckSend(account) }
+
 func (b *backups) Backup(order *backup.Backup) {
+	if order.View == nil {
+		b.Locate(order)
+	}
+	b.sessions.Send(order)
+}
+
+func (b *backups) Locate(order *backup.Backup) {
 	g := b.groups.Get(order.Group)
 	var blocks []msgstore.BlockWrite
 	order.View, blocks, order.Current = b.groups.MessageView(g)
+	order.RemovedBytes = func() int { return order.View.RemovedBytes(g.Index) }
 	if len(blocks) > 0 {
 		// The backup reads from disk, so write the blocks before this step can remove messages.
 		b.holds = append(b.holds, event.Op{Kind: event.Keep, Group: g.ID, Blocks: blocks})
 	}
-	b.sessions.Send(order)
 }
 
 func (b *backups) Restore(order *backup.Restore) (string, error) {

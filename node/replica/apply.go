@@ -123,6 +123,9 @@ func (r *Replica) apply(sink Sink) {
 		run := a.queue[0]
 		for ; a.next < len(run.entries); a.next++ {
 			e := run.entries[a.next]
+			if r.BeforeApply != nil && !r.BeforeApply() {
+				r.BeforeApply = nil
+			}
 			if r.postpones(e) {
 				return
 			}

@@ -6,11 +6,9 @@ import (
 	"weir/node/event"
 )
 
-// hold keeps blocks until Unpin, whatever the checkpoints say.
+// hold keeps blocks until Unpin, whatever the checkpoints say. The engine bounds the holds. They do not count against event.PinsMax, because
+// a backup of many streams would then keep followers from getting snapshots.
 func (s *shard) hold(op *event.Op) (event.PinID, error) {
-	if len(s.pins) >= event.PinsMax {
-		return 0, event.ErrPinned
-	}
 	g := s.files(op.Group)
 	if g.half {
 		return 0, event.ErrHalfInstalled

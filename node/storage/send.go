@@ -26,7 +26,7 @@ type pin struct {
 
 // pin pins the newest checkpoint of a group. It reads nothing but what is in memory, however large the group.
 func (s *shard) pin(id ident.Group) (event.Pinned, error) {
-	if len(s.pins) >= event.PinsMax {
+	if s.pinnedCheckpoints() >= event.PinsMax {
 		return event.Pinned{}, event.ErrPinned
 	}
 	g := s.files(id)
@@ -57,6 +57,15 @@ func (s *shard) pin(id ident.Group) (event.Pinned, error) {
 	s.newestPin++
 	s.pins[s.newestPin] = p
 	return event.Pinned{Pin: s.newestPin, Manifest: m}, nil
+}
+
+func (s *shard) pinnedCheckpoints() (n int) {
+	for _, p := range s.pins { // order-free: a count
+		if p.state != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // readPart reads a piece of a pinned snapshot. Of a damaged block it returns what is left, along with the error.

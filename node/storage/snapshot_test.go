@@ -223,6 +223,8 @@ func TestPinnedSnapshotOutlivesTheSender(t *testing.T) {
 		t.Errorf("got %v, want ErrUnpinned", err)
 	}
 	for range event.PinsMax {
+		must(t, from.op(event.Hold, event.Snapshot{}).Err) // the holds of backups take no follower's place
+		must(t, from.op(event.Hold, event.Snapshot{}).Err)
 		from.pin()
 	}
 	if err := from.op(event.Pin, event.Snapshot{}).Err; !errors.Is(err, event.ErrPinned) {

@@ -48,6 +48,9 @@ const (
 	MQTTQueuesAtMost Share = 2
 )
 
+// Moments is the share that backups may take to keep streams as they were at an earlier moment. It applies to a budget of any size too.
+const Moments Share = 8
+
 const (
 	// least is what a lower limit counts as. The server would only get slower, since its runtime takes the rest anyway.
 	least = 32 << 20

@@ -57,7 +57,7 @@ type Cluster interface {
 
 // Query is a request from one server's API to another's.
 type Query struct {
-	// Topic is one of QueryInfo, QueryLimits, QueryDeleted, QueryUsage, QueryQuorum, QueryRouted, QueryRestore, QueryTrim, QueryRescue.
+	// Topic is one of the queries below.
 	Topic string
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
 	Group  ident.Group
@@ -92,6 +92,8 @@ const (
 	QueryTrim = "trim"
 	// QueryRescue asks a server to take part in a rescue; see package rescue.
 	QueryRescue = "rescue"
+	// QueryMoment asks a server to take one step of a backup's moment; see moment.go.
+	QueryMoment = "moment"
 )
 
 // Timeouts for answers from other servers. Clients wait five seconds.

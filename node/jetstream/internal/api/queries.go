@@ -72,6 +72,8 @@ func (a *API) HandleQuery(q *Query, done func(answer []byte)) {
 		a.handleTrimQuery(q, func(result queryResult) { reply(done, result) })
 	case QueryRescue:
 		a.backend.HandleRescueQuery(q.Body, done)
+	case QueryMoment:
+		done(jsapi.AppendJSON(nil, a.handleMomentQuery(q)))
 	case QueryRouted:
 		a.handleRoutedQuery(q, done)
 	case QueryUsage:

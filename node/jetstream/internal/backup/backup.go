@@ -4,6 +4,8 @@
 // at all. Flow control bounds the buffered data in both directions. Reading, packing and unpacking are storage operations, so engine steps
 // only pass bytes along.
 //
+// Moments let a client get the archives of all streams of an account as of one instant.
+//
 // Access to the stream is injected through the callbacks of Backup and Restore.
 package backup
 

@@ -31,23 +31,27 @@ type Messages interface {
 	Epoch() stream.Epoch
 }
 
-// Continue makes the backup leave out the messages that the client provably has. created is when the stream was created. A base that is
-// malformed, or of another stream, confirms nothing.
-func (b *Backup) Continue(since *archive.Since, created int64) {
-	identity := binary.AppendUvarint(nil, uint64(b.Group))
-	identity = binary.AppendVarint(identity, created)
-	identity = binary.AppendUvarint(identity, b.Messages.Epoch().ID)
+// Describe gives the backup an increment that leaves out nothing. The stream must not have moved on yet. created is when it was created.
+func (b *Backup) Describe(created int64) {
+	b.identity = binary.AppendUvarint(nil, uint64(b.Group))
+	b.identity = binary.AppendVarint(b.identity, created)
+	b.identity = binary.AppendUvarint(b.identity, b.Messages.Epoch().ID)
 
-	increment := &archive.Increment{Account: b.Account, LiveSet: new(b.Messages.Live())}
-	if old, same := bytes.CutPrefix(since.Base, identity); same {
-		increment.After = confirm(b.Messages, old)
+	live := new(b.Messages.Live())
+	b.State.Increment = &archive.Increment{Account: b.Account, LiveSet: live, Base: appendMarks(bytes.Clone(b.identity), b.Messages, live)}
+}
+
+// Continue makes the increment of Describe leave out the messages that the client provably has. A base that is malformed, or of another
+// stream, confirms nothing.
+func (b *Backup) Continue(since *archive.Since) {
+	increment := b.State.Increment
+	if old, same := bytes.CutPrefix(since.Base, b.identity); same {
+		// The stream may have moved on since Describe, and the client's base may be of that later state.
+		increment.After = min(confirm(b.Messages, old), b.State.LastSeq)
 	}
 	if since.Below > 0 {
 		increment.After = min(increment.After, since.Below-1)
 	}
-
-	increment.Base = appendMarks(identity, b.Messages, increment.LiveSet)
-	b.State.Increment = increment
 }
 
 func appendMarks(dst []byte, s Messages, live *seqset.Set) []byte {

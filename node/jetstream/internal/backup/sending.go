@@ -9,6 +9,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/archive"
+	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -44,6 +45,10 @@ type Backup struct {
 	// View locates the messages; State is the matching stream state.
 	View  *msgstore.View
 	State archive.State
+	// Config is the stream's configuration.
+	Config *jsapi.StreamConfig
+	// CapturedBytes is about how much memory the copies of consumers, MQTT sessions and the like take.
+	CapturedBytes int
 	// Messages is the stream itself, which unlike the other fields moves on.
 	Messages Messages
 	// Consumers are the consumers to include.
@@ -60,6 +65,11 @@ type Backup struct {
 	Ended func(error)
 	// Current reports whether the messages are still where View says.
 	Current func() bool
+	// RemovedBytes returns the size of the blocks that only View still needs. It requires Current, and that sending has not begun.
+	RemovedBytes func() int
+
+	// identity is the first part of a base; see Describe.
+	identity []byte
 }
 
 // sending is a backup in progress.
@@ -84,10 +94,18 @@ type sending struct {
 
 var errTooMany = errors.New("too many backups in progress")
 
+// CheckSend returns the error with which Send would refuse a further backup of an account, or nil.
+func (d *Sessions) CheckSend(account string) error {
+	if !mayAdd(d.sending, func(s *sending) bool { return d.env.Shared() && s.order.Account == account }) {
+		return errTooMany
+	}
+	return nil
+}
+
 // Send sends a stream to a client.
 func (d *Sessions) Send(order *Backup) {
-	if !mayAdd(d.sending, func(s *sending) bool { return d.env.Shared() && s.order.Account == order.Account }) {
-		order.Began(errTooMany)
+	if err := d.CheckSend(order.Account); err != nil {
+		order.Began(err)
 		return
 	}
 	d.last++
@@ -292,8 +310,12 @@ func (s *sending) end(header []byte, why error) {
 func (d *Sessions) forget(s *sending) {
 	d.sending = slices.DeleteFunc(d.sending, func(o *sending) bool { return o == s })
 	if s.pin != 0 {
-		d.env.Submit(&event.Op{Kind: event.Unpin, Group: s.order.Group, Snapshot: event.Snapshot{Pin: s.pin}}, nil)
+		d.env.Submit(unpin(s.order.Group, s.pin), nil)
 	}
+}
+
+func unpin(group ident.Group, pin event.PinID) *event.Op {
+	return &event.Op{Kind: event.Unpin, Group: group, Snapshot: event.Snapshot{Pin: pin}}
 }
 
 // tick checks the client's timeouts.
