@@ -21,7 +21,8 @@ import (
 )
 
 const backupHelp = `Copies all streams of one account from a running server to a directory or to S3, with their consumers and the MQTT sessions.
-Each run creates a restore point, and after the first run only the changes are sent. "weir restore" brings a restore point back.
+Each run creates a restore point, which holds all streams as they were at one moment. After the first run, only the changes are sent.
+"weir restore" brings a restore point back.
 Without --server and --context, the command connects to $NATS_URL. If that is a nats-server, every run copies all messages.
 If the server encrypts its data, a new backup needs either --key or --unencrypted.
 

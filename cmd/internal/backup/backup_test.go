@@ -272,7 +272,9 @@ func TestStreamsOfADeadServerAreAwaitedOnceAndMissedByARestore(t *testing.T) {
 		if took := time.Since(began); took > 9*time.Second {
 			t.Errorf("the run took %v", took)
 		}
+		check(s.nc.Flush())
 		asked, _, _ := requests.Pending()
+		asked -= 2 // these begin and end the moment
 		if missing := len(must(r.Point(s.ctx, 1)).Problems); !errors.Is(err, ErrIncomplete) || missing < 2 || asked != 13-missing {
 			t.Errorf("%v: %d streams are missing after %d requests", err, missing, asked)
 		}

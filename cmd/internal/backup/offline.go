@@ -51,6 +51,9 @@ func (s *Selection) List(ctx context.Context, count int) (result error) {
 		for _, problem := range p.Problems {
 			s.Out.say("        %s", problem)
 		}
+		if p.Apart != "" {
+			s.Out.say("        not of one moment: %s", p.Apart)
+		}
 	}
 
 	for _, name := range unseen {

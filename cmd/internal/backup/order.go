@@ -11,8 +11,8 @@ import (
 	"weir/model/stream"
 )
 
-// Each stream is saved at a moment of its own. A copy comes after its origin: a message that leaves the origin in between is then in both
-// backups rather than in neither, and a source passes over it after a restore.
+// Without a common moment, each stream is saved as it is when its turn comes. So a copy comes after its origin: a message that leaves the
+// origin in between is then in both backups rather than in neither, and a source passes over it after a restore.
 //
 // A mirror must not be ahead of its origin, though, which would use those sequences again. A queue skips them when it is restored; see
 // skipTo. An origin with limits retention would have a gap then, so its mirror is saved only up to the origin's last sequence. That does

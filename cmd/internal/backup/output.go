@@ -99,4 +99,11 @@ func (o *Output) introduce(p *points.Point) {
 	for _, problem := range p.Problems {
 		o.say("when the point was made: %s", problem)
 	}
+	o.sayApart(p)
+}
+
+func (o *Output) sayApart(p *points.Point) {
+	if p.Apart != "" {
+		o.say("point %d is not of one moment: %s", p.Number, p.Apart)
+	}
 }

@@ -92,7 +92,7 @@ func TestMirrorOfABusyBucketEqualsItsOrigin(t *testing.T) {
 		target := newSite(t, weirtest.Start(t))
 		check(target.restore(r, 0, ""))
 		time.Sleep(20 * time.Second)
-		if got, want := target.payloads("KV_m"), target.payloads("KV_a"); len(want) != 11 || !slices.Equal(got, want) {
+		if got, want := target.payloads("KV_m"), target.payloads("KV_a"); len(want) != 8 || !slices.Equal(got, want) {
 			t.Errorf("the mirror has %q, and the bucket %q", got, want)
 		}
 	})

@@ -1,7 +1,8 @@
 // Package backup moves the streams of an account between a server and a repository of package points.
 //
-// run.go makes one point: origin.go checks whose streams it sees, order.go says which wait for which, and save.go copies each. schedule.go
-// repeats that, deletes old points and exports the age of the last, and repair.go replaces an index that the deletion could not read.
+// run.go makes one point: origin.go checks whose streams it sees, moment.go gets them a common moment, order.go says which wait for
+// which, and save.go copies each. schedule.go repeats that, deletes old points and exports the age of the last, and repair.go replaces an
+// index that the deletion could not read.
 // restore.go brings streams back, with the changes of rename.go and settings.go, and offline.go has what needs no server.
 package backup
 
@@ -72,7 +73,8 @@ type run struct {
 	repository *points.Repository
 	draft      *points.Draft
 	// tasks are sorted by name.
-	tasks []*task
+	tasks  []*task
+	moment moment
 	// infos, savers and downloads hold a token for each that is under way.
 	infos, savers, downloads chan struct{}
 	// sent counts the messages that came from the server.
@@ -110,8 +112,28 @@ func (o *Options) collect(ctx context.Context, repository *points.Repository, re
 	return unread, nil
 }
 
-// makePoint returns, also with an error, the retention to apply afterwards. It deletes points itself only to make room.
-func makePoint(ctx context.Context, repository *points.Repository, o *Options) (retention points.Retention, _ error) {
+// makePoint makes a point, and a second one if the first has lost its moment. It returns, also with an error, the retention to apply
+// afterwards.
+func makePoint(ctx context.Context, repository *points.Repository, o *Options) (points.Retention, error) {
+	first, err := makeOnePoint(ctx, repository, o)
+	if !errors.Is(err, errMomentLost) {
+		return first, err
+	}
+
+	// The second point has only the latest changes to download, so it needs its moment for a shorter time.
+	o.Out.say("another point follows at once")
+	again := *o
+	again.Full, again.anew = false, nil
+	second, err := makeOnePoint(ctx, repository, &again)
+	o.suspects = again.suspects
+	if err != nil {
+		return first, err // which keeps the first point too
+	}
+	return second, nil
+}
+
+// makeOnePoint is makePoint without the second point. It deletes points itself only to make room.
+func makeOnePoint(ctx context.Context, repository *points.Repository, o *Options) (retention points.Retention, _ error) {
 	defer o.Out.clear()
 
 	var first uint64
@@ -202,14 +224,21 @@ func (r *run) write(ctx context.Context) error {
 		r.Out.say("the point before has a later date, so one of the two clocks was wrong; --at goes by the dates, and --point does not")
 	}
 	r.Out.say("%s; wrote %d messages, %s", describe(&r.draft.Point), r.sent.Load(), size(r.draft.Written))
+	r.Out.sayApart(&r.draft.Point)
 
-	if len(r.draft.Problems) > 0 {
+	switch {
+	case r.draft.Apart != "" && r.moment.state != momentUnsupported:
+		return errMomentLost
+	case len(r.draft.Problems) > 0:
 		return ErrIncomplete
 	}
 	return nil
 }
 
 func (r *run) saveAll(ctx context.Context) error {
+	endMoment := r.beginMoment(ctx)
+	defer endMoment()
+
 	order(r.tasks)
 	for i := 1; r.serial && i < len(r.tasks); i++ {
 		r.tasks[i].follow(r.tasks[i-1])
@@ -227,6 +256,7 @@ func (r *run) saveAll(ctx context.Context) error {
 	}
 	err := group.Wait()
 
+	r.draft.Apart = r.whyApart()
 	for _, t := range r.tasks {
 		if t.account != "" {
 			r.draft.Account = t.account
@@ -238,19 +268,28 @@ func (r *run) saveAll(ctx context.Context) error {
 	return err
 }
 
-// survey makes a task for each stream of the account, also for those without a leader, and for some that no longer exist.
-func (r *run) survey(ctx context.Context) error {
-	var names []string
+// streamNames lists the streams of the account, also those without a leader.
+func (r *run) streamNames(ctx context.Context) (names []string, _ error) {
 	for more := true; more; {
 		var page struct {
 			Total   int
 			Streams []string
 		}
 		if err := r.Server.Call(ctx, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page); err != nil {
-			return err
+			return nil, err
 		}
 		names = append(names, page.Streams...)
 		more = len(page.Streams) > 0 && len(names) < page.Total
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// survey makes a task for each stream of the account, and for some that no longer exist.
+func (r *run) survey(ctx context.Context) error {
+	names, err := r.streamNames(ctx)
+	if err != nil {
+		return err
 	}
 
 	// A deletion between two pages hides another stream.
@@ -266,7 +305,7 @@ func (r *run) survey(ctx context.Context) error {
 		group.SetLimit(1)
 	}
 	for _, name := range slices.Compact(names) {
-		t := &task{name: name, done: make(chan struct{})}
+		t := newTask(name)
 		r.tasks = append(r.tasks, t)
 		group.Go(func() error {
 			r.ask(ctx, t)

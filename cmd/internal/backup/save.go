@@ -28,10 +28,17 @@ type task struct {
 	endsWith *task
 	done     chan struct{}
 
+	// listed says that the stream existed just after the run's moment.
+	listed bool
+	// late says that the point lacks the stream's state at that moment: it was saved later, or was deleted before it could be saved.
+	late bool
+
 	// The outcome: the state that was saved and its account, or a problem.
 	saved            *jsapi.StreamState
 	account, problem string
 }
+
+func newTask(name string) *task { return &task{name: name, done: make(chan struct{})} }
 
 func leaderless(err error) bool {
 	return importer.Refused(err, jsapi.CodeStreamOffline) || importer.Refused(err, jsapi.CodeClusterNotAvail)
@@ -112,6 +119,7 @@ func (r *run) giveUp(t *task, why error) {
 		outcome = "is as in the point before"
 	}
 
+	t.late = false // it is not saved at all, and another point would not help
 	t.problem = fmt.Sprintf("%s: NOT BACKED UP, and %s: %v", t.name, outcome, why)
 	r.Out.say("%s", t.problem)
 }
@@ -122,10 +130,7 @@ const smallDownloadBytes = 1 << 20
 func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) error {
 	release := acquire(r.downloads)
 	defer release()
-	from, err := r.Server.Snapshot(ctx, t.name, since)
-	if importer.Refused(err, jsapi.CodeInvalidJSON) {
-		from, err = r.Server.Snapshot(ctx, t.name, nil)
-	}
+	from, err := r.snapshot(ctx, t, since)
 	if err != nil {
 		return err
 	}
@@ -167,6 +172,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 
 	if announced := from.State.Msgs; kept+received < announced {
 		r.Out.say("%s: %d of its %d messages were removed during the backup, and are left out", t.name, announced-kept-received, announced)
+		t.late = true // an erasure reaches even what the server keeps for a backup
 	}
 
 	to.Below = end.trim(from.State, from.Consumers)

@@ -75,7 +75,16 @@ type Snapshot struct {
 
 // Snapshot asks for an archive, and reads it up to the messages. since may be nil. The caller closes it.
 func (c Client) Snapshot(ctx context.Context, stream string, since *archive.Since) (*Snapshot, error) {
-	from, err := c.api.snapshot(ctx, stream, archive.SnapshotRequest{Since: since})
+	return c.snapshot(ctx, stream, archive.SnapshotRequest{Since: since})
+}
+
+// SnapshotAt is Snapshot for the stream as it was at a moment of its account.
+func (c Client) SnapshotAt(ctx context.Context, stream string, since *archive.Since, moment string) (*Snapshot, error) {
+	return c.snapshot(ctx, stream, archive.SnapshotRequest{Since: since, Moment: &archive.Moment{ID: moment}})
+}
+
+func (c Client) snapshot(ctx context.Context, stream string, request archive.SnapshotRequest) (*Snapshot, error) {
+	from, err := c.api.snapshot(ctx, stream, request)
 	if err != nil {
 		return nil, err
 	}

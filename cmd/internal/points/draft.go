@@ -12,7 +12,7 @@ import (
 	"weir/cmd/internal/blob"
 )
 
-// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account and Origin, and add Problems.
+// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account, Origin and Apart, and add Problems.
 // Different streams may be audited, added and carried at the same time.
 type Draft struct {
 	Point

@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"weir/cmd/internal/points"
+	"weir/sim/weirtest"
+)
+
+// beforeSecondStream has a run save one stream after another, and calls act with the number of each point when its first stream is saved.
+// The first stream must have changed since the point before.
+func beforeSecondStream(s *site, store *memoryStore, act func(point uint64)) *Options {
+	var last uint64
+	store.intercept = func(verb, name string, do func() error) error {
+		var point uint64
+		if _, err := fmt.Sscanf(name, "data/%d", &point); err == nil && verb == "put" && strings.HasSuffix(name, ".head") && point > last {
+			last = point
+			act(point)
+		}
+		return do()
+	}
+	options := s.options(time.Nanosecond)
+	options.serial = true
+	return options
+}
+
+func (s *site) createTwo(replicas int) {
+	for _, name := range []string{"A", "B"} {
+		s.create(name, fmt.Sprintf(`"num_replicas":%d`, replicas))
+		s.publish(name, "before")
+	}
+}
+
+func TestPointLacksWhatHappensAfterItsMoment(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.createTwo(3)
+		s.create("MEMORY", `"storage":"memory"`)
+		s.publish("MEMORY", "before")
+		check(runAndCollect(s.ctx, r, beforeSecondStream(s, store, func(uint64) {
+			for _, name := range []string{"B", "MEMORY"} {
+				check(s.call("STREAM.PURGE."+name, `{}`))
+				s.publish(name, "after")
+			}
+			s.create("C", `"num_replicas":3`)
+			time.Sleep(3 * time.Minute) // longer than the servers keep a moment unasked
+		})))
+
+		p := must(r.Point(s.ctx, 1))
+		if p.Apart != "" || len(p.Streams) != 3 {
+			t.Fatalf("%+v", p)
+		}
+		for _, name := range []string{"B", "MEMORY"} {
+			check(errors.Join(s.call("STREAM.DELETE."+name, `{}`), s.restore(r, 1, "", name)))
+			if got := s.payloads(name); !slices.Equal(got, []string{"before"}) {
+				t.Errorf("%s has %q", name, got)
+			}
+		}
+	}, weirtest.Servers(3))
+}
+
+func TestPointThatLosesItsMomentSaysSoAndAnotherFollows(t *testing.T) {
+	for name, spoil := range map[string]func(*site){
+		"new leader": func(s *site) { check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`)) },
+		"deletion":   func(s *site) { check(s.call("STREAM.DELETE.B", `{}`)) },
+		"erasure":    func(s *site) { check(s.call("STREAM.MSG.DELETE.B", `{"seq":1}`)); time.Sleep(time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+				s.createTwo(3)
+				options := beforeSecondStream(s, store, func(point uint64) {
+					if point == 1 {
+						spoil(s)
+					}
+				})
+				options.Keep = 0
+				check(runAndCollect(s.ctx, r, options))
+				s.expect(t, "point 1 is not of one moment: B is not saved", "point 2 of")
+
+				if apart := must(r.Point(s.ctx, 2)).Apart; apart != "" {
+					t.Errorf("the second point is not of one moment either: %s", apart)
+				}
+				check(s.restorer(r, 1, "").Verify(s.ctx))
+				s.expect(t, "point 1 is not of one moment")
+			}, weirtest.Servers(3))
+		})
+	}
+}
+
+func TestContinuousBackupFailsWhenTwoPointsLoseTheirMoment(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.createTwo(3)
+		schedule := Schedule{Every: time.Hour, Open: func(context.Context) (*points.Repository, error) { return r, nil }}
+		schedule.Options = *beforeSecondStream(s, store, func(uint64) {
+			s.publish("A", "for the next point")
+			check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`))
+		})
+		ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
+		defer cancel()
+		check(schedule.Run(ctx))
+
+		s.expect(t, "point 1 is not of one moment", "point 2 is not of one moment", "FAILED")
+		if got := must(r.Numbers(s.ctx)); !slices.Equal(got, []uint64{1, 2}) {
+			t.Errorf("the points are %v", got)
+		}
+	}, weirtest.Servers(3))
+}
+
+func TestCopyOfALateQueueIsLateToo(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("A", `"num_replicas":1`)
+		s.create("JOBS", `"num_replicas":3,"retention":"workqueue"`)
+		s.publish("JOBS", "job")
+		s.create("SINK", `"num_replicas":3`)
+		options := beforeSecondStream(s, store, func(point uint64) {
+			if point == 1 {
+				check(s.call("STREAM.UPDATE.SINK", `{"name":"SINK","num_replicas":3,"sources":[{"name":"JOBS"}]}`))
+				time.Sleep(5 * time.Second)
+				check(s.call("STREAM.LEADER.STEPDOWN.JOBS", `{}`))
+			}
+		})
+		options.Keep = 0
+		check(runAndCollect(s.ctx, r, options))
+
+		if p := must(r.Point(s.ctx, 1)); p.Stream("JOBS").Messages != 0 || p.Stream("SINK").Messages != 1 {
+			t.Errorf("the job has not moved from JOBS to SINK: %+v", p)
+		}
+	}, weirtest.Servers(3))
+}
+
+func TestTwoCommandsBothGetAMoment(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, _ *points.Repository) {
+		for i := range 6 {
+			s.create(fmt.Sprint("S", i), `"num_replicas":3`)
+		}
+		var commands sync.WaitGroup
+		for range 2 {
+			commands.Go(func() {
+				var log strings.Builder
+				err := runAndCollect(s.ctx, must(points.Create(s.ctx, newStore(), nil)), &Options{Server: s.client, Out: &Output{Writer: &log}})
+				if err != nil || strings.Contains(log.String(), "not of one moment") {
+					t.Errorf("%v: %s", err, &log)
+				}
+			})
+		}
+		commands.Wait()
+	}, weirtest.Servers(3))
+}
