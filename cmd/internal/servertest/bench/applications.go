@@ -29,6 +29,8 @@ var applicationWorks = []work{
 	},
 	{name: "worker-fetch-10", about: "jobs of a worker that fetches 10", drive: workers{count: 1, batch: 10}.drive, always: true},
 	{name: "workers-16", about: "jobs of 16 workers that fetch 1", drive: workers{count: clients, batch: 1}.drive, always: true},
+	{name: "workers-ids", about: "jobs of 16 workers that fetch 10, and write each result with Nats-Msg-Id", drive: writers{byID}.drive, always: true},
+	{name: "workers-once", about: "the same with Weir-Once, which nats-server ignores", drive: writers{byOnce}.drive, always: true},
 	{name: "burst-ids", about: "bursts of 500 publishes with message ids", drive: driveBurstsWithIDs, always: true},
 	{name: "burst-streams", about: "bursts of 500 publishes over 1,000 streams (half of --streams)", drive: driveBurstsOverStreams},
 }
