@@ -117,12 +117,12 @@ func (c *patchCache) add(o Object, data []byte) {
 }
 
 // flat returns the form of a head that is patched. It keeps apart what would spread a small change: the time, which each consumer
-// repeats, and the MQTT records, whose base64 shifts.
+// repeats, and the records of MQTT and of Weir-Once, whose base64 shifts.
 func (h *Head) flat() []byte {
 	rest := *h
-	rest.State.Time, rest.State.MQTT = 0, nil
+	rest.State.Time, rest.State.MQTT, rest.State.Once = 0, nil, nil
 	text := fields.AppendBytes(binary.AppendUvarint(nil, uint64(h.State.Time)), h.State.MQTT)
-	return fields.AppendBytes(text, archive.AppendEnd(rest.append(nil)))
+	return append(fields.AppendBytes(text, archive.AppendEnd(rest.append(nil))), h.State.Once...)
 }
 
 func (r *Repository) patchedHead(ctx context.Context, s *Stream) (*Head, error) {
@@ -138,6 +138,9 @@ func (r *Repository) patchedHead(ctx context.Context, s *Stream) (*Head, error) 
 		return nil, r.damaged("the head of "+s.Name, err)
 	}
 	head.State.Time, head.State.MQTT = int64(time), sessions
+	if parts.Len() > 0 {
+		head.State.Once = parts.Rest()
+	}
 	return head, nil
 }
 

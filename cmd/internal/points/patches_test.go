@@ -64,7 +64,7 @@ func TestCostFollowsTheChange(t *testing.T) {
 			check(w.Add(ctx, &archive.Message{Seq: seq, Subject: []byte("s"), Payload: payloadOf(seq)}))
 		}
 		sessions = slices.Insert(sessions, random.IntN(len(sessions)), 7)
-		check(w.Close(ctx, archive.State{MQTT: sessions}, nil))
+		check(w.Close(ctx, archive.State{MQTT: sessions, Once: sessions}, nil))
 		check(d.Commit(ctx, now))
 		must(r.Collect(ctx, d.Retention(now, 3*time.Minute)))
 
@@ -79,7 +79,8 @@ func TestCostFollowsTheChange(t *testing.T) {
 			t.Errorf("point %d has %d messages", number, len(got))
 		}
 	}
-	if head := must(r.Head(ctx, must(r.Point(ctx, 20)).Stream("S"))); !bytes.Equal(head.State.MQTT, sessions) {
-		t.Error("the MQTT records differ")
+	if head := must(r.Head(ctx, must(r.Point(ctx, 20)).Stream("S"))); !bytes.Equal(head.State.MQTT, sessions) ||
+		!bytes.Equal(head.State.Once, sessions) {
+		t.Error("the records of MQTT or of Weir-Once differ")
 	}
 }
