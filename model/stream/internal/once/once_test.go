@@ -311,6 +311,25 @@ func TestInputsBeyondTheEndOfAnArchiveAreNew(t *testing.T) {
 	}
 }
 
+func TestRecordsAreBounded(t *testing.T) {
+	recordOf := func(nameBytes, rows int) []byte {
+		var c chunk
+		all := make([]row, rows)
+		for i := range all {
+			all[i] = row{colSeq: uint64(i), colOutput: 1}
+		}
+		c.fill(all, 0)
+		return c.append(horizon{}.append(fields.AppendText(nil, strings.Repeat("x", nameBytes))))
+	}
+	table := New(section.NewDirty(), 0)
+	if table.Restore(recordOf(readerBytesMax+1, 1), 1) || table.Restore(recordOf(1, chunkRowsMax), 1) || table.Digest(0) != 0 {
+		t.Error("a record beyond the bounds was restored")
+	}
+	if !table.Restore(recordOf(readerBytesMax, chunkRowsMax-1), 1) || table.inputs != chunkRowsMax-1 {
+		t.Errorf("the largest record has restored %d inputs", table.inputs)
+	}
+}
+
 func TestDamagedBytesReachNoAssertion(t *testing.T) {
 	const scale = 13
 	table, saved := smallTable(scale), disk{}
