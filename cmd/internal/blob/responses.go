@@ -62,6 +62,9 @@ func answers(request *http.Request, response *http.Response, head []byte) bool {
 	case isListing:
 		// Not every service calls the document ListBucketResult.
 		return strings.HasPrefix(root, "ListBucket") || strings.HasPrefix(root, "ListObjects")
+	case request.URL.Query().Has("session"):
+		// The library opens a session before it uses one of Amazon's directory buckets.
+		return root == "CreateSessionResult"
 	}
 
 	switch request.Method {
@@ -70,7 +73,8 @@ func answers(request *http.Request, response *http.Response, head []byte) bool {
 	case http.MethodPost:
 		return strings.HasPrefix(root, "Delete")
 	}
-	return isEmpty
+	// S3 confirms a write or a deletion without a body, but some services send a document that is named after the request.
+	return isEmpty || strings.HasPrefix(root, "PutObject") || strings.HasPrefix(root, "DeleteObject")
 }
 
 // markup matches the beginning of XML or HTML: a byte order mark, then declarations and comments, and then the first element. Its groups

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"testing"
+	"time"
 )
 
 func status(code int, body string) http.HandlerFunc {
@@ -119,6 +120,51 @@ func TestAWriteWithoutAnETagIsReadBack(t *testing.T) {
 	}
 	if err := scripted(t, bare, refusal(404, "NoSuchKey")).Put(t.Context(), "a", []byte("data")); !errors.Is(err, errUnexpected) {
 		t.Errorf("the object is missing: %v", err)
+	}
+}
+
+func TestAWriteOrDeletionMayBeConfirmedWithADocument(t *testing.T) {
+	for _, body := range []string{"<PutObjectResponse><ETag>0</ETag></PutObjectResponse>", "<?xml version='1.0'?>\n<PutObjectOutput />"} {
+		if err := scripted(t, text(body)).Put(t.Context(), "a", []byte("data")); err != nil {
+			t.Errorf("%s: %v", body, err)
+		}
+	}
+	if err := scripted(t, text("<DeleteObjectResponse/>")).Delete(t.Context(), "a"); err != nil {
+		t.Error(err)
+	}
+}
+
+// directoryBucket is a transport that dials nothing. It grants a session, as Amazon does for a directory bucket, and answers the requests
+// of that session with "data".
+type directoryBucket struct{}
+
+func (directoryBucket) RoundTrip(request *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+	switch {
+	case request.URL.Query().Has("session"):
+		fmt.Fprint(w, `<CreateSessionResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Credentials><AccessKeyId>id</AccessKeyId>`+
+			`<SecretAccessKey>secret</SecretAccessKey><SessionToken>granted</SessionToken></Credentials></CreateSessionResult>`)
+	case request.Header.Get("X-Amz-S3session-Token") == "granted":
+		w.Header().Set("Content-Length", "4")
+		fmt.Fprint(w, "data")
+	default:
+		refusal(403, "AccessDenied")(w, request)
+	}
+	return w.Result(), nil
+}
+
+func TestADirectoryBucketGrantsItsSession(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "testkey")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "testsecret")
+	options := S3Options{Endpoint: "https://s3express-euw1-az1.eu-west-1.amazonaws.com", transport: directoryBucket{}}
+	store, err := Open("s3://name--euw1-az1--x-s3", &options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store.(*bucket).pause = time.Microsecond
+	if data, err := store.Get(t.Context(), "a"); string(data) != "data" || err != nil {
+		t.Errorf("%q, %v", data, err)
 	}
 }
 
