@@ -68,7 +68,7 @@ func (l Login) orEnvironment() Login {
 	found.Password = cmp.Or(l.Password, found.Password)
 	if found.User != "" && found.Password == "" {
 		// The nats tool takes a user without a password for a token.
-		found.User, found.Token = "", found.User
+		found.User, found.Token = "", cmp.Or(found.Token, found.User)
 	}
 	return found
 }

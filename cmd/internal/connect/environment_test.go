@@ -25,6 +25,7 @@ func TestTheEnvironmentFillsInWhatALoginLeavesOpen(t *testing.T) {
 		"user":                     {environment: "USER=app PASSWORD=secret", want: app},
 		"user without a password":  {environment: "USER=word", want: Login{Token: "word"}},
 		"token":                    {environment: "TOKEN=word", want: Login{Token: "word"}},
+		"token beside a user":      {environment: "USER=app TOKEN=word", want: Login{Token: "word"}},
 		"keys":                     {environment: "CREDS=c NKEY=n JWT=j SEED=s", want: Login{Creds: "c", NKey: "n", JWT: "j", Seed: "s"}},
 		"password for a flag":      {environment: "PASSWORD=secret", given: Login{User: "app"}, want: app},
 		"user for a flag":          {environment: "USER=app PASSWORD=old", given: Login{Password: "secret"}, want: app},
