@@ -216,9 +216,14 @@ func (o *checkFlags) loadConnection() (err error) {
 		return nil // validate says what is missing
 	}
 
-	var hint string
 	o.server.Server = strings.Join(o.Servers, ",")
-	o.server, hint = o.server.WithEnvironmentLogin()
+	completed, hint := o.server.WithEnvironmentLogin()
+	// A proxy lends its certificate to every client on this machine, so the operator has to name that certificate.
+	if o.proxy != "" && completed.Cert != o.server.Cert {
+		completed.Cert, completed.Key = o.server.Cert, o.server.Key
+		hint += "; --proxy ignores NATS_CERT, so pass --tlscert to lend a certificate to all its clients"
+	}
+	o.server = completed
 	o.ConnectHint = hint + o.ConnectHint
 	options, err := o.server.Options()
 	if err != nil {

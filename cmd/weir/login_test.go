@@ -55,6 +55,30 @@ func TestCommandsTakeTheLoginOfTheEnvironment(t *testing.T) {
 	}
 }
 
+func TestAProxyLendsNoCertificateOfTheEnvironment(t *testing.T) {
+	t.Setenv("NATS_URL", "")
+	t.Setenv("NATS_CA", "")
+	t.Setenv("NATS_CERT", "missing.pem")
+	t.Setenv("NATS_KEY", "missing.key")
+	load := func(o checkFlags) (checkFlags, error) {
+		o.Servers = []string{"127.0.0.1:1"}
+		err := o.loadConnection()
+		return o, err
+	}
+
+	if o, err := load(checkFlags{proxy: "127.0.0.1:0"}); err != nil || o.TLS != nil || !strings.Contains(o.ConnectHint, "pass --tlscert") {
+		t.Errorf("a proxy: %v, with the hint %q", err, o.ConnectHint)
+	}
+	if _, err := load(checkFlags{}); err == nil || !strings.Contains(err.Error(), "missing.pem") {
+		t.Errorf("a check without a proxy does not read the certificate: %v", err)
+	}
+	named := checkFlags{proxy: "127.0.0.1:0"}
+	named.server.Cert = "named.pem"
+	if _, err := load(named); err == nil || !strings.Contains(err.Error(), "named.pem") {
+		t.Errorf("a proxy does not read the certificate of --tlscert: %v", err)
+	}
+}
+
 func TestANewBackupOfAnEncryptedServerNeedsADecision(t *testing.T) {
 	gate.Only(t, "starts several processes")
 	url, dir := startConfigured(t, `jetstream { key: "a key for this test" }`), t.TempDir()
