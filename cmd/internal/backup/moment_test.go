@@ -4,13 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	paho "github.com/eclipse/paho.mqtt.golang"
+	"github.com/nats-io/nats.go"
+
+	"weir/cmd/internal/connect"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
+	"weir/model/rules"
+	"weir/node/embedded"
 	"weir/sim/weirtest"
 )
 
@@ -63,6 +72,65 @@ func TestPointLacksWhatHappensAfterItsMoment(t *testing.T) {
 			}
 		}
 	}, weirtest.Servers(3))
+}
+
+// device connects with a persistent MQTT session, and passes on the payloads that it gets.
+func (s *site) device(received chan<- string) paho.Client {
+	dial := s.MQTTDialer()
+	options := paho.NewClientOptions().AddBroker("tcp://" + s.MQTTAddress(0)).SetClientID("device").SetCleanSession(false).SetAutoReconnect(false)
+	options.SetCustomOpenConnectionFn(func(u *url.URL, _ paho.ClientOptions) (net.Conn, error) { return dial(u.Host) })
+	options.SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) { received <- string(m.Payload()) })
+	client := paho.NewClient(options)
+	complete(client.Connect())
+	return client
+}
+
+func complete(token paho.Token) {
+	token.Wait()
+	check(token.Error())
+}
+
+func TestMQTTQueueIsSavedAsOfTheMoment(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		received := make(chan string, 10)
+		s.create("$FIRST", `"subjects":["first"]`) // it sorts before the stream of the sessions
+		device := s.device(received)
+		complete(device.Subscribe("orders", 1, nil))
+		device.Disconnect(1000)
+		s.publish("$MQTT.msgs.orders", "order")
+
+		check(runAndCollect(s.ctx, r, beforeSecondStream(s, store, func(uint64) {
+			defer s.device(received).Disconnect(1000)
+			<-received
+			time.Sleep(time.Second) // for its acknowledgement
+		})))
+
+		target := newSite(t, weirtest.Start(t))
+		check(target.restore(r, 1, ""))
+		defer target.device(received).Disconnect(1000)
+		select {
+		case <-received:
+		case <-time.After(time.Minute):
+			t.Error("the restored session lacks the order")
+		}
+	})
+}
+
+func TestPinnedServerHasNoMomentAndTheRunSucceeds(t *testing.T) {
+	config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nhold_version: %d", rules.Version(rules.BackupsShareMoment)-1)
+	server := must(embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: config}))
+	defer func() { check(server.Shutdown()) }()
+	s := &site{ctx: t.Context(), nc: must(nats.Connect(server.ClientURL(), nats.Timeout(time.Minute)))}
+	defer s.nc.Close()
+	s.client = importer.NewClient(&connect.Conn{Conn: s.nc})
+	s.createTwo(1)
+
+	r := must(points.Create(s.ctx, newStore(), nil))
+	check(s.backup(r, 0))
+	s.expect(t, "point 1 is not of one moment: its streams have no common moment")
+	if got := must(r.Numbers(s.ctx)); len(got) != 1 {
+		t.Errorf("the points are %v", got)
+	}
 }
 
 func TestPointThatLosesItsMomentSaysSoAndAnotherFollows(t *testing.T) {
