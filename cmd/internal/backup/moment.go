@@ -31,6 +31,8 @@ const (
 var errMomentLost = fmt.Errorf("%w in keeping their common moment, in two points in a row; both points are kept, and the logs of the servers "+
 	"show whether leaders have changed or room was short", ErrIncomplete)
 
+//go:generate go tool stringer -type=momentState -output=enum_string.go
+
 // momentState is what has come of the request for a moment.
 type momentState uint8
 

@@ -49,6 +49,8 @@ type Moments struct {
 	reviewAt int64
 }
 
+//go:generate go tool stringer -type=momentPhase,markState -output=enum_string.go
+
 // momentPhase is how far a moment has got on this server.
 type momentPhase uint8
 
