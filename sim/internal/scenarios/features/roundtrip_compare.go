@@ -50,7 +50,7 @@ func (t *trip) compare(after *view) string {
 		return fmt.Sprintf("it has %+v and %d messages in its archive, want %+v and %d", after.State, len(got), before.State, len(want))
 	}
 	for _, m := range want {
-		if _, found := slices.BinarySearchFunc(got, m.seq, bySequence); !found && !t.mayHaveLeft(m, after) {
+		if _, found := slices.BinarySearchFunc(got, m.seq, bySequence); !found && !t.mayHaveLeft(m, after) && !keyExpired(m, want, got) {
 			return fmt.Sprintf("it lacks the message %+.40v", m)
 		}
 	}
@@ -89,6 +89,19 @@ func (t *trip) mayHaveLeft(m archived, after *view) bool {
 	releases := func(c consumerInfo) bool { return (c.mayEnd() || c.mayAdvance()) && c.selects(m) }
 	released := t.withConsumers && c.Retention != "limits" && slices.ContainsFunc(t.before.consumers, releases)
 	return tooOld || hasTimer || t.mqttMayHaveExpired() || displaced || released
+}
+
+// keyExpired reports whether a message is in the history of a key whose last value has a TTL, and is missing from the restored bucket too.
+// When a key expires, its history goes with it. want and got are the messages of the original and of the restored stream.
+func keyExpired(m archived, want, got []archived) bool {
+	last := m
+	for _, later := range want {
+		if later.subject == m.subject {
+			last = later
+		}
+	}
+	_, lastIsThere := slices.BinarySearchFunc(got, last.seq, bySequence)
+	return strings.HasPrefix(m.subject, "$KV.") && strings.Contains(last.header, "Nats-TTL:") && !lastIsThere
 }
 
 // hasCopied reports whether a source is known to have come to its position by copying a message. That of a work queue or interest stream may
