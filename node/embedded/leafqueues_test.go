@@ -75,6 +75,32 @@ func TestOperatorsSeeTheBacklogOfALink(t *testing.T) {
 	}
 }
 
+func TestAProblemNamesTheQueueThatASiteHasLeftBehind(t *testing.T) {
+	gate.Only(t, "starts three servers")
+
+	const config = `server_name: %[1]s, jetstream { store_dir: "@DIR@", domain: %[1]s }, mqtt { listen: "127.0.0.1:-1" }, leafnodes { %s }`
+	hub := newTestServer(t, true).start(fmt.Sprintf(config, "hub", `listen: "127.0.0.1:-1"`))
+	atShop := fmt.Sprintf(config, "shop", fmt.Sprintf(`remotes: [{url: "nats-leaf://%s"}]`, hub.addresses[auth.LeafNode]))
+	shop := newTestServer(t, true).start(atShop)
+	shop.subscriber("till", "prices/#").Disconnect(uint(patience.Milliseconds()))
+	nc := connect(t, hub.weir)
+	converges(t, func() string {
+		if listed := must(nc.Request("$JS.API.MQTT.SESSION.LIST", nil, patience)); !strings.Contains(string(listed.Data), `"prices/#"`) {
+			return "the hub does not know the shop's session: " + string(listed.Data)
+		}
+		return ""
+	})
+	shop.stop()
+	hub.shows(map[string]any{"/leafz mqtt_queues.connected": false})
+	succeed(t, nc, "$MQTT.msgs.prices.tea", "2.50")
+	if listed := hub.get("/problemz"); strings.Contains(listed, "leaf_backlog") {
+		t.Errorf("a short outage is a problem: %s", listed)
+	}
+
+	newTestServer(t, true).start(atShop)
+	hub.lists("/problemz", `(?s)leaf_backlog.*another data directory.*the 1 MQTT message in its former queue`)
+}
+
 func TestIsolationStopsWhatWasQueuedBeforeIt(t *testing.T) {
 	gate.Only(t, "starts three servers")
 

@@ -53,13 +53,26 @@ func (d *diagnosis) checkLeafQueues(g *Group, sessions *mqtt.Table) {
 	slices.SortStableFunc(queues, func(a, b mqtt.SessionInfo) int { return cmp.Compare(b.BacklogBytes, a.BacklogBytes) })
 	length, bytes := d.pressingLeafQueue(g, queues)
 
+	// successors are the linked queues by the names of their far ends.
+	successors := map[string]*mqtt.SessionInfo{}
+	for i := range queues {
+		if s := &queues[i]; s.Connected && s.Leaf.Stream == "" && !s.Leaf.Dialed {
+			successors[s.Leaf.Name] = s
+		}
+	}
+
 	listed := 0
 	for i := 0; i < len(queues) && listed < backlogsPerAccount; i++ {
 		s := &queues[i]
 		backlog := int64(s.Queued + s.InFlight)
 		pressing := backlog >= min(length, int64(s.Leaf.Bound)/pressingShare) || s.BacklogBytes >= bytes
 		overdue := !s.Connected && s.LeftAt != 0 && d.overdue(s.LeftAt, int(backlog))
-		if backlog > 0 && (pressing || overdue || s.Connected && s.Leaf.Awaited != "") {
+		// A site that has linked with a new data directory will never fetch its former queue, however short that is.
+		successor := successors[s.Leaf.Name]
+		if backlog > 0 && !s.Connected && !s.Leaf.Dialed && successor != nil && successor.Number > s.Number {
+			d.addStrandedQueue(g, s, successor)
+			listed++
+		} else if backlog > 0 && (pressing || overdue || s.Connected && s.Leaf.Awaited != "") {
 			d.addLeafBacklog(g, s)
 			listed++
 		}
@@ -95,6 +108,16 @@ func (d *diagnosis) pressingLeafQueue(g *Group, queues []mqtt.SessionInfo) (leng
 		}
 	}
 	return length, bytes
+}
+
+func (d *diagnosis) addStrandedQueue(g *Group, s, successor *mqtt.SessionInfo) {
+	d.add(monitor.Problem{
+		Kind: monitor.ProblemLeafBacklog, Account: g.Entry.Account, Session: s.ClientID, Command: "weir mqtt sessions",
+		What: fmt.Sprintf("%.256q is linked with another data directory or user, and has the new queue %.256q; it does not get the %s in its former queue",
+			s.Leaf.Name, successor.ClientID, english.Plural(s.Queued+s.InFlight, "MQTT message", "")),
+		Remedy: "If the site was restored or replaced, publish those messages again as far as it needs them, and drop the former queue with " +
+			"weir mqtt end. If these are two sites, give them different names.",
+	})
 }
 
 func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
