@@ -180,6 +180,40 @@ func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	}
 }
 
+// The shop may have a value from between the two versions, which it must not keep.
+func TestNewerVersionOfTheSameValueIsPassedOn(t *testing.T) {
+	for _, payload := range []string{"on", ""} {
+		f := newFixture()
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), openOp(shopConn), selectOp(shopConn), subscribeOp(deviceConn, "t"))
+		value := retainOp("t", payload)
+		value.Kind, value.Conn, value.Crossing.Version.Stamp = Cross, hubConn, 1
+		f.do(value)
+		f.drainLeaf(shopConn)
+
+		value.Crossing.Version.Stamp, value.Crossing.Passage = 3, Resync
+		f.do(value)
+		s := f.Gateway(1).Session(shopConn)
+		if offered := s.Offered(0); len(offered) != 1 || f.CrossingOf(s, &offered[0], []byte("t")).Version.Stamp != 3 {
+			t.Errorf("for %q, the shop is offered %v", payload, offered)
+		}
+		if got := f.byClientID["device"].messages(); got != 1 {
+			t.Errorf("a subscriber gets %q %d times", payload, got)
+		}
+	}
+}
+
+func TestAHubPreparesNoQueueBeforeThePrimaryTakesIt(t *testing.T) {
+	f := newFixture()
+	prepare := openOp(shopConn)
+	prepare.Kind = PrepareLeaf
+	if outcome := f.do(prepare); outcome != Refused || f.HasLeafQueues() {
+		t.Errorf("without a queue, the outcome is %v", outcome)
+	}
+	if f.do(openOp(shopConn)); f.do(prepare) != Done {
+		t.Error("the queue is not found")
+	}
+}
+
 func TestOperatorsRemovalCrosses(t *testing.T) {
 	f := newFixture()
 	value := retainOp("t", "1")
@@ -282,7 +316,7 @@ func drawLeafOp(t *rapid.T) Op {
 		op.Leaf.Whole, op.Leaf.Missing = rapid.Bool().Draw(t, "whole"), rapid.Uint64Range(0, 2).Draw(t, "missing")
 		return op
 	case 4:
-		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: rapid.Uint64Range(0, 9).Draw(t, "through")}}
+		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: rapid.Uint64Range(0, 9).Draw(t, "through"), Forbidden: rapid.Uint64Range(0, 1).Draw(t, "forbidden")}}
 	case 5:
 		return Op{Kind: Park, Conn: conn, Message: drawMessage(t), Leaf: &LeafArgs{Stream: "S"}}
 	case 6, 7:
@@ -292,6 +326,9 @@ func drawLeafOp(t *rapid.T) Op {
 	case 8:
 		op := publishOp(deviceConn, "a.b", 1, LeafWindowBytesMin/2)
 		op.Message.Retain = rapid.Bool().Draw(t, "retain")
+		if rapid.IntRange(0, 3).Draw(t, "imported") == 0 {
+			op = Op{Kind: Import, Message: op.Message, Crosses: true}
+		}
 		return op
 	}
 	return drawOp(t)

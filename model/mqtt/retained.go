@@ -49,14 +49,6 @@ func (t *Table) retain(subject string, m Queued, p provenance) {
 	t.versions.trimRemovals(RemovalsMax)
 }
 
-// setVersion gives a retained message another version.
-func (t *Table) setVersion(r *retained, v Version) {
-	t.sum -= r.hash()
-	r.version = v
-	t.sum += r.hash()
-	t.stream.Changed(retainedSection(r.slot))
-}
-
 func (t *Table) indexRetained(r *retained, expires int64) {
 	if r.removal {
 		t.versions.addRemoval(r)

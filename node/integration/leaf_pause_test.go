@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
@@ -24,7 +23,7 @@ func commandsWhileFinalizing(t *testing.T, linkServer int, stall time.Duration, 
 	const office, valve = 7, 8
 	users := usersNamed(t, nil)
 	f := newLinkedSites(t, users, 0)
-	site := f.addSite(linkServer, users, event.Uplink{User: "admin"}, func(c *engine.Config) { c.HoldVersion = rules.Version(rules.MQTTLeafQueues) - 1 })
+	site := f.addSite(linkServer, users, event.Uplink{User: "admin"}, withoutQueues)
 	site.connectDevice(valve, nil)
 	subscribe := mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("t"), QoS: 1}}}
 	site.node.Step(event.Input{Kind: event.Packets, Conn: valve, Packets: []mqttwire.Packet{subscribe}})

@@ -13,7 +13,7 @@ import (
 
 // A working leaf connection changes from session copies to its queue at the log entry that creates the queue. The server of the connection
 // cannot tell on which side of that entry a message from a route was logged. It would lose an earlier message that arrives after the change,
-// and double a later one that arrives before. So the servers of a hub log no message of the account while the queue is created:
+// and double a later one that arrives before. So the servers of a cluster log no message of the account while the queue is created:
 //
 //	the server of the connection                   each other server
 //	sends Pause                                    submits no further message
@@ -80,7 +80,7 @@ func (l *link) mayCreateQueue() bool {
 	}
 
 	for _, peer := range s.Peers.All() {
-		if !peer.Silent && peer.Hello.JetStream {
+		if servesJetStream(peer) {
 			p.awaited = append(p.awaited, peer.ID)
 			s.sendToPeer(peer, &linkwire.Message{Kind: linkwire.Pause, Account: l.name, Attempt: p.number + 1})
 		}

@@ -10,15 +10,16 @@ func _() {
 	var x [1]struct{}
 	_ = x[KeepsNothing-0]
 	_ = x[KeepsRelayed-1]
-	_ = x[KeepsAll-2]
+	_ = x[KeepsRelayedHere-2]
+	_ = x[KeepsAll-3]
 }
 
-const _QueueMode_name = "KeepsNothingKeepsRelayedKeepsAll"
+const _QueueMode_name = "KeepsNothingKeepsRelayedKeepsRelayedHereKeepsAll"
 
-var _QueueMode_index = [...]uint8{0, 12, 24, 32}
+var _QueueMode_index = [...]uint8{0, 12, 24, 40, 48}
 
 func (i QueueMode) String() string {
-	if i < 0 || i > 2 {
+	if i < 0 || i > 3 {
 		return "QueueMode(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

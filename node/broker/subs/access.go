@@ -95,9 +95,9 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	return nil
 }
 
-// admitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
+// AdmitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
 // because its publisher may have meant the fields for a stream of its own account, and need not know of the importer.
-func (t *Table) admitHeader(exporter *Table, m *Message) []byte {
+func (t *Table) AdmitHeader(exporter *Table, m *Message) []byte {
 	if !rights.MayNeed(m.Subject, nil, m.Header, nil) {
 		return m.Header
 	}

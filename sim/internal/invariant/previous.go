@@ -107,6 +107,9 @@ func tooNewOperation(ops []byte) string {
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
 		}
+		if op.Crosses {
+			return "an import for leaf queues"
+		}
 		if op.Delivered {
 			return "the import of a retained message that has been delivered"
 		}

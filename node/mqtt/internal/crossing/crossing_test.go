@@ -190,7 +190,8 @@ func TestFeedStoresOnceAndInOrder(t *testing.T) {
 				feed.Rewind(0)
 			}
 
-			acked = max(acked, inbox.Settled().Number)
+			through, _ := inbox.Settled()
+			acked = max(acked, through.Number)
 			sent = max(sent, acked)
 			if acked > uint64(len(stored)) || round > 200 {
 				t.Fatalf("after %d rounds, %d messages are acknowledged, and the stream has %v", round, acked, stored)

@@ -13,14 +13,15 @@ func _() {
 	_ = x[Message-3]
 	_ = x[Ack-4]
 	_ = x[Lost-5]
+	_ = x[Stays-6]
 }
 
-const _Kind_name = "GreetingWantedMessageAckLost"
+const _Kind_name = "GreetingWantedMessageAckLostStays"
 
-var _Kind_index = [...]uint8{0, 8, 14, 21, 24, 28}
+var _Kind_index = [...]uint8{0, 8, 14, 21, 24, 28, 33}
 
 func (i Kind) String() string {
-	if i < 1 || i > 5 {
+	if i < 1 || i > 6 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1

@@ -32,7 +32,7 @@ type batch struct {
 
 // Add adds an item of an Inbox.
 func (f *Feed) Add(it *Item) {
-	it.feeds++
+	it.countFeed(1)
 	f.items = append(f.items, it)
 }
 
@@ -79,7 +79,7 @@ func (f *Feed) Offer(now int64, token uint64, offer func(it *Item, token uint64)
 		}
 
 		if it.At.Number == 0 {
-			it.feeds--
+			it.countFeed(-1)
 		} else {
 			f.items[kept] = it
 			kept++
@@ -138,8 +138,7 @@ func (f *Feed) Skip(now int64) {
 
 func (f *Feed) settle(count int, now int64) {
 	for _, it := range f.items[:count] {
-		it.feeds--
-		assert.True(it.feeds >= 0, "an item is settled once by each feed")
+		it.countFeed(-1)
 	}
 	clear(f.items[:count])
 	f.items, f.waitsSince = f.items[count:], now

@@ -34,10 +34,12 @@ const (
 	Wanted
 	// Message carries a message: Item. One without a subject only takes up its number.
 	Message
-	// Ack says that all messages up to one are settled: Through.
+	// Ack says that all messages up to one are settled: Through, Forbidden.
 	Ack
 	// Lost says that the hub no longer holds its queue for this connection. A spoke that still carries the queues greets it again.
 	Lost
+	// Stays says that a spoke with a queue keeps this connection to a server without JetStream. It is repeated for as long as that lasts.
+	Stays
 )
 
 // Readiness says whether an end can keep a queue. The values are part of the protocol.
@@ -62,6 +64,8 @@ type Hello struct {
 	HasSessions, Everything bool
 	// Carries is set by the server of a spoke whose connection carries the queues of both directions.
 	Carries bool
+	// Elsewhere is set by a server without JetStream if another server of its cluster has JetStream.
+	Elsewhere bool
 }
 
 // whyBytesMax bounds Hello.Why, which monitoring shows.
@@ -77,6 +81,8 @@ type Frame struct {
 	Missing uint64
 	Item    Item
 	Through marks.Position
+	// Forbidden is as in mqtt.LeafArgs.
+	Forbidden uint64
 }
 
 // The flags of a Message. Its passage follows them in the same byte.
@@ -84,6 +90,7 @@ const (
 	flagRetain = 1 << iota
 	flagUnshared
 	flagNewRun
+	flagForbidden
 	passageShift = 4
 )
 
@@ -106,13 +113,14 @@ func (w *Writer) Add(f *Frame) {
 		w.head = fields.AppendText(append(w.head, byte(h.Readiness)), h.Why[:min(len(h.Why), whyBytesMax)])
 		w.head = binary.AppendUvarint(w.head, h.System)
 		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.Everything), h.Carries)
+		w.head = fields.AppendBool(w.head, h.Elsewhere)
 	case Wanted:
 		w.head = binary.AppendUvarint(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Whole), f.Missing)
 	case Message:
 		w.addItem(&f.Item)
 		payload = f.Item.Payload
 	case Ack:
-		w.head = f.Through.Append(w.head)
+		w.head = binary.AppendUvarint(f.Through.Append(w.head), f.Forbidden)
 	}
 	w.Bytes = append(append(binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload))), w.head...), payload...)
 }
@@ -125,6 +133,9 @@ func (w *Writer) addItem(it *Item) {
 	}
 	if it.Unshared {
 		flags |= flagUnshared
+	}
+	if it.Forbidden {
+		flags |= flagForbidden
 	}
 	if it.At.Number != 0 && it.At.Run != w.run {
 		w.run = it.At.Run
@@ -175,7 +186,7 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	case Greeting:
 		f.Hello = Hello{
 			Readiness: Readiness(body.Byte()), Why: string(body.Bytes()), System: body.Uvarint(),
-			HasSessions: body.Bool(), Everything: body.Bool(), Carries: body.Bool(),
+			HasSessions: body.Bool(), Everything: body.Bool(), Carries: body.Bool(), Elsewhere: body.Bool(),
 		}
 		if f.Hello.Readiness > Unable || len(f.Hello.Why) > whyBytesMax {
 			body.Fail()
@@ -185,7 +196,7 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	case Message:
 		r.readItem(&body, &f.Item)
 	case Ack:
-		f.Through = marks.ReadPosition(&body)
+		f.Through, f.Forbidden = marks.ReadPosition(&body), body.Uvarint()
 	}
 	if body.Failed() {
 		return false, ErrMalformed
@@ -196,6 +207,7 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	flags := body.Byte()
 	it.Retain, it.Unshared, it.Passage = flags&flagRetain != 0, flags&flagUnshared != 0, mqtt.Passage(flags>>passageShift)
+	it.Forbidden = flags&flagForbidden != 0
 	if flags&flagNewRun != 0 {
 		r.run = body.Fixed64()
 	}

@@ -1,6 +1,8 @@
 package crossing
 
 import (
+	"cmp"
+
 	"weir/model/marks"
 	"weir/model/mqtt"
 	"weir/spec/assert"
@@ -14,9 +16,28 @@ type Item struct {
 	Unshared bool
 	// Ack is the position by which the receiver acknowledges it. That is At, unless it has waited in the queue of a stream meanwhile.
 	Ack marks.Position
+	// Forbidden is set if one of the ends has taken the message out, and the sender's queue is to count that as a drop.
+	Forbidden bool
 
-	// feeds counts the feeds that have not settled it yet.
-	feeds int
+	// feeds counts the feeds that have not settled it yet. For a result of Imported, original has that count.
+	feeds    int
+	original *Item
+}
+
+// Imported returns the item as the stream of an importing account gets it. The item is not settled before the result is. Two imports may
+// lead to one stream, so each has runs of its own, which its salt sets apart.
+func (it *Item) Imported(salt uint64, to, hdr []byte) *Item {
+	imported := &Item{Message: it.Message, Crossing: it.Crossing, original: it}
+	imported.Subject, imported.Header = to, hdr
+	imported.At.Run ^= salt
+	return imported
+}
+
+// countFeed follows a feed that gets the item (sign 1) or settles it (-1).
+func (it *Item) countFeed(sign int) {
+	counted := cmp.Or(it.original, it)
+	counted.feeds += sign
+	assert.True(counted.feeds >= 0, "an item is settled once by each feed")
 }
 
 // itemBytes estimates the memory of an Item without its content.
@@ -50,7 +71,7 @@ func (b *Inbox) Add(arrived *Item) {
 	case arrived.At.Number == 0:
 		*it = *arrived
 	case b.seen.Passed(arrived.At):
-		it.Ack = arrived.Ack
+		it.Ack, it.Forbidden = arrived.Ack, arrived.Forbidden
 	default:
 		*it = *arrived
 		b.seen.Advance(it.At)
@@ -75,12 +96,16 @@ func (b *Inbox) Route() []*Item {
 	return unrouted
 }
 
-// Settled takes the items from the front that no feed needs any more. It returns the position that acknowledges them, or zero.
-func (b *Inbox) Settled() (ack marks.Position) {
+// Settled takes the items from the front that no feed needs any more. It returns the position that acknowledges them, or zero, and how
+// many of them are Forbidden.
+func (b *Inbox) Settled() (ack marks.Position, forbidden uint64) {
 	for b.routed > 0 && b.items[0].feeds == 0 {
 		it := b.items[0]
 		if it.Ack.Number != 0 {
 			ack = it.Ack
+		}
+		if it.Forbidden {
+			forbidden++
 		}
 		b.bytes -= it.bytes()
 		b.items[0], b.items, b.routed = nil, b.items[1:], b.routed-1
@@ -90,5 +115,5 @@ func (b *Inbox) Settled() (ack marks.Position) {
 		assert.True(b.bytes == 0, "an empty inbox has no bytes", uint64(b.bytes))
 		b.items, b.spare = nil, nil
 	}
-	return ack
+	return ack, forbidden
 }

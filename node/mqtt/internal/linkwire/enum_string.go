@@ -22,14 +22,15 @@ func _() {
 	_ = x[Pause-12]
 	_ = x[Paused-13]
 	_ = x[Resume-14]
+	_ = x[Idle-15]
 }
 
-const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAskPausePausedResume"
+const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAskPausePausedResumeIdle"
 
-var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66, 71, 77, 83}
+var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66, 71, 77, 83, 87}
 
 func (i Kind) String() string {
-	if i < 1 || i > 14 {
+	if i < 1 || i > 15 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1

@@ -1,0 +1,124 @@
+package mqtt
+
+import (
+	"slices"
+	"time"
+
+	"weir/model/fields"
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/internal/peers"
+	"weir/node/mqtt/internal/crossing"
+	"weir/node/mqtt/internal/linkwire"
+)
+
+// A hub may have servers without JetStream, and these cannot hold a queue. So a spoke that has a queue closes its first connection to each
+// of them, before any message has crossed, and dials the next address.
+//
+// If the same server answers again, the spoke stays, and the link carries session copies. The hub's queue must then stop taking messages, or
+// it would send them all again when the spoke returns. The spoke says Stays, and the server passes that on to the leader of the sessions.
+
+const (
+	// passedOverMost ends the search behind an address at which ever new servers answer.
+	passedOverMost = 8
+	// stayInterval is the time between two frames of the kind Stays. One has no effect while the sessions have no leader, or while the
+	// previous connection still holds the queue.
+	stayInterval = time.Second
+)
+
+func servesJetStream(p *peers.Peer) bool { return !p.Silent && p.Hello.JetStream }
+
+// passedOver has, for each remote, the servers whose connections were closed since the remote last had its queue.
+type passedOver map[remoteOf][]string
+
+type remoteOf struct {
+	account string
+	remote  uint64
+}
+
+// add reports whether the connection of an end is to be closed, given that its other end has no JetStream, and notes that it is.
+func (p passedOver) add(e *leafEnd) bool {
+	key, server := remoteOf{e.account.name, e.queue.Login(0).Remote}, e.queue.FarServer()
+	if key.remote == 0 || !e.mayHaveQueue() || slices.Contains(p[key], server) || len(p[key]) == passedOverMost {
+		return false
+	}
+	p[key] = append(p[key], server)
+	return true
+}
+
+// forget follows an end that works with its queue.
+func (p passedOver) forget(e *leafEnd) {
+	if len(p) > 0 {
+		delete(p, remoteOf{e.account.name, e.queue.Login(0).Remote})
+	}
+}
+
+// mayHaveQueue reports false if this system is known to have no queue for the remote of a dialed connection.
+func (e *leafEnd) mayHaveQueue() bool {
+	if own := e.account.hello; !own.HasSessions {
+		return own.Readiness == crossing.Starting && own.Everything
+	}
+	g := e.service.Groups.Named(e.account.name, StreamName)
+	if g == nil || g.Stream == nil || g.Stream.MQTT() == nil {
+		return true
+	}
+	exists, _ := g.Stream.MQTT().HasLeafQueue(e.queue.Login(0))
+	return exists
+}
+
+// stay limits the rate of the frames of the kind Stays at either end of a connection.
+type stay struct {
+	// nextAt is the monotonic time before which none is sent or passed on.
+	nextAt int64
+}
+
+// repeat sends the frame if it is due. It is called for each review of an end that keeps nothing.
+func (st *stay) repeat(e *leafEnd) {
+	s := e.service
+	// A server that has JetStream names its system, and stops its queue by itself.
+	if !e.own.Carries || !e.own.HasSessions || !e.queue.Agreed() || e.far.Readiness != crossing.Unable || e.far.System != 0 {
+		return
+	}
+	if s.Step.Mono >= st.nextAt {
+		st.nextAt = s.Step.Mono + int64(stayInterval)
+		if e.mayHaveQueue() {
+			e.send(&crossing.Frame{Kind: crossing.Stays})
+		}
+	}
+	s.leafs.reviewAfter(time.Duration(st.nextAt - s.Step.Mono))
+}
+
+// pass handles the frame at the hub. The login has the user of the connection, so no leaf node can stop the queue of another user.
+func (st *stay) pass(e *leafEnd) {
+	s := e.service
+	if s.Broker.Sessions().Info.JetStream || s.Step.Mono < st.nextAt {
+		return
+	}
+	st.nextAt = s.Step.Mono + int64(stayInterval/2)
+
+	op := &mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}}
+	m := &linkwire.Message{Kind: linkwire.Idle, Account: []byte(e.account.name), Body: op.Append(nil)}
+	for _, peer := range s.Peers.All() {
+		if peer.Hello.JetStream && peer.Version().Has(rules.MQTTLeafQueues) {
+			s.sendToPeer(peer, m)
+		}
+	}
+}
+
+// idleQueue handles the Idle of another server.
+func (s *Service) idleQueue(m *linkwire.Message) error {
+	var op mqtt.Op
+	r := fields.NewReader(m.Body)
+	if op.Read(&r); r.Failed() || op.Kind != mqtt.IdleLeaf {
+		return linkwire.Malformed("operation")
+	}
+
+	g := s.Groups.Named(string(m.Account), StreamName)
+	if g == nil || !g.Leads() || g.Stream.MQTT() == nil {
+		return nil
+	}
+	if _, fills := g.Stream.MQTT().HasLeafQueue(op.Leaf.Login); fills {
+		s.linkFor(g.Account).submit(nil, &op, true)
+	}
+	return nil
+}
