@@ -43,6 +43,8 @@ func draw(d *scenario.Draw) {
 	d.Values["max_queued"] = keyed.Pick[int64](d.Rand, 0, 0, 0, 0, 15, 30)
 	d.Values["padding"] = keyed.Pick[int64](d.Rand, 0, 500, 2000)
 	d.Script = d.Spread(rounds * stepsPerRound)
+	d.Values["isolates"] = keyed.Pick[int64](d.Rand, 0, 0, 1)
+	d.Values["posts"] = keyed.Pick[int64](d.Rand, 0, 1)
 }
 
 type run struct {
@@ -53,11 +55,14 @@ type run struct {
 	maxQueued int
 	// padding follows each payload. With enough of it, a backlog needs several round trips, and newer messages can overtake it.
 	padding string
+	// isolates is isolate_leafnode_interest of all servers.
+	isolates bool
 
 	places      []*place
 	links       []*link
 	devices     []*device
 	sensors     []*sensor
+	services    []*sensor
 	subscribers []*subscriber
 	streams     []*stream
 
@@ -80,8 +85,12 @@ type round struct {
 func start(e *scenario.Env) scenario.Running {
 	r := &run{rand: e.World.Key().Rand(e.Name), maxQueued: int(e.Values["max_queued"]), byPayload: map[string]*message{}}
 	r.padding = strings.Repeat(" ", int(e.Values["padding"]))
+	r.isolates = e.Values["isolates"] != 0
 	r.startSites(e, shapes[e.Values["shape"]])
 	r.populate()
+	if e.Values["posts"] != 0 {
+		r.addServices()
+	}
 
 	var saved *backup
 	for steps := range slices.Chunk(e.Steps, stepsPerRound) {
@@ -166,6 +175,9 @@ func (r *run) step() {
 
 	r.publishBurst(keyed.Pick(r.rand, r.sensors...))
 	r.publishBurst(keyed.Pick(r.rand, r.sensors...))
+	if len(r.services) > 0 {
+		keyed.Pick(r.rand, r.services...).post()
+	}
 }
 
 func (r *run) publishBurst(s *sensor) {

@@ -7,13 +7,14 @@ import (
 
 // These are the promises about MQTT messages and leaf links. They are judged at the end of each round, long after everything has healed.
 //
-//   - An acknowledged message or will reaches each lasting session and each stream that selects it, once and in the order of its sensor.
+//   - An acknowledged message, will or post reaches each lasting session and each stream that selects it, once and in the order of its sensor.
 //   - A backlog goes to no clean session, to no stream that has a source at the backlog's site, and not from a site to the stream of a site
 //     that is neither above nor below it. These get only what crosses while the links are up.
 //   - All sites retain the same message for a topic, also after a restore. Of an outage, a clean session gets only the latest value.
 //   - A queue drops a message only at its bound, and reports the drop.
 //   - A message comes again only if a site on its path was restored.
-//   - No link makes a site refuse a sensor. Nothing crosses a link against a rule of that link; identify checks that.
+//   - No link makes a site refuse a sensor. Nothing crosses a link against a rule of that link, or between isolated sites;
+//     identify checks that.
 
 // noticeTime is how long the end of a link may take to act on a closed connection, and to pass on a message that it has.
 const noticeTime = 2 * time.Second
@@ -66,8 +67,7 @@ func (r *run) isOwed(v *receiver, m *message) bool {
 
 // takesBacklog reports whether links keep a message for a receiver.
 func (v *receiver) takesBacklog(m *message) bool {
-	inLine := m.origin().isBelow(v.place) || v.place.isBelow(m.origin())
-	return v.kind == lastingSession || v.kind == plainStream && inLine
+	return v.kind == lastingSession || v.kind == plainStream && !m.origin().isBeside(v.place)
 }
 
 // precedes reports whether a message must arrive before another one.
@@ -89,8 +89,11 @@ func (r *run) mayComeAsValue(v *receiver, m *message) bool {
 	return m.retain && notQueued
 }
 
-// isDenied reports whether a rule of a link keeps a message from a site.
+// isDenied reports whether a rule of a link, or the isolation of leaf nodes, keeps a message from a site.
 func (m *message) isDenied(to *place) bool {
+	if m.sensor.run.isolates && m.origin().isBeside(to) {
+		return true
+	}
 	return m.kind == secrets && slices.ContainsFunc(m.origin().pathTo(to), func(h hop) bool { return h.withholding == h.from })
 }
 
@@ -246,6 +249,12 @@ func (r *run) judgeTopic(last *message, surveys []*subscriber) {
 		want = nil
 	case last.topic == door && first != nil && first.round == last.round:
 		want = first // Sites that write at about the same time need only agree.
+	}
+
+	// Isolated sites do not see each other's writes, so they need not agree on a topic that all of them write.
+	hasSibling := func(p *place) bool { return slices.ContainsFunc(r.places, p.isBeside) }
+	if r.isolates && last.topic == door && slices.ContainsFunc(r.places, hasSibling) {
+		return
 	}
 
 	for _, s := range surveys {

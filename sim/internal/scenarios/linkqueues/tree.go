@@ -67,6 +67,7 @@ func (r *run) startSites(e *scenario.Env, shape []int) {
 	checkpointBytes := keyed.Pick(r.rand, 0, 4096)
 	configure := func(_ int, c *engine.Config) {
 		c.MQTT.MaxQueued, c.JetStream.CheckpointBytes = r.maxQueued, checkpointBytes
+		c.LeafNodes.Isolate = r.isolates
 	}
 	clusters := 0
 	config := func(name string) world.SiteConfig {
@@ -178,6 +179,9 @@ func (p *place) pathTo(to *place) []hop {
 		return append([]hop{{p.uplink, p}}, p.uplink.hub.pathTo(to)...)
 	}
 }
+
+// isBeside reports whether the path to another site leads up to a hub and down again.
+func (p *place) isBeside(other *place) bool { return !p.isBelow(other) && !other.isBelow(p) }
 
 // sitesTo returns the sites on the path to another one, with both ends.
 func (p *place) sitesTo(to *place) []*place {
