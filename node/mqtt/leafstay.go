@@ -19,8 +19,8 @@ import (
 // it would send them all again when the spoke returns. The spoke says Stays, and the server passes that on to the leader of the sessions.
 
 const (
-	// passedOverMost ends the search behind an address at which ever new servers answer.
-	passedOverMost = 8
+	// passedOverMax ends the search behind an address at which ever new servers answer.
+	passedOverMax = 8
 	// stayInterval is the time between two frames of the kind Stays. One has no effect while the sessions have no leader, or while the
 	// previous connection still holds the queue.
 	stayInterval = time.Second
@@ -38,8 +38,12 @@ type remoteOf struct {
 
 // add reports whether the connection of an end is to be closed, given that its other end has no JetStream, and notes that it is.
 func (p passedOver) add(e *leafEnd) bool {
-	key, server := remoteOf{e.account.name, e.queue.Login(0).Remote}, e.queue.FarServer()
-	if key.remote == 0 || !e.mayHaveQueue() || slices.Contains(p[key], server) || len(p[key]) == passedOverMost {
+	key := remoteOf{e.account.name, e.queue.Login(0).Remote}
+	return key.remote != 0 && e.mayHaveQueue() && p.addServer(key, e.queue.FarServer())
+}
+
+func (p passedOver) addServer(key remoteOf, server string) bool {
+	if slices.Contains(p[key], server) || len(p[key]) == passedOverMax {
 		return false
 	}
 	p[key] = append(p[key], server)

@@ -55,6 +55,7 @@ func _() {
 	_ = x[OnlySessions-16]
 	_ = x[Queued-32]
 	_ = x[Sideways-64]
+	_ = x[ImportsQueued-128]
 }
 
 const (
@@ -64,6 +65,7 @@ const (
 	_Audience_name_3 = "OnlySessions"
 	_Audience_name_4 = "Queued"
 	_Audience_name_5 = "Sideways"
+	_Audience_name_6 = "ImportsQueued"
 )
 
 var (
@@ -85,6 +87,8 @@ func (i Audience) String() string {
 		return _Audience_name_4
 	case i == 64:
 		return _Audience_name_5
+	case i == 128:
+		return _Audience_name_6
 	default:
 		return "Audience(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
