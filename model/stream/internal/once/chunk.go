@@ -54,40 +54,56 @@ func (c *chunk) rowBytes() int {
 	return int(c.widths[colTime] + c.widths[colSeq] + c.widths[colOutput] + c.widths[colSubject])
 }
 
+// load returns the value of a column whose low bytes begin at an offset in data.
+func (c *chunk) load(offset, col int) uint64 {
+	width := uint(c.widths[col])
+	var low uint64
+	if data := c.data[offset:]; len(data) >= 8 {
+		low = binary.BigEndian.Uint64(data) >> (64 - 8*width)
+	} else {
+		for _, b := range data[:width] {
+			low = low<<8 | uint64(b)
+		}
+	}
+	return c.first[col]>>(8*width)<<(8*width) | low
+}
+
 // at returns the row at an index.
 func (c *chunk) at(index int) (r row) {
-	data := c.data[index*c.rowBytes():]
-	for col, width := range c.widths {
-		value := c.first[col] >> (8 * width)
-		for _, b := range data[:width] {
-			value = value<<8 | uint64(b)
-		}
-		r[col], data = value, data[width:]
+	offset := index * c.rowBytes()
+	for col := range r {
+		r[col] = c.load(offset, col)
+		offset += int(c.widths[col])
 	}
 	return r
 }
 
 // put overwrites the row at an index with one that fits the widths.
 func (c *chunk) put(index int, r *row) {
-	data := c.data[index*c.rowBytes():]
-	for col, width := range c.widths {
-		for i := range width {
-			data[i] = byte(r[col] >> (8 * (width - 1 - i)))
-		}
-		data = data[width:]
+	var packed [8 * columns]byte
+	size := uint(0)
+	for col, value := range r {
+		width := uint(c.widths[col])
+		binary.BigEndian.PutUint64(packed[size:], value<<(64-8*width))
+		size += width
 	}
+	copy(c.data[index*int(size):], packed[:size])
 }
 
 // search returns the index of the first row that is not lower than r, and whether it is of the same input.
 func (c *chunk) search(r *row) (index int, found bool) {
+	size := c.rowBytes()
 	// Most inputs are the newest, so the last row is tried first.
 	low, high, probe := 0, c.count, c.count-1
 	for ; low < high; probe = (low + high) / 2 {
-		other := c.at(probe)
-		switch other.compare(r) {
-		case 0:
+		order := cmp.Compare(c.load(probe*size, colTime), r[colTime])
+		if order == 0 {
+			order = cmp.Compare(c.load(probe*size+int(c.widths[colTime]), colSeq), r[colSeq])
+		}
+		switch {
+		case order == 0:
 			return probe, true
-		case -1:
+		case order < 0:
 			low = probe + 1
 		default:
 			high = probe
@@ -117,9 +133,16 @@ func (c *chunk) appendRows(dst []row) []row {
 func (c *chunk) fill(rows []row, spare int) {
 	assert.True(len(rows) > 0 && len(rows) <= chunkRowsMax, "a chunk has a bounded number of rows", uint64(len(rows)))
 	*c = chunk{id: c.id, first: rows[0], count: len(rows)}
-	for i := range rows {
-		c.widths = c.widthsWith(&rows[i])
+	// farthest differs from the first row in every bit in which any row does.
+	farthest := c.first
+	for col, first := range c.first {
+		var differing uint64
+		for i := range rows {
+			differing |= rows[i][col] ^ first
+		}
+		farthest[col] ^= differing
 	}
+	c.widths = c.widthsWith(&farthest)
 	c.data = make([]byte, len(rows)*c.rowBytes(), (len(rows)+spare)*c.rowBytes())
 	for i := range rows {
 		c.put(i, &rows[i])

@@ -62,7 +62,7 @@ func (w *Write) add(value, account []byte, subjectHash uint32) (invalid string) 
 	reply, label := header.CutOnce(value)
 	ack, ok := w.acks.Parse(reply)
 	switch {
-	case !ok || !subject.ValidLiteral(reply) || len(ack.Stream) > nameBytesMax || len(ack.Consumer) > nameBytesMax:
+	case !ok || !isLiteral(reply) || len(ack.Stream) > nameBytesMax || len(ack.Consumer) > nameBytesMax:
 		return "its value must be the reply subject of a consumer's delivery, optionally followed by a blank and a label"
 	case len(label) > LabelBytesMax:
 		return "a label may have at most " + strconv.Itoa(LabelBytesMax) + " bytes"
@@ -75,6 +75,16 @@ func (w *Write) add(value, account []byte, subjectHash uint32) (invalid string) 
 	input := row{colTime: uint64(ack.TimeNanos), colSeq: ack.StreamSeq, colSubject: uint64(subjectHash)}
 	w.claims = append(w.claims, claim{row: input, from: from, to: len(w.names)})
 	return ""
+}
+
+// isLiteral is subject.ValidLiteral for an ack subject, which has no empty token. It is faster for the usual one.
+func isLiteral(ack []byte) bool {
+	for _, b := range ack {
+		if b <= ' ' || b == '*' || b == '>' {
+			return subject.ValidLiteral(ack)
+		}
+	}
+	return true
 }
 
 // appendName appends the name of a reader. It leaves out the domain and the account hash of the ack subject, so that an input stays the
