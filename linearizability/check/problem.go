@@ -134,7 +134,7 @@ func (r *Rules) limits() models.Limits {
 
 // constrains reports whether an operation says anything about the stream's messages. A refusal for lack of space or permission does not.
 func (r *Rules) constrains(op *history.Record) bool {
-	if op.Duplicate && op.MsgID == "" && !r.Complete {
+	if op.Duplicate && op.MsgID == "" && op.Input == "" && !r.Complete {
 		return false
 	}
 	if op.Delivers() {

@@ -20,6 +20,7 @@ func Describe(r *history.Record) string {
 	text.add(r.At != 0, "%d", r.At)
 	text.add(r.Keep != 0, "keep=%d", r.Keep)
 	text.add(r.MsgID != "" && r.Kind == history.Publish, "msg_id=%s", r.MsgID)
+	text.add(r.Input != "", "input=%q", r.Input)
 	text.add(r.ExpectLast.Set, "expect_last=%d", r.ExpectLast.Seq)
 	text.add(r.ExpectSubject.Set, "expect_subject=%d", r.ExpectSubject.Seq)
 	text.add(r.Rollup, "rollup")
@@ -105,6 +106,8 @@ func (s *State) DescribeFor(r *history.Record) string {
 		return fmt.Sprintf("%v; at %d: %v", s, r.At, s.at(r.At))
 	case r.Kind == history.Purge:
 		return fmt.Sprintf("%v; messages to purge: %d", s, len(s.allButLast(r.Keep, r.Subject, r.At)))
+	case r.Input != "" && (r.Duplicate || s.effectOf(r.Input) != nil):
+		return fmt.Sprintf("%v; for the input %q: %v", s, r.Input, s.effectOf(r.Input))
 	case r.Duplicate:
 		return fmt.Sprintf("%v; with the id %s: %v", s, r.MsgID, s.lastWithID(r.MsgID))
 	case r.Subject != "":

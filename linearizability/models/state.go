@@ -47,8 +47,9 @@ type State struct {
 	deferred uint64
 	// oldestExpected is the oldest message that a member of that batch has expected as the last of its subject, or 0.
 	oldestExpected uint64
-	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id.
-	messages, subjects, ids *tree
+	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id, and inputs all that were
+	// stored with an input since the last purge of the whole stream.
+	messages, subjects, ids, inputs *tree
 
 	// max_bytes may have removed the messages up to the sequence overflow. bytes is the size of the others.
 	overflow, bytes uint64
@@ -92,14 +93,14 @@ func (s *State) Removed() (seqs []uint64) {
 }
 
 // Hash returns the same number for equal states.
-func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.sum()) }
+func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.sum()+s.inputs.sum()) }
 
 // Equal reports whether two states of one history are the same.
 func (s *State) Equal(other *State) bool {
 	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore && s.batch == other.batch &&
 		s.limits.MaxMsgs == other.limits.MaxMsgs && s.limits.MaxMsgsPerSubject == other.limits.MaxMsgsPerSubject &&
 		s.deferred == other.deferred && s.oldestExpected == other.oldestExpected &&
-		s.messages.equal(other.messages) && s.ids.equal(other.ids)
+		s.messages.equal(other.messages) && s.ids.equal(other.ids) && s.inputs.equal(other.inputs)
 }
 
 // fork returns a copy that the unexported methods may change.
@@ -115,6 +116,9 @@ func (s *State) assign(r *history.Record) *message {
 	m := &message{Record: r, seq: s.last, superseded: history.Never, computedTotals: s.computeTotals(r)}
 	if r.MsgID != "" {
 		s.ids = s.ids.with(m, byID)
+	}
+	if r.Input != "" {
+		s.inputs = s.inputs.with(m, byInput)
 	}
 
 	if r.Batch == nil || r.Batch.Commit {
@@ -173,6 +177,13 @@ func (s *State) firstAbove(seq uint64) *message {
 
 func (s *State) lastWithID(id string) *message {
 	if m := s.ids.nth(s.ids.rank(sortKey{id, math.MaxUint64}, byID) - 1); m != nil && m.MsgID == id {
+		return m
+	}
+	return nil
+}
+
+func (s *State) effectOf(input string) *message {
+	if m := s.inputs.nth(s.inputs.rank(sortKey{input, 0}, byInput)); m != nil && m.Input == input {
 		return m
 	}
 	return nil

@@ -134,6 +134,10 @@ func (s *State) beginsAt(first uint64) bool {
 }
 
 func (s *State) publish(r *history.Record) bool {
+	if effect := s.effectOf(r.Input); effect != nil {
+		return repeats(r, effect)
+	}
+
 	original := s.lastWithID(r.MsgID)
 	switch {
 	case r.Outcome == history.Rejected:
@@ -159,6 +163,17 @@ func (s *State) publish(r *history.Record) bool {
 	}
 	return s.storeDeferred() && s.store(m)
 }
+
+// repeats reports whether the answer is right for a publish whose input has had its effect. No condition is looked at then, and no time
+// ends that. A refusal that is not about a condition may have a cause outside the model.
+func repeats(r *history.Record, effect *message) bool {
+	if r.Outcome == history.Rejected {
+		return !r.Observed && r.Code != codeWrongLastSequence
+	}
+	return r.Duplicate && r.Seq == effect.seq && r.Subject == effect.Subject
+}
+
+const codeWrongLastSequence = 10071
 
 // defersLimits reports whether what a member of a batch removes must wait for the commit. The conditions and the counters of later members
 // refer to the stream before any such removal.
@@ -304,6 +319,9 @@ func (s *State) purge(r *history.Record) bool {
 	purged := s.allButLast(r.Keep, r.Subject, r.At)
 	if r.Outcome == history.OK && !s.counts(r, len(purged)) && !s.countsUnknown(r, len(purged)) {
 		return false
+	}
+	if r.PurgesAll() && s.inputs != nil {
+		s.inputs, s.changed = nil, true
 	}
 	noneExpired := s.limits.StaysExpired && r.Outcome == history.OK && r.Subject == "" && r.Messages == uint64(len(purged))
 	if r.Keep == 0 || noneExpired {

@@ -27,6 +27,7 @@ type order func(*message) sortKey
 
 func bySeq(m *message) sortKey     { return sortKey{"", m.seq} }
 func bySubject(m *message) sortKey { return sortKey{m.Subject, m.seq} }
+func byInput(m *message) sortKey   { return sortKey{m.Input, m.seq} }
 func byID(m *message) sortKey      { return sortKey{m.MsgID, m.seq} }
 
 func priority(m *message) uint64 { return mix(0, m.seq) }

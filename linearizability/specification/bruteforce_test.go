@@ -99,7 +99,7 @@ func (p *puzzle) solve(s *Stream, now Time, done uint64, visited map[situation]b
 func fingerprint(s *Stream) string {
 	c := &s.Consumer
 	b := append(make([]byte, 0, 128), byte(s.LastSeq), byte(c.Delivered))
-	for _, messages := range [][]Message{s.Messages, s.Remembered} {
+	for _, messages := range [][]Message{s.Messages, s.Remembered, s.Effects} {
 		b = append(b, byte(len(messages)))
 		for _, m := range messages {
 			b = append(b, byte(m.Seq), byte(m.Value), byte(m.Total), byte(m.Sent))

@@ -26,9 +26,12 @@ const (
 	removals   feature = "removals"
 	watches    feature = "watches"
 	workers    feature = "workers"
+	inputs     feature = "inputs"
 )
 
-var features = []feature{maxMsgs, discardNew, perSubject, maxAge, ttls, ids, conditions, rollups, batches, counters, removals, watches, workers}
+var features = []feature{
+	maxMsgs, discardNew, perSubject, maxAge, ttls, ids, conditions, rollups, batches, counters, removals, watches, workers, inputs,
+}
 
 // generator draws requests that make sense for the state of a stream.
 type generator struct {
@@ -72,9 +75,10 @@ func newGenerator(t *rapid.T, focus feature, optional []feature) *generator {
 	for _, f := range optional {
 		g.uses[f] = g.uses[f] || g.oneIn(4)
 	}
-	// Servers refuse these combinations, and the specification has only one consumer.
+	// Servers refuse these combinations, and the specification has only one consumer, and inputs only in plain publishes.
 	exclusive := [][2]feature{
 		{counters, ttls}, {counters, conditions}, {counters, rollups}, {counters, discardNew}, {counters, workers}, {workers, watches},
+		{inputs, ids}, {inputs, batches},
 	}
 	for _, pair := range exclusive {
 		if pair[0] == focus {
@@ -94,7 +98,7 @@ func newGenerator(t *rapid.T, focus feature, optional []feature) *generator {
 	}}
 	g.keys = []string{"a", "b", "c"}[:pick(g, 1, 2, 2, 3)]
 	g.kinds = []kind{publish, publish, publish, pick(g, getLast, info), pick(g, getLast, getSeq, info)}
-	if g.uses[removals] {
+	if g.uses[removals] || g.uses[inputs] && g.oneIn(2) {
 		g.kinds = append(g.kinds, purge, deleteMsg)
 	}
 	return g
@@ -150,6 +154,7 @@ func (g *generator) draft(sent Time, earlier []Draft) Draft {
 	d := Draft{
 		Subject: pick(g, g.keys...), Value: g.values, Sent: sent,
 		ID:         pickFor(g, ids, "", "x", "x", "y"),
+		Input:      pickFor(g, inputs, "", "1", "1", "1", "2"),
 		TTL:        pickFor[Time](g, ttls, 0, 3, 6),
 		Incr:       pickFor(g, counters, 1, 2, 5),
 		DeletesKey: s.MaxMsgsPerSubject > 0 && pickFor(g, discardNew, false, true),

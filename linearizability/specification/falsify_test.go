@@ -16,6 +16,8 @@ func (g *generator) misbehave(before *Stream) {
 	offer(len(early) > 0, func() { g.stream = pick(g, early...) })
 	offer(len(s.Messages) > 0, func() { s.Delete(pick(g, s.Messages...).Seq) })
 	offer(len(s.Remembered) > 0, func() { s.Remembered = nil })
+	offer(len(s.Effects) > 0, func() { s.Effects = nil })
+	offer(len(s.Effects) < len(before.Effects), func() { s.Effects = before.Effects })
 	offer(len(s.Messages) > 0 && g.uses[counters], func() { s.Messages[len(s.Messages)-1].Total++ })
 	offer(s.MaxMsgs > 0, func() { s.MaxMsgs++ })
 	offer(s.MaxMsgsPerSubject > 0, func() { s.MaxMsgsPerSubject++ })
@@ -54,7 +56,7 @@ func (g *generator) falsify(h *history) {
 		nudge(&o.Total)
 	case o.kind == publish && o.drafts[len(o.drafts)-1].ExpectOnSubject != nil && g.oneIn(2):
 		nudge(o.drafts[len(o.drafts)-1].ExpectOnSubject)
-	case o.Result == Full || o.Result == DuplicateInBatch:
+	case o.Result == Full || o.Result == DuplicateInBatch || o.Result == OtherSubject:
 		o.PubAck = PubAck{Result: Stored, Seq: len(o.drafts) + g.below(4)}
 	case o.is(publish, consumerInfo, final):
 		nudge(&o.Seq)

@@ -13,7 +13,7 @@ const tick = 10
 
 const codeNoMessage = 10057
 
-var refusalCodes = map[Result]int{WrongSequence: 10071, Full: 10077, DuplicateInBatch: 10201}
+var refusalCodes = map[Result]int{WrongSequence: 10071, Full: 10077, DuplicateInBatch: 10201, OtherSubject: 20005}
 
 type file struct{ strings.Builder }
 
@@ -73,6 +73,7 @@ func (f *file) publish(o *operation, batchID int) {
 		f.beginOperation(o, d.Value, refusalCodes[o.Result])
 		f.put(true, "subject", d.Subject)
 		f.put(d.ID != "", "msg_id", d.ID)
+		f.put(d.Input != "", "input", d.Input)
 		f.put(d.TTL != 0, "ttl", d.TTL*tick)
 		f.put(d.Incr != 0, "incr", d.Incr)
 		f.put(d.Rollup, "rollup", true)

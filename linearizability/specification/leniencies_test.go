@@ -43,13 +43,14 @@ func either(a, b step) step {
 func weakenRefusals(p *puzzle) {
 	for i, e := range p.events {
 		switch {
-		case e.Result == Full, e.Result == DuplicateInBatch, e.Result == WrongSequence && len(e.drafts) > 1:
+		case e.Result == Full, e.Result == DuplicateInBatch, e.Result == OtherSubject, e.Result == WrongSequence && len(e.drafts) > 1:
 			p.events[i].step = unchecked
 		case e.Result == WrongSequence:
 			d := e.drafts[0]
 			broken := func(expected *int, actual int) bool { return expected != nil && *expected != actual && e.Seq == actual }
 			p.events[i].step = observes(func(s *Stream) bool {
-				return broken(d.ExpectLast, s.LastSeq) || broken(d.ExpectOnSubject, s.GetLast(d.Subject).Seq)
+				isNew := newest(s.Effects, withInput(d.Input)).Seq == 0
+				return isNew && (broken(d.ExpectLast, s.LastSeq) || broken(d.ExpectOnSubject, s.GetLast(d.Subject).Seq))
 			})
 		}
 	}
@@ -241,6 +242,9 @@ func (p *puzzle) countOverlooking(o *operation) step {
 		next := s.Clone()
 		if o.kind == purge {
 			spared := purgeOverlooking(next, o.filter, o.keep, due)
+			if o.filter == AllSubjects && o.keep == 0 {
+				next.Effects = nil
+			}
 			if o.unanswered || o.count > 0 {
 				makeDue(next, spared)
 			}

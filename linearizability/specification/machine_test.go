@@ -230,6 +230,8 @@ func (m *machine) publish(drafts []Draft) (ack PubAck) {
 		return PubAck{Result: Stored, Seq: int(result.Seq), Total: m.number(result.Total)}
 	case int(result.Err.ErrCode) == refusalCodes[Full]:
 		return PubAck{Result: Full}
+	case int(result.Err.ErrCode) == refusalCodes[OtherSubject]:
+		return PubAck{Result: OtherSubject}
 	case int(result.Err.ErrCode) == refusalCodes[DuplicateInBatch]:
 		return PubAck{Result: DuplicateInBatch}
 	default:
@@ -249,6 +251,8 @@ func headerOf(d Draft) []byte {
 		}
 	}
 	put(d.ID != "", "Nats-Msg-Id", d.ID)
+	// Each write of an input stems from another delivery.
+	put(d.Input != "", "Weir-Once", fmt.Sprintf("$JS.ACK.IN.worker.%d.%s.%[1]d.1700000000000000000.0", d.Value, d.Input))
 	put(d.TTL != 0, "Nats-TTL", d.TTL)
 	put(d.Incr != 0, "Nats-Incr", d.Incr)
 	put(d.Rollup, "Nats-Rollup", "sub")

@@ -30,6 +30,8 @@
 //   - Changes of the configuration, purges up to a sequence, rollups of the whole stream, and wildcards other than "all subjects".
 //   - Interest retention, mirrors, sources, schedules, and the markers that a server can write when a key expires.
 //   - A second consumer, redeliveries and pending counts. A real consumer may also choose a message before a client asks for it.
+//   - An Input together with an ID, in a batch, or with further inputs. A real stream also remembers only a million inputs of each
+//     consumer, and refuses older ones.
 //   - Invalid requests, such as a counter with a condition, or a batch with a condition on a subject that the batch has already written.
 //   - Clocks that are wrong.
 //
@@ -66,7 +68,9 @@ type Stream struct {
 	Messages []Message
 	// Remembered are the messages whose IDs the stream still knows. Removing a message does not make the stream forget its ID.
 	Remembered []Message
-	Consumer   Consumer
+	// Effects are the messages that were stored with an Input. Only a purge of the whole stream forgets them.
+	Effects  []Message
+	Consumer Consumer
 }
 
 // Draft is a message as a client publishes it. All fields after Sent are optional.
@@ -79,6 +83,9 @@ type Draft struct {
 
 	// ID makes a retry safe: the stream does not store a second message with an ID that it remembers.
 	ID string
+	// Input names a message of another stream from which a worker has computed this one, as the header Weir-Once does. Each input has at
+	// most one effect on the stream, however late it comes again.
+	Input string
 	// ExpectLast is the LastSeq that the stream must have. ExpectOnSubject is the sequence that the newest stored message of Subject must
 	// have, or 0 if there must be no such message. These conditions are JetStream's compare-and-set.
 	ExpectLast, ExpectOnSubject *int
@@ -104,6 +111,7 @@ type Message struct {
 func (s *Stream) Clone() *Stream {
 	c := *s
 	c.Messages, c.Remembered = slices.Clone(s.Messages), slices.Clone(s.Remembered)
+	c.Effects = slices.Clone(s.Effects)
 	c.Consumer.Skipped, c.Consumer.Acked = slices.Clone(s.Consumer.Skipped), slices.Clone(s.Consumer.Acked)
 	return &c
 }
@@ -124,9 +132,10 @@ type Result string
 // The results, each with the meaning of the other fields of a PubAck.
 const (
 	Stored           Result = "stored"              // Seq and Total are those of the last message of the publish.
-	Duplicate        Result = "duplicate"           // Seq is that of the earlier message with the same ID.
+	Duplicate        Result = "duplicate"           // Seq is that of the earlier message with the same ID or Input.
 	WrongSequence    Result = "wrong last sequence" // Seq is what the broken condition should have named.
 	DuplicateInBatch Result = "duplicate in batch"
+	OtherSubject     Result = "input has had its effect on another subject"
 	Full             Result = "full"
 )
 
@@ -140,8 +149,13 @@ func (s *Stream) Publish(drafts ...Draft) (ack PubAck) {
 
 	for _, d := range drafts {
 		original := newest(grown.Remembered, withID(d.ID))
+		effect := newest(grown.Effects, withInput(d.Input))
 		previous := grown.GetLast(d.Subject)
 		switch {
+		case effect.Seq != 0 && effect.Subject != d.Subject:
+			return PubAck{Result: OtherSubject} // This is no repetition, so to call it a duplicate would lose it.
+		case effect.Seq != 0:
+			return PubAck{Result: Duplicate, Seq: effect.Seq}
 		case original.Seq != 0 && len(drafts) > 1:
 			return PubAck{Result: DuplicateInBatch}
 		case original.Seq != 0:
@@ -192,6 +206,9 @@ func (s *Stream) append(m Message) {
 	s.Messages = append(s.Messages, m)
 	if m.ID != "" {
 		s.Remembered = append(s.Remembered, m)
+	}
+	if m.Input != "" {
+		s.Effects = append(s.Effects, m)
 	}
 }
 
@@ -246,6 +263,9 @@ func (s *Stream) Purge(filter string, keep int) (purged int) {
 	purged = max(len(messages)-keep, 0)
 	for _, m := range messages[:purged] {
 		s.Delete(m.Seq)
+	}
+	if filter == AllSubjects && keep == 0 {
+		s.Effects = nil // Whoever empties the stream wants to compute it again.
 	}
 	return purged
 }
@@ -369,6 +389,10 @@ func on(filter string) predicate {
 
 func withID(id string) predicate {
 	return func(m Message) bool { return m.ID == id }
+}
+
+func withInput(input string) predicate {
+	return func(m Message) bool { return m.Input == input }
 }
 
 // matching returns the stored messages that match, oldest first.

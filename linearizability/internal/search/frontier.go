@@ -82,7 +82,7 @@ func (s *Search) settle(f *frontier, misfits int) {
 	f.open, f.optional = s.concat(f.open, open), s.concat(f.optional, optional)
 
 	for _, i := range f.open[misfits:] {
-		if r := s.Records[i]; onlyObserves(r) && s.Steps > 0 && !tooEarly(f, r) && !s.showsDeparture(f, r) {
+		if r := s.Records[i]; s.onlyObserves(r) && s.Steps > 0 && !tooEarly(f, r) && !s.showsDeparture(f, r) {
 			if state, _ := s.try(f, r); state == f.state {
 				f.forced = i
 				return
@@ -143,10 +143,13 @@ func (s *Search) indexWriters() {
 }
 
 // onlyObserves reports whether the answer of an operation says that it has changed nothing.
-func onlyObserves(r *history.Record) bool {
+func (s *Search) onlyObserves(r *history.Record) bool {
 	ofConsumer := r.Delivers() || r.Kind == history.Ack
-	return r.Reads() || ofConsumer || r.Outcome == history.Rejected || r.Duplicate || r.Kind == history.Purge && r.Messages == 0
+	purgesNothing := r.Kind == history.Purge && r.Messages == 0 && !s.forgetsInputs(r)
+	return r.Reads() || ofConsumer || r.Outcome == history.Rejected || r.Duplicate || purgesNothing
 }
+
+func (s *Search) forgetsInputs(r *history.Record) bool { return s.hasInputs && r.PurgesAll() }
 
 // awaits reports whether an operation that is not optional has yet to be placed.
 func (f *frontier) awaits(i int) bool {

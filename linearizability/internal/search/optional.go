@@ -109,7 +109,7 @@ func (s *Search) worthKeeping(f *frontier, state *models.State) bool {
 // or a TTL. The state that keeps them explains every answer that the state without them explains, so the operation is not needed here.
 func (s *Search) removesOnlyDue(f *frontier, r *history.Record, state *models.State) bool {
 	// A purge with Keep can also make messages due, and a message that expires in order takes older ones with it.
-	onlyRemoves := r.Kind == history.DeleteMsg || r.Kind == history.Purge && r.Keep == 0
+	onlyRemoves := r.Kind == history.DeleteMsg || r.Kind == history.Purge && r.Keep == 0 && !s.forgetsInputs(r)
 	leavesAlone := s.Limits.ExpiresOutOfOrder && s.Limits.StaysExpired && !s.Limits.SubjectsInOrder && !s.Limits.LastInOrder
 
 	stays := func(seq uint64) bool {

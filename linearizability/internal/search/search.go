@@ -67,6 +67,8 @@ type Search struct {
 	writers  map[uint64]int
 	attached []bool // see followsWriter
 	clues    *clues
+	// hasInputs says that some publish has an Input, so that a purge can matter although it removes nothing.
+	hasInputs bool
 	// failed holds starts and exits of segments from which the rest of the history has no order.
 	failed  frontierSet
 	segment segment
@@ -85,6 +87,7 @@ func Run(p Problem) *Search {
 
 	s := &Search{Problem: p}
 	for i, r := range p.Records {
+		s.hasInputs = s.hasInputs || r.Input != ""
 		if !r.Optional() {
 			s.byReturn = append(s.byReturn, i)
 		}

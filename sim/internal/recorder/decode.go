@@ -23,6 +23,7 @@ const (
 	headerSize     = "Nats-Msg-Size"
 	headerSource   = "Nats-Stream-Source"
 	headerStatus   = "Status"
+	headerOnce     = "Weir-Once"
 
 	headerExpectLast    = "Nats-Expected-Last-Sequence"
 	headerExpectSubject = "Nats-Expected-Last-Subject-Sequence"
@@ -225,6 +226,9 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 	}
 	if kind == history.DeleteMsg && len(jsapi.ParseRetry(body)) > 0 {
 		st.leaveOut(OtherFeature) // It stores messages too.
+	}
+	if kind == history.Purge && st.hasInputs {
+		st.leaveOut(OtherFeature) // Whether it forgets the inputs can depend on the subjects of the stream.
 	}
 	if kind == history.Purge && removal.Seq > st.stored().last+1 {
 		st.leaveOut(OtherFeature) // It may skip sequences.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/big"
 	"strconv"
@@ -68,7 +69,24 @@ func (st *Stream) decodePublish(m *Message) history.Record {
 	if id := field(headerBatchID); id != "" {
 		st.joinBatch(&r, id, expected(headerBatchSeq).Seq, field(headerCommit))
 	}
+	if field(headerOnce) != "" {
+		st.nameInput(&r, m.Header)
+	}
 	return r
+}
+
+// nameInput fills in the input of a publish that has the header Weir-Once.
+func (st *Stream) nameInput(r *history.Record, header []byte) {
+	reply, label, _ := strings.Cut(response.Field(header, headerOnce), " ")
+	delivery, valid := response.ParseDelivery([]byte(reply))
+	if !valid || r.MsgID != "" || r.Batch != nil || bytes.Count(header, []byte("\n"+headerOnce+":")) > 1 {
+		st.leaveOut(OtherFeature)
+		return
+	}
+
+	tokens := strings.Split(reply, ".")
+	r.Input = fmt.Sprintf("%s.%s.%d.%d %s", tokens[2], tokens[3], delivery.StreamSeq, delivery.Time, label)
+	st.hasInputs = true
 }
 
 // hasMalformedCondition reports whether a publish expects a sequence that is not a number.

@@ -29,7 +29,8 @@ const (
 	Copies = "mirror or source"
 	// Schedules covers what follows the first schedule in a stream.
 	Schedules = "schedules"
-	// OtherFeature covers subject transforms, first_seq, asynchronous persistence, sealing, and a purge beyond the end.
+	// OtherFeature covers subject transforms, first_seq, asynchronous persistence, sealing, a purge beyond the end, and the uses of
+	// Weir-Once that the model lacks.
 	OtherFeature = "other stream features"
 	// Changed covers what follows a request that deletes or restores a stream, or changes its retention, discard, max_age or max_bytes.
 	Changed = "stream changed or replaced"
@@ -106,6 +107,8 @@ type Stream struct {
 	// volatile says that a restart may empty the stream. boots is World.Boots when the recorder first saw the stream.
 	volatile, allowsSchedules bool
 	boots                     int
+	// hasInputs says that a publish has had the header Weir-Once.
+	hasInputs bool
 	// counts has Counts, and the other limits that updates have asked for.
 	counts   []history.Limits
 	contents []content // of each record
