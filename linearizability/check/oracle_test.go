@@ -81,9 +81,9 @@ func (c *oracleClient) publish() {
 func (c *oracleClient) publishBatch() {
 	first, a := c.draft()
 	second, b := c.draft()
-	last, err := c.stream.PublishBatch(c.now, []oracle.Draft{a, b})
-	first.Seq, first.Batch = last-1, &history.Member{ID: uint64(c.now), Seq: 1}
-	second.Seq, second.Batch = last, &history.Member{ID: uint64(c.now), Seq: 2, Commit: true}
+	ack, err := c.stream.PublishBatch(c.now, []oracle.Draft{a, b})
+	first.Seq, first.Batch = ack.Seq-1, &history.Member{ID: uint64(c.now), Seq: 1}
+	second.Seq, second.Batch = ack.Seq, &history.Member{ID: uint64(c.now), Seq: 2, Commit: true}
 	c.note(first, err)
 	c.note(second, err)
 }

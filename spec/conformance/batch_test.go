@@ -107,8 +107,8 @@ func (r *streamRun) atomicBatch() {
 		}
 	}
 	r.now++
-	last, refused := r.oracle.PublishBatch(r.now, drafts)
-	r.compare(fmt.Sprintf("atomic batch %q", drafts), got, text0(refused, "seq %d batch %s count %d", last, id, count))
+	ack, refused := r.oracle.PublishBatch(r.now, drafts)
+	r.compare(fmt.Sprintf("atomic batch %q", drafts), got, text0(refused, "seq %d batch %s count %d", ack.Seq, id, count))
 }
 
 // referenceMiscounts reports whether the reference server may apply discard_new_per_subject wrongly to an atomic batch. In a stream that

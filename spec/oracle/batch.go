@@ -14,9 +14,26 @@ import (
 // Draft is a batch message that has not been stored yet.
 type Draft struct{ Subject, Header, Payload string }
 
-// PublishBatch stores all messages of an atomic batch, or refuses it and changes nothing. It returns the last sequence. Every
-// message is judged as if those before it in the batch were stored; what can not be judged so is refused.
-func (s *Stream) PublishBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) {
+// PublishBatch stores all messages of an atomic batch, or refuses it and changes nothing. The PubAck has the last sequence.
+func (s *Stream) PublishBatch(now int64, drafts []Draft) (PubAck, *jsapi.Error) {
+	inputs, drafts, err := s.takeInputs(drafts...)
+	if err != nil {
+		return PubAck{}, err
+	}
+	if original, err := s.repeatedWrite(inputs); original != 0 || err != nil {
+		return PubAck{Seq: original, Duplicate: original != 0}, err
+	}
+
+	last, err := s.storeBatch(now, drafts)
+	if err == nil {
+		s.rememberInputs(inputs, last)
+	}
+	return PubAck{Seq: last}, err
+}
+
+// storeBatch returns the last sequence. Every message is judged as if those before it in the batch were stored; what can not be judged so is
+// refused.
+func (s *Stream) storeBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) {
 	if s.Config.Sealed {
 		return 0, jsapi.CodeStreamSealed.Err()
 	}

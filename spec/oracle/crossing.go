@@ -18,7 +18,7 @@ func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *j
 	if mark == nil || !s.Version.Has(rules.MQTTLeafQueues) {
 		sent := payload
 		header, payload, from := s.capture(header, payload)
-		return s.publish(now, subject, header, payload, sent, from)
+		return s.publishOnce(now, Draft{subject, header, payload}, sent, from)
 	}
 
 	value := func(group int) uint64 {

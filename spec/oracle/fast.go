@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // FastBatch is an open fast batch.
@@ -134,6 +135,9 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s.inherit(&m, fields)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)
+	if _, namesInput := fields[onceField]; namesInput && s.Version.Has(rules.InputsActOnce) {
+		err = errInvalidInput()
+	}
 	if seq := s.original(now, Identity{ID: fields["Nats-Msg-Id"], Payload: d.Payload}); seq != 0 && err == nil {
 		t.check()
 		switch {

@@ -22,14 +22,14 @@ func (r *machineRun) atomicBatch() {
 		if strings.Contains(d.Header, "Nats-Msg-Id") && oneOf(r.t, "no id", false, false, true) {
 			d.Header = ""
 		}
-		d = r.asLease(d)
+		d = r.withInputs(r.asLease(d))
 		drafts = append(drafts, d)
 		members = command.AppendMember(members, []byte(d.Subject), []byte(d.Header), []byte(d.Payload))
 		what += fmt.Sprintf(", %s %q %d", d.Subject, d.Header, len(d.Payload))
 	}
-	last, err := r.oracle.PublishBatch(r.now, drafts)
+	ack, err := r.oracle.PublishBatch(r.now, drafts)
 	r.do(command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: []byte("b"), Members: members}}, what,
-		text(err, "batch b of %d, last %d", len(drafts), last))
+		text(err, "batch b of %d, last %d duplicate %v", len(drafts), ack.Seq, ack.Duplicate))
 }
 
 // fastBatch publishes a message of one of a few fast batches: most often the next one.
@@ -49,7 +49,7 @@ func (r *machineRun) fastBatch() {
 	if place.Seq == 1 && place.Op != command.FastPing && place.Op != command.FastCommit {
 		place.Op = command.FastStart
 	}
-	d := r.asLease(oracle.Draft{Subject: r.drawSubject(), Header: r.drawHeader()})
+	d := r.withInputs(r.asLease(oracle.Draft{Subject: r.drawSubject(), Header: r.drawHeader()}))
 	told := r.oracle.PublishFast(r.now, place, d)
 	r.do(command.Command{Kind: command.PublishFast, Fast: place, Subject: []byte(d.Subject), Header: []byte(d.Header)},
 		fmt.Sprintf("fast %s op %d seq %d flow %d gap %v: %s %q", id, place.Op, place.Seq, place.Flow, place.GapOK, d.Subject, d.Header),

@@ -188,7 +188,7 @@ func (r *machineRun) drawHeader() string {
 }
 
 func (r *machineRun) publish() {
-	d := r.asLease(oracle.Draft{Subject: r.drawSubject(), Header: r.drawHeader()})
+	d := r.withInputs(r.asLease(oracle.Draft{Subject: r.drawSubject(), Header: r.drawHeader()}))
 	r.publishMessage(d.Subject, d.Header, r.drawPayload(0, 1, 10, 40, 80))
 }
 

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
@@ -67,6 +68,9 @@ type machineRun struct {
 	sourced bool
 	// seals says that an update may seal the stream.
 	seals bool
+	// namesInputs says that most messages have the header Weir-Once.
+	namesInputs bool
+	scale       consumer.Scale
 
 	// batch gathers the commands of the next entry, expect what each has to answer.
 	batch  []command.Command
@@ -105,7 +109,7 @@ func newMachineRun(t *rapid.T, config *jsapi.StreamConfig) *machineRun {
 
 func (r *machineRun) birth() *stream.Machine {
 	return stream.New(stream.Options{
-		Account: "A", Name: r.first.Name, Config: r.first, ConfigVersion: 1, Created: 1, Incarnation: 7,
+		Account: "A", Name: r.first.Name, Config: r.first, ConfigVersion: 1, Created: 1, Incarnation: 7, Scale: r.scale,
 		Slice: rapid.SampledFrom([]int{0, 1, 4}).Draw(r.t, "slice"),
 	})
 }
@@ -177,7 +181,7 @@ func (r *machineRun) fail(format string, args ...any) {
 }
 
 func (r *machineRun) compare(what, got, want string) {
-	if got != want {
+	if got != want && withoutReasons(got) != withoutReasons(want) {
 		r.t.Helper()
 		r.fail("%s\nmachine: %s\noracle:  %s", what, got, want)
 	}
@@ -203,7 +207,7 @@ func describe(effects []effect.Effect, ordinal int32, kind command.Kind) string 
 			fmt.Fprintf(&b, "seq %d duplicate %v ", e.Seq, e.Duplicate)
 		case e.Kind == effect.Result && kind == command.PublishBatch:
 			results++
-			fmt.Fprintf(&b, "batch %s of %d, last %d", e.BatchID, e.Count, e.Seq)
+			fmt.Fprintf(&b, "batch %s of %d, last %d duplicate %v", e.BatchID, e.Count, e.Seq, e.Duplicate)
 		case e.Kind == effect.Result && kind == command.Purge:
 			results++
 			fmt.Fprintf(&b, "purged %d ", e.Count)

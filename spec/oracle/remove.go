@@ -123,6 +123,7 @@ func (s *Stream) Purge(filter string, seq, keep uint64) (removed uint64, err *js
 	if keep >= uint64(len(selected)) && keep > 0 {
 		return 0, nil
 	}
+	unbounded := seq == 0 && keep == 0
 	switch {
 	case filter != "" && filter != ">":
 		if keep > 0 {
@@ -139,6 +140,9 @@ func (s *Stream) Purge(filter string, seq, keep uint64) (removed uint64, err *js
 	removed = uint64(before - len(s.Messages))
 	if removed > 0 {
 		s.purgeOrphans()
+	}
+	if unbounded && s.purgesAll(filter) {
+		s.readers = nil
 	}
 	return removed, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/spec/oracle"
 )
@@ -27,6 +28,9 @@ type result struct {
 }
 
 func resultOf(e *effect.Effect) result {
+	if e.Err != nil && e.Err.ErrCode == jsapi.CodeOnceInvalid {
+		return result{errCode: int(e.Err.ErrCode)} // A server may word the reason as it likes.
+	}
 	if e.Err != nil {
 		return result{errCode: int(e.Err.ErrCode), errText: e.Err.Description}
 	}

@@ -53,6 +53,7 @@ func New(m *stream.Machine) *Shadow {
 	if s.scale = m.Scale(); s.scale > 0 {
 		s.stream.AgedLimit, s.stream.TimeoutLimit = s.scale.Of(stream.ExpireMax), s.scale.Of(consumer.TickMax)
 		s.stream.CopiedLimit = s.scale.Of(consumer.CopiedMax)
+		s.stream.InputLimit, _ = stream.OnceBounds(s.scale)
 	}
 	return s
 }
@@ -111,8 +112,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		for subject, header, payload, ok := members.Next(); ok; subject, header, payload, ok = members.Next() {
 			drafts = append(drafts, oracle.Draft{Subject: string(subject), Header: string(header), Payload: string(payload)})
 		}
-		seq, err := o.PublishBatch(now, drafts)
-		s.expected.result(effect.Effect{Seq: seq, Count: uint64(len(drafts)), Err: err})
+		ack, err := o.PublishBatch(now, drafts)
+		s.expected.result(effect.Effect{Seq: ack.Seq, Duplicate: ack.Duplicate, Count: uint64(len(drafts)), Err: err})
 	case command.PublishFast:
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
 	case command.Tick, command.TickToFailure:
@@ -156,6 +157,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			o.PutLineage(c.Source, c.Incarnation, string(stream.ParseLineage(c.Lineage)))
 		}
 	case command.BeginEpoch, command.ConfirmDeparture: // only copies can tell
+	case command.RestoreInputs: // no write can name them before the restore has ended, and the shadow with it
 	case command.Forwarded: // it only names senders
 	case command.SetClockBack:
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
