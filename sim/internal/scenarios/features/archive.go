@@ -41,20 +41,28 @@ func TakeBackup(client scenario.Client, stream string, consumers bool) *Archive 
 // takeBackup is TakeBackup with any members of the request.
 func takeBackup(client scenario.Client, stream string, members object) *Archive {
 	for {
-		client.Await(client.WhenReady)
-		d := &download{
-			client: client, inbox: fmt.Sprint("_B.", stream, "-", client.Now()),
-			archive: &Archive{ChunkBytes: archiveChunkBytes}, heardAt: client.Now(), ended: scenario.NewSignal(client),
-		}
-		client.Subscribe(d.inbox, d.inbox, d.receive)
-		client.Go(func() { d.request(stream, members) })
-		d.ended.Wait()
-
-		if d.complete() {
-			client.Unsubscribe(d.inbox, 0)
-			return d.archive
+		if a := TryBackup(client, stream, members); a != nil {
+			return a
 		}
 	}
+}
+
+// TryBackup asks once for the archive of a stream, with further members of the request. It returns nil unless all of it arrives.
+func TryBackup(client scenario.Client, stream string, members map[string]any) *Archive {
+	client.Await(client.WhenReady)
+	d := &download{
+		client: client, inbox: fmt.Sprint("_B.", stream, "-", client.Now()),
+		archive: &Archive{ChunkBytes: archiveChunkBytes}, heardAt: client.Now(), ended: scenario.NewSignal(client),
+	}
+	client.Subscribe(d.inbox, d.inbox, d.receive)
+	client.Go(func() { d.request(stream, members) })
+	d.ended.Wait()
+
+	if !d.complete() {
+		return nil
+	}
+	client.Unsubscribe(d.inbox, 0)
+	return d.archive
 }
 
 // download is one attempt to take a backup. The response and the chunks take different ways, so either may complete it.
