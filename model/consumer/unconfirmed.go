@@ -109,6 +109,12 @@ func (s *State) NumUnconfirmed() int { return len(s.unconfirmed.all()) }
 // Confirmed returns the consumer sequence before the first unconfirmed delivery.
 func (s *State) Confirmed() uint64 { return s.delivered.Consumer - uint64(s.NumUnconfirmed()) }
 
+// UnconfirmedAs returns the consumer sequence of the unconfirmed delivery of a message.
+func (s *State) UnconfirmedAs(seq uint64) (consumerSeq uint64, found bool) {
+	at, found := slices.BinarySearch(s.unconfirmed.all(), seq)
+	return s.Confirmed() + 1 + uint64(at), found
+}
+
 // noteUnconfirmed follows a delivery without acks.
 func (s *State) noteUnconfirmed(b *Batch, seq uint64) {
 	switch {

@@ -29,6 +29,9 @@ const (
 // A message is sent once to each interested server. An interest change is sent before any message published after it, and the interest
 // stored per server is bounded.
 type exchange struct {
+	// delivery is scratch space for the encoding of a subs.Delivery.
+	delivery []byte
+
 	step     *step.Context
 	clients  clients
 	peers    *peers.Table

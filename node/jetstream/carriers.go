@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/consumer"
+	"weir/node/internal/peers"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
 	"weir/spec/ident"
@@ -38,6 +39,29 @@ func (d *deliveries) AppendSubscribed(dst []delivery.Session, id ident.Group, su
 		dst = append(dst, d.Peer(cmp.Or(server, d.config.Server)).Session)
 	}
 	return dst, spelled
+}
+
+func (d *deliveries) Reader(id ident.Group, subject []byte) (spelled int, only ident.Server) {
+	spelled, only = d.groups.Get(id).Account.Reader(forward.ClientReply(subject))
+	if only != 0 || !slices.ContainsFunc(d.forwarder.Peers.All(), func(p *peers.Peer) bool { return p.Silent }) {
+		return spelled, only
+	}
+
+	// A reader that has moved away from a silent server leaves its subscription there, which is no second reader.
+	var room [4]delivery.Session
+	servers, spelledByPlain := d.AppendSubscribed(room[:0], id, subject)
+	servers = slices.DeleteFunc(servers, func(s delivery.Session) bool { return d.Peer(s.Server).Silent })
+	if spelledByPlain == spelled && len(servers) == 1 && servers[0].Server != d.config.Server {
+		only = servers[0].Server
+	}
+	return spelled, only
+}
+
+func (d *deliveries) Term(id ident.Group) uint64 {
+	if g := d.groups.Get(id); d.clustered() && g != nil && g.Replica != nil {
+		return g.Replica.Term()
+	}
+	return 0
 }
 
 func (d *deliveries) ResumeTransfer(id ident.Group) { d.groups.ResumeTransfer(id) }

@@ -67,10 +67,10 @@ func (s *Service) LeaderFound(id ident.Group) {
 	s.forwarder.LeaderChanged(id)
 }
 
-// Admits reports whether a message that another server has routed here is to reach its subscribers. It is false only for what an ordered
-// consumer sends while it is being moved back to the position of its client.
+// Admits reports whether a message that another server has routed here is to reach its subscribers. It is false for a delivery that is
+// given back or has been repeated, and for what an ordered consumer sends while it is being moved back to the position of its client.
 func (s *Service) Admits(from ident.Server, f *peerwire.Frame) bool {
-	return s.forwarder.Readers.Admits(from, f.Account, f.Subject, f.Reply, f.Header)
+	return s.forwarder.Admits(from, f)
 }
 
 // FlushPeer calls done once another server has processed everything that was sent to it, has disconnected, or has timed out.

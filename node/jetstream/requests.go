@@ -58,7 +58,8 @@ func (r *requests) dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward.Path) bool {
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
-		From: m.From, Sender: m.Sender(), Repeated: path.Repeated, PullTimes: path.PullTimes, Confirmation: path.Confirmation,
+		From: m.From, Sender: m.Sender(), Repeated: path.Repeated, PullTimes: path.PullTimes, Spelled: path.Spelled,
+		Confirmation: path.Confirmation,
 	}
 	g, open := r.targetGroup(&request)
 	if !open || g != nil && r.groups.OutOfReach(g) {

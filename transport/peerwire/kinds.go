@@ -23,7 +23,8 @@ const (
 	// captures it.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
-	// MsgFlags, Origin; with Queues also Hops and Token. Queue is empty, or the mark of a requester (defined by node/broker).
+	// MsgFlags, Origin; with Queues also Hops and Token. Queue is empty, the mark of a requester, or describes a delivery of the
+	// stream Group (both defined by node/broker).
 	Msg Kind = 6
 	// Publish forwards a message to the leader of a stream: Group, Token, Conn, Account, Subject, MsgSubject, Reply, Header, Payload.
 	// Index is the newest term of the group that the sender knows, or 0.
@@ -74,9 +75,10 @@ const (
 	Positions Kind = 26
 	// Response answers a Publish or Request whose Reply was a return address: Account, Subject (that address), MsgSubject, Reply, Header,
 	// Payload. Index is the index up to which the sender has applied the stream's log, or 0. A delivery that may be given back has a Token.
+	// Hops has the traits of a delivery (defined by node/broker).
 	Response Kind = 27
-	// GiveBack says that the delivery in a Response has reached no client: Group, and the Token, Subject and Reply of that Response. It is
-	// sent at most once, and in the same session.
+	// GiveBack says that the delivery in a Response or a Msg has reached no client: Group, and the Token, Subject and Reply of that
+	// delivery. It is sent at most once, and in the same session.
 	GiveBack Kind = 28
 
 	kindMax = GiveBack

@@ -1,6 +1,7 @@
 package subs
 
 import (
+	"bytes"
 	"slices"
 
 	"weir/spec/ident"
@@ -61,4 +62,88 @@ func (r *Result) Overhears(subject []byte, server ident.Server) (overhears bool)
 		overhears = true
 	}
 	return overhears
+}
+
+// all yields the matches, in queue groups and outside of them, on any server.
+func (r *Result) all(yield func(*Sub) bool) {
+	each := func(list []*Sub) bool { return !slices.ContainsFunc(list, func(s *Sub) bool { return !yield(s) }) }
+	more := each(r.Plain) && each(r.Remotes)
+	for i := 0; more && i < len(r.Groups); i++ {
+		g := &r.Groups[i]
+		more = each(g.Members) && each(g.Links) && each(g.Remotes)
+	}
+}
+
+// Spelled returns how many bytes of a reply subject its reader spells out now, for later calls of HasReader on any server. The reader is the
+// closest subscription of the connection that asks, or the closest of all if that connection has none.
+func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
+	t, reply = t.Requester(reply)
+	result := t.lookup(reply, quickMax)
+	if result == nil || bytes.HasPrefix(reply, []byte(ReturnPrefix)) {
+		return 0 // the reader is one of very many, or only the server of the return path knows it
+	}
+
+	own, most := -1, 0
+	for s := range result.all {
+		if s.internal() {
+			continue // other servers do not see such a subscription
+		}
+		most = max(most, s.spells(reply))
+		if s.Conn == conn && s.remote == nil {
+			own = max(own, s.spells(reply))
+		}
+	}
+	if own >= 0 {
+		return own
+	}
+	return most
+}
+
+// HasReader is HasInterest without the subscriptions that spell out fewer bytes of the reply subject than Spelled has returned.
+func (t *Table) HasReader(reply []byte, spelled int) bool {
+	t, reply = t.Requester(reply)
+	if spelled == 0 || bytes.HasPrefix(reply, []byte(ReturnPrefix)) {
+		return t.HasInterest(reply)
+	}
+
+	result := t.lookup(reply, quickMax)
+	if result == nil {
+		return true
+	}
+	for s := range result.all {
+		if s.spells(reply) >= spelled && (s.Through == nil || s.Through.Reaches(reply)) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasReaderHere reports whether a plain subscription of this server spells out at least some bytes of a subject. It may err towards true.
+func (x *index) HasReaderHere(to []byte, spelled int) bool {
+	result := x.lookup(to, quickMax)
+	return result == nil || slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.spells(to) >= spelled })
+}
+
+// Reader returns how many bytes of a subject its closest subscriptions spell out, which may err towards all. If those are plain ones on a
+// single other server, it also returns that server.
+func (x *index) Reader(to []byte) (spelled int, only ident.Server) {
+	result := x.lookup(to, quickMax)
+	if result == nil {
+		return len(to), 0
+	}
+
+	spelled = -1
+	for s := range result.all {
+		var server ident.Server
+		if s.remote != nil && s.Queue == "" {
+			server = s.remote.peer
+		}
+		switch n := s.spells(to); {
+		case n > spelled:
+			spelled, only = n, server
+		case n == spelled && server != only:
+			only = 0
+		}
+	}
+	return max(spelled, 0), only
 }

@@ -45,8 +45,9 @@ func (w *fastWorld) Consumer(ident.Group, uint64) *consumer.State { return w.sta
 func (w *fastWorld) Fetch(ident.Group, uint64, uint64) (msgstore.Msg, Presence) {
 	return w.message, Cached
 }
-func (w *fastWorld) HasInterest(ident.Group, []byte) bool           { return true }
-func (w *fastWorld) Watch(ident.Group, uint64, string, string) bool { return true }
+func (w *fastWorld) HasInterest(ident.Group, []byte) bool                     { return true }
+func (w *fastWorld) Watch(ident.Group, uint64, string, string) bool           { return true }
+func (w *fastWorld) Reader(_ ident.Group, subject []byte) (int, ident.Server) { return len(subject), 0 }
 func (w *fastWorld) Propose(_ ident.Group, c *command.Command) bool {
 	w.deliver, w.waiting = *c, true
 	return true

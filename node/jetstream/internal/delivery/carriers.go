@@ -23,6 +23,11 @@ type CarrierEnv interface {
 	// AppendSubscribed appends the servers whose plain subscriptions spell out the most bytes of a subject, and returns that number. The
 	// others, such as one to ">", only overhear the subject.
 	AppendSubscribed(dst []Session, group ident.Group, subject []byte) (servers []Session, spelled int)
+	// Reader returns how many bytes of a subject its closest subscriptions spell out. If those are plain ones on a single other server, it also
+	// returns that server. Silent servers do not count beside one that is heard.
+	Reader(group ident.Group, subject []byte) (spelled int, only ident.Server)
+	// Term returns the Raft term in which this server leads a stream, or 0 if there is no cluster.
+	Term(group ident.Group) uint64
 	// ResumeTransfer has a handover of the stream, if there is one, call Dispatcher.AwaitsDeliveries again, possibly at once.
 	ResumeTransfer(group ident.Group)
 }
@@ -31,9 +36,6 @@ type CarrierEnv interface {
 type way struct {
 	servers []Session
 	since   moment
-	// spelled is the most bytes of the inbox that a subscription has spelled out, and deserted says that only wider ones are left.
-	spelled  int
-	deserted bool
 }
 
 // carriers is what a leader knows of the unacknowledged deliveries that may not have reached the reader. The zero value knows of none.
@@ -75,8 +77,8 @@ func (c *activeConsumer) atRisk() []Session {
 // wayOf returns the present way of a pull request, or with nil that of the deliver subject.
 func (c *activeConsumer) wayOf(r *request) *way {
 	var w *way
-	var spelled int
 	if r == nil {
+		var spelled int
 		w = &c.push.way
 		c.sessions, spelled = c.env.AppendSubscribed(c.sessions[:0], c.key.group, c.push.subject)
 		if spelled < len(c.push.subject) {
@@ -84,8 +86,7 @@ func (c *activeConsumer) wayOf(r *request) *way {
 		}
 	} else {
 		w = &r.way
-		c.sessions, spelled = c.env.AppendSubscribed(c.sessions[:0], c.key.group, r.inbox)
-		w.spelled, w.deserted = max(w.spelled, spelled), len(c.sessions) > 0 && spelled < w.spelled
+		c.sessions, _ = c.env.AppendSubscribed(c.sessions[:0], c.key.group, r.inbox)
 		// The server that keeps a request passes its deliveries on, even if the subscriber is elsewhere.
 		if outlet := c.outletOf(r); outlet != c.self {
 			if s := c.env.Peer(outlet.Server).Session; !slices.Contains(c.sessions, s) {
@@ -121,16 +122,23 @@ func (o *outbox) mayCarry(it *item) bool {
 		return true
 	}
 	w := c.wayOf(it.request)
-	if w.deserted {
-		// The subscriber that overhears the inbox would swallow the message, and the reader's next ack would cover it.
-		c.pull.drop(it.request)
-		return true
-	}
 	if len(w.servers) == 0 {
 		return true
 	}
 
+	// A reader that has moved away leaves its subscription on a silent server. While it is not subscribed anywhere else, messages would go
+	// only there, and the end of that session would repeat nothing.
+	mayArrive := func(s Session) bool { return !slices.Contains(k.dismissed, s) || !c.env.Peer(s.Server).Silent }
+	if it.request == nil && !slices.ContainsFunc(w.servers, mayArrive) {
+		o.holdForTrips()
+		return false
+	}
+
 	if !k.continues(w) {
+		if it.request != nil && !c.env.HasInterest(c.key.group, it.request.inbox) {
+			c.pull.drop(it.request) // the way leads only to those who overhear the inbox
+			return true
+		}
 		pending := false
 		for _, former := range c.atRisk() {
 			// The answer of a leaving server is awaited too, because the pull requests that it has taken arrive before that.
@@ -142,9 +150,7 @@ func (o *outbox) mayCarry(it *item) bool {
 			pending = pending || result == tripPending
 		}
 		if pending {
-			c.awaitTrips()
-			o.heldUntil = after(o.now, RetryNanos) // nothing reports that a server has fallen silent
-			c.arm(o.heldUntil)
+			o.holdForTrips()
 			return false
 		}
 	}
@@ -152,6 +158,13 @@ func (o *outbox) mayCarry(it *item) bool {
 	c.noteCarriers(w.servers)
 	k.waySince, k.sentAt, k.through = w.since, c.trips.now(), max(k.through, it.streamSeq)
 	return true
+}
+
+// holdForTrips has the outbox drained again when a round trip has ended.
+func (o *outbox) holdForTrips() {
+	o.consumer.awaitTrips()
+	o.heldUntil = after(o.now, RetryNanos) // nothing reports that a server has fallen silent
+	o.consumer.arm(o.heldUntil)
 }
 
 // noteCarriers replaces the latest carriers.

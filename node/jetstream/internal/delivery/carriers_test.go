@@ -73,6 +73,8 @@ type routedWorld struct {
 	inboxes int
 	// client is the connection of the next pull requests.
 	client uint64
+	// served says that the reader has got deliveries since its last request.
+	served bool
 }
 
 func newRoutedWorld(t *testing.T, config jsapi.ConsumerConfig) *routedWorld {
@@ -89,7 +91,7 @@ func newRoutedWorld(t *testing.T, config jsapi.ConsumerConfig) *routedWorld {
 	w.store()
 	w.store()
 	w.read(serverA, 2)
-	w.expectSent(t, "1/1 2/1")
+	w.expect("1/1 2/1")
 	return w
 }
 
@@ -108,6 +110,10 @@ func (w *routedWorld) read(on consumer.Outlet, batch int) (inbox string) {
 		w.listen("in", 1)
 		return "in"
 	}
+	if w.served {
+		w.endTrips(true) // the round trip behind a fetch is answered before its reader can ask again
+	}
+	w.served = false
 	w.inboxes++
 	inbox = fmt.Sprint("in.", w.inboxes)
 	w.subscribed[inbox], w.listeners[inbox] = []ident.Server{on.Server}, 1
@@ -118,6 +124,7 @@ func (w *routedWorld) read(on consumer.Outlet, batch int) (inbox string) {
 func (w *routedWorld) expect(want string) {
 	w.t.Helper()
 	w.expectSent(w.t, want)
+	w.served = want != ""
 }
 
 func (w *routedWorld) endSession(o consumer.Outlet) {
@@ -180,6 +187,26 @@ func TestReaderThatStaysOrHasAcknowledgedNeedsNoRoundTrip(t *testing.T) {
 	})
 }
 
+func TestNextFetchWaitsForWhatTheLastOneMayGiveBack(t *testing.T) {
+	for _, policy := range []jsapi.AckPolicy{jsapi.AckAll, jsapi.AckNone} {
+		w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: policy})
+		w.listeners["in.1"], w.served = 0, false
+		w.read(serverA, 1)
+		w.store()
+		w.expect("")
+
+		// A server that is silent may only be slow.
+		w.change(serverA, fallSilent)
+		w.now += RetryNanos
+		w.dispatcher.Tick(w.now)
+		w.expect("")
+
+		w.change(serverA, func(p *Peer) { p.Silent = false })
+		w.endTrips(true)
+		w.expect("3/1")
+	}
+}
+
 func TestOtherAckPoliciesHaveNoCarriers(t *testing.T) {
 	for _, policy := range []jsapi.AckPolicy{jsapi.AckExplicit, jsapi.AckNone} {
 		w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: policy})
@@ -226,7 +253,7 @@ func TestWorkersShareTheirRoundTrips(t *testing.T) {
 	}
 
 	trips := 0
-	for w.decideAll(); len(w.trips) > 0; w.decideAll() {
+	for w.decideAll(); len(w.trips) > 0 && len(w.sent) < 12; w.decideAll() {
 		trips += len(w.trips)
 		w.endTrips(true)
 	}
@@ -288,7 +315,9 @@ func TestKnownConnectionWaitsForTheServerOfItsOldRequest(t *testing.T) {
 func TestSubscriberOfEverythingKeepsNoRequestAlive(t *testing.T) {
 	w := newRoutedWorld(t, jsapi.ConsumerConfig{AckPolicy: jsapi.AckAll})
 	w.overhearing = serverB.Server
-	delete(w.subscribed, w.read(serverA, 1))
+	left := w.read(serverA, 1)
+	delete(w.subscribed, left)
+	w.listeners[left] = 0
 	w.store()
 	w.expect("")
 	w.read(serverA, 1)
@@ -344,6 +373,24 @@ func TestServerThatHasRecoveredIsACarrierAgain(t *testing.T) {
 			w.expect("1/3 2/3 3/2 4/2 5/2")
 		})
 	}
+}
+
+func TestSubscriptionThatIsLeftOnASilentServerGetsNothingAlone(t *testing.T) {
+	w := newRoutedWorld(t, pushAll())
+	w.change(serverA, fallSilent)
+	both := []ident.Server{serverA.Server, firstLeader.Server}
+	w.subscribed["in"] = both
+	w.store()
+	w.expect("1/2 2/2 3/1")
+
+	w.subscribed["in"] = both[:1]
+	w.store()
+	w.expect("")
+
+	w.subscribed["in"] = both
+	w.now += RetryNanos
+	w.dispatcher.Tick(w.now)
+	w.expect("4/1")
 }
 
 func TestNoMessageOvertakesOneThatHasFoundNoSubscriber(t *testing.T) {

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -43,6 +44,9 @@ type confirmation struct {
 	through uint64
 	// arrived is the last delivery that is known to have left, and proposed the last one for which an Ack is in the log.
 	arrived, proposed uint64
+	// returned counts the deliveries that have been given back and are not being undone yet, and returnedFrom is the first of them, or 0.
+	// Invariant: through < returnedFrom, unless that is 0.
+	returned, returnedFrom uint64
 	// checkAt is when the consumer stops waiting for a Deliver, or tries again what has failed. It is 0 for never.
 	checkAt int64
 	// urgent says that no Deliver is expected: checkAt has passed since the last one, or the leader is about to change.
@@ -52,13 +56,29 @@ type confirmation struct {
 // inTransit reports whether deliveries may still be on a route.
 func (k *confirmation) inTransit() bool { return len(k.routes)+len(k.awaited) > 0 }
 
-// sendDelivery is send for a message of the stream. It notes the routes that the message takes, if it has to be confirmed.
-func (o *outbox) sendDelivery(to []byte) int {
+// sendDelivery is send for a message of the stream.
+func (o *outbox) sendDelivery(to []byte) (taken int) {
 	c := o.consumer
-	if !c.needsConfirmation {
-		return o.send(c.key.group, to)
+	o.message.Delivery = o.next.Delivery
+	var server Session
+	if o.next.returnsFrom != 0 && c.deliversInOrder() {
+		server = o.env.Peer(o.next.returnsFrom).Session
 	}
 
+	if c.needsConfirmation {
+		taken = o.sendUnconfirmed(to)
+	} else {
+		taken = o.send(c.key.group, to)
+	}
+	if taken > 0 && c.deliversInOrder() {
+		c.inFlight.note(server, to, o.sentStream, o.trips.now())
+	}
+	return taken
+}
+
+// sendUnconfirmed is send for a delivery that has to be confirmed. It notes the routes that the message takes.
+func (o *outbox) sendUnconfirmed(to []byte) int {
+	c := o.consumer
 	o.sending++
 	taken, routes := o.env.SendAndTrace(c.key.group, to, &o.message)
 	o.sending--
@@ -127,7 +147,7 @@ func (c *activeConsumer) followRoundTrips(state *consumer.State) {
 	k.arrived = max(k.arrived, k.through)
 
 	k.awaited, k.routes = k.routes, k.awaited
-	k.since, k.through = c.trips.now(), c.firstUnsent(state)-1
+	k.since, k.through = c.trips.now(), min(c.firstUnsent(state), cmp.Or(k.returnedFrom, math.MaxUint64))-1
 	if !c.awaitsRoundTrips() {
 		k.arrived = max(k.arrived, k.through)
 	}

@@ -2,15 +2,18 @@ package delivery
 
 import (
 	"bytes"
+	"math"
 	"slices"
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/spec/ident"
 )
 
-// A worker on another server can unsubscribe while deliveries are on their way to it. Their messages would wait for the ack wait, and use
-// up an attempt of max_deliver. So the worker's server gives such a delivery back, once, and the leader releases it.
+// A worker on another server can unsubscribe while deliveries are on their way to it. With explicit acks, their messages would wait for the
+// ack wait, and use up an attempt of max_deliver. Under the ack policies "all" and "none", they would never come again. So the worker's server
+// gives such a delivery back, once, and the leader releases it. Under those two policies, no later delivery may get ahead of it (inflight.go).
 //
 // A Release goes by the stream sequence and the delivery count. A redelivery raises the count, so a late Release has no effect on it. But
 // the same count is used again after a reset, by a consumer that is created again, and after a new leader has released the delivery
@@ -27,12 +30,68 @@ type GivenBack struct {
 }
 
 // renewGiveBackToken keeps the deliveries that have been proposed so far from being taken back.
-func (c *activeConsumer) renewGiveBackToken(config *jsapi.ConsumerConfig) {
-	// Without acks nothing can be released, and a cumulative ack may cover a released message before it comes again.
-	if config.AckPolicy == jsapi.AckExplicit {
-		c.lastGiveBackToken++
-		c.giveBackToken = c.lastGiveBackToken
+func (c *activeConsumer) renewGiveBackToken() {
+	c.lastGiveBackToken++
+	c.giveBackToken = c.lastGiveBackToken
+}
+
+// takesBack reports whether the deliveries of the consumer can be given back. The clients of the other consumers notice a gap themselves.
+func (c *activeConsumer) takesBack() bool {
+	return c.config.AckPolicy == jsapi.AckExplicit || c.config.AckPolicy == jsapi.AckAll || c.needsConfirmation
+}
+
+// deliversInOrder reports whether a reader that gets a later delivery first would miss an earlier one.
+func (c *activeConsumer) deliversInOrder() bool {
+	return c.repeatsAfterFailure() || c.needsConfirmation
+}
+
+// description is what the server of the reader has to know about a delivery, and where that delivery will go.
+type description struct {
+	bridge.Delivery
+	// returnsFrom is the other server that can give the delivery back, or 0.
+	returnsFrom ident.Server
+	// deserted says that at most observers subscribe to the deliver subject of a push consumer.
+	deserted bool
+}
+
+// describe returns the description of a message that is about to be sent.
+func (o *outbox) describe(it *item) (d description) {
+	c, r := o.consumer, it.request
+	if !c.takesBack() {
+		return description{}
 	}
+
+	d.GiveBackToken = it.giveBackToken
+	if c.deliversInOrder() {
+		d.Traits |= bridge.InOrder
+	}
+	if it.deliveries > 1 {
+		d.Traits |= bridge.Repeated
+	}
+	if c.config.AckPolicy == jsapi.AckExplicit && c.config.MaxDeliver != 1 {
+		d.Traits |= bridge.Retried
+		if r == nil && c.config.MaxDeliver > 1 {
+			d.Traits |= bridge.FewAttempts
+		}
+	}
+
+	var spelled int
+	switch outlet := c.outletOf(r); {
+	case r == nil:
+		spelled, d.Reader = o.env.Reader(c.key.group, c.push.subject)
+		d.Term = o.env.Term(c.key.group)
+		d.deserted = spelled < len(c.push.subject) || !c.push.active
+	case outlet != c.self:
+		d.returnsFrom = outlet.Server // it keeps the request, and so sees the delivery wherever the reader is
+		return d
+	case c.deliversInOrder():
+		spelled, d.Reader = o.env.Reader(c.key.group, r.inbox)
+	}
+	if c.config.DeliverGroup != "" {
+		d.Reader = 0 // a plain subscriber only observes a queue group
+	}
+	d.Spelled, d.returnsFrom = uint16(min(spelled, math.MaxUint16)), d.Reader
+	return d
 }
 
 // BeginReset must precede the proposal of a consumer's reset. ended must be called with the result, before the effects of later commands
@@ -46,7 +105,7 @@ func (d *Dispatcher) BeginReset(group ident.Group, id uint64) (ended func(applie
 	c.out.resets++
 	return func(applied bool) {
 		c.out.resets--
-		c.renewGiveBackToken(c.config)
+		c.renewGiveBackToken()
 		if applied {
 			c.out.noteReset()
 		}
@@ -61,11 +120,26 @@ func (d *Dispatcher) TakeBack(now int64, back GivenBack) {
 	if c == nil || back.Token != c.giveBackToken {
 		return
 	}
+	state := c.state()
+	if state == nil {
+		return
+	}
+	if c.withoutAcks() {
+		c.undoReturned(state, back)
+		return
+	}
 	// A mirror that starts over uses its stream sequences again, and moves the ack floor past all earlier deliveries.
-	if state := c.state(); state == nil || back.ConsumerSeq <= state.AckFloor().Consumer {
+	if back.ConsumerSeq <= state.AckFloor().Consumer {
 		return
 	}
 
+	if c.repeatsAfterFailure() {
+		// The ack of a newer message would cover this one.
+		c.inFlight.returning = true
+		if c.out.firstMessage() != nil || len(c.proposals) > 0 {
+			c.out.recallAll()
+		}
+	}
 	c.pull.dropIfUnreachable(back)
 
 	// The record of a delivery on credit may not be applied yet, but it precedes the Release in the log.
@@ -86,6 +160,10 @@ func (p *puller) dropIfUnreachable(back GivenBack) {
 	}
 
 	switch r := waiting[at]; {
+	case c.withoutAcks():
+		// An undo uses consumer sequences again, so they cannot tell a later delivery. A reader that is still there asks anew.
+		p.remove(r)
+		p.end(r, statusRequestTimeout)
 	case r.retriedAfter == 0:
 		// The worker may have reconnected meanwhile, and still wait for this request. Only a later delivery can tell.
 		r.retriedAfter = c.out.handed

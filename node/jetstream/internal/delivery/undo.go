@@ -8,9 +8,10 @@ import (
 )
 
 // A consumer without acks has no redeliveries. It goes back instead, so a delivery can be undone only together with all later ones. The
-// leader does that in two cases:
+// leader does that in three cases:
 //
 //   - A delivery has not left and will not, because its recipient has gone or the leader is about to change. Nothing comes twice then.
+//   - The reader's server has given a delivery back. Nothing comes twice either, unless another reader has got a later delivery.
 //   - Nobody knows whether the unconfirmed deliveries have left, because their leader has failed or their route has broken.
 
 // undoPhase says how far the leader has got with that. The consumer delivers only in undoNone.
@@ -70,11 +71,43 @@ func (c *activeConsumer) undoUnsent(it *item) {
 	c.mark()
 }
 
+// undoReturned is TakeBack without acks. A delivery is confirmed only after a round trip, which a delivery that is given back precedes.
+func (c *activeConsumer) undoReturned(state *consumer.State, back GivenBack) {
+	// The consumer sequence in the ack subject does not count the messages that were passed over.
+	consumerSeq, found := state.UnconfirmedAs(back.StreamSeq)
+	k := &c.confirmation
+	if !found || consumerSeq <= k.arrived {
+		return
+	}
+
+	k.returned++
+	k.returnedFrom = min(consumerSeq, cmp.Or(k.returnedFrom, consumerSeq))
+	k.through = min(k.through, consumerSeq-1)
+	c.undo.begin()
+	c.pull.dropIfUnreachable(back)
+	c.mark()
+}
+
+// includeReturned extends an undo to the deliveries that have been given back. All other deliveries that were sent must have arrived.
+func (c *activeConsumer) includeReturned() {
+	u, k := &c.undo, &c.confirmation
+	if k.returned > 0 && k.returnedFrom+k.returned == u.from {
+		u.from = k.returnedFrom
+	} else if k.returned > 0 {
+		u.doubtful = true // a reader has got a later delivery, so the count of its copy must be higher
+	}
+	k.returned, k.returnedFrom = 0, 0
+}
+
 // undoDeliveries advances the undo as far as it can, and reports whether it has ended.
 func (c *activeConsumer) undoDeliveries(state *consumer.State) (done bool) {
 	u := &c.undo
 	if u.phase == undoHolding {
+		if k := &c.confirmation; k.returned > 0 && k.inTransit() && !u.doubtful {
+			return false // more may be given back, and the end of the round trip pumps again
+		}
 		u.from = c.firstUnsent(state)
+		c.includeReturned()
 		u.phase = undoProposing
 		c.out.recallAll()
 	}
@@ -92,6 +125,10 @@ func (c *activeConsumer) undoDeliveries(state *consumer.State) (done bool) {
 		}
 		*u = undo{}
 		c.out.handed = state.Delivered().Consumer // the numbers that the client sees go on without a gap
+		if c.confirmation.returned > 0 {
+			u.begin() // they have come back while the deliveries behind them were being undone
+			return c.undoDeliveries(state)
+		}
 	}
 	return true
 }
@@ -109,6 +146,7 @@ func (c *activeConsumer) proposeUndo() bool {
 		return false
 	}
 	c.confirmation.forget()
+	c.renewGiveBackToken() // what is still on its way back comes again anyway
 	return true
 }
 

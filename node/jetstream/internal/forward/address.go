@@ -29,18 +29,25 @@ type address struct {
 	after uint64
 	// link is the leaf connection on which a publish came, or 0; see links.go.
 	link ident.Conn
+	// spelled is Message.spelled, for a pull request.
+	spelled uint8
 	// reply is the client's own reply subject. It may be empty.
 	reply []byte
 }
 
-// flagRepeated is the only flag of an encoded address. A receiver ignores the other bits.
-const flagRepeated = 1
+// One byte of an encoded address has flagRepeated in its lowest bit, and spelled in the others. That needs no version, because a leader that
+// does not know spelled ignores those bits.
+const (
+	flagRepeated = 1
+	spelledShift = 1
+	spelledLimit = 0xff >> spelledShift
+)
 
 // isAddress reports whether a reply subject is a return address.
 func isAddress[T string | []byte](reply T) bool { return len(reply) > 0 && reply[0] == addressMark }
 
 func (a *address) append(dst []byte) []byte {
-	var flags byte
+	flags := a.spelled << spelledShift
 	if a.repeated {
 		flags |= flagRepeated
 	}
@@ -83,6 +90,7 @@ func (a *address) parse(reply []byte) bool {
 
 	a.kind = kind(reply[1])
 	a.repeated = reply[2]&flagRepeated != 0
+	a.spelled = reply[2] >> spelledShift
 	a.server = ident.Server(binary.LittleEndian.Uint64(reply[3:]))
 	a.boot = binary.LittleEndian.Uint64(reply[3+8:])
 	a.group = ident.Group(numbers[0])

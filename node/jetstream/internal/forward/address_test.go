@@ -8,7 +8,7 @@ import (
 func TestAddressIsParsedOnlyWhenItIsWhole(t *testing.T) {
 	want := address{
 		kind: kindAck, repeated: true, server: 1 << 63, boot: 1<<56 + 2, group: 3, number: 1 << 40, oldest: 300, after: 6,
-		link: 1 << 14, reply: []byte("inbox"),
+		link: 1 << 14, spelled: spelledLimit, reply: []byte("inbox"),
 	}
 	encoded := want.append(nil)
 

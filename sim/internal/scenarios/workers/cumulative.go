@@ -17,10 +17,11 @@ import (
 
 // CumulativeRow is a short run on servers of its own. A push consumer and a pull consumer with the ack policy "all" replay a stream or a
 // mirror from slow disks, each to one reader. Meanwhile leaders step down or fail, the servers of the readers stop or fail, and
-// routes break. A new message follows each of these events.
+// routes stall or break. A new message follows each of these events. Some readers keep leaving their subscriptions, as a library does after
+// each fetch, and in some runs an observer subscribes to all inboxes.
 //
 // Every message has to reach its reader. A connection breaks only together with its server here, so nothing excuses a message.
-// Until the first failure no message may come twice. A third consumer takes no acks. Its reader may miss only what was on its own
+// Until the first failure no message may come twice, and none ever follows its own repetition on a connection. A third consumer takes no acks. Its reader may miss only what was on its own
 // connection when that broke, and the stop of a single server must repeat nothing for it. A fourth reader holds its
 // messages through all events, and must then still have every attempt of a low max_deliver (cumulative_holder.go).
 var CumulativeRow = scenario.Row{
@@ -70,6 +71,9 @@ func startReplay(e *scenario.Env) scenario.Running {
 
 	r.store(r.rand.Chance(400))
 	r.slowDisks()
+	if r.rand.Chance(500) {
+		r.connect(r.rand.Below(servers)).Subscribe("*.*", "", func(*sites.Message) {})
+	}
 	r.addReader("pushed", "all", true)
 	r.addReader("pulled", "all", false)
 	if !pinned || r.stream == stream { // at the previous version, a mirror cannot move such a consumer back
@@ -80,7 +84,7 @@ func startReplay(e *scenario.Env) scenario.Running {
 
 	events := []func(leader int){r.crash, r.crashSilently, r.stop}
 	if servers > 1 {
-		events = []func(leader int){r.stepDown, r.crash, r.crashSilently, r.cutOff, r.stallDisk}
+		events = []func(leader int){r.stepDown, r.crash, r.crashSilently, r.cutOff, r.cutOff, r.stallDisk}
 	}
 	if onlyStepDowns {
 		events = events[:1]
@@ -279,8 +283,9 @@ func (r *replay) stallDisk(leader int) {
 // strikeReader takes the server of a reader away, or its routes, whether or not that server leads.
 func (r *replay) strikeReader() {
 	const (
-		brief  = 300 * time.Millisecond
-		silent = 4 * time.Second
+		brief   = 300 * time.Millisecond
+		stalled = 1500 * time.Millisecond
+		silent  = 4 * time.Second
 	)
 	leader, _ := r.Hub.Invariants.StreamLeader(r.stream)
 	server := keyed.Pick(r.rand, r.readers...).server
@@ -291,7 +296,7 @@ func (r *replay) strikeReader() {
 	pass := func(d time.Duration) { r.await(d, func() bool { return false }) }
 
 	r.failures++
-	switch r.rand.Below(5) {
+	switch r.rand.Below(6) {
 	case 0:
 		r.Hub.PowerOff(server, brief)
 	case 1:
@@ -300,6 +305,13 @@ func (r *replay) strikeReader() {
 	case 2:
 		inject(plan.Fault{Kind: plan.FaultStop, DurMillis: brief.Milliseconds()})
 		r.await(silent, func() bool { return r.Hub.Up() < r.Hub.Machines() })
+	case 3:
+		// The routes lose nothing, but they bring the deliveries only when the reader has given up its fetch.
+		inject(plan.Fault{Kind: plan.FaultPartition, DurMillis: stalled.Milliseconds(), Hold: true})
+		if leader != server {
+			r.publish()
+		}
+		pass(stalled)
 	default:
 		// Deliveries pile up on the route, and are lost when its session ends. The leader may hand the stream over before that.
 		inject(plan.Fault{Kind: plan.FaultPartition, DurMillis: brief.Milliseconds(), Hold: true})
@@ -327,6 +339,7 @@ func (r *replay) failWhile(lasts time.Duration, fault func()) {
 func (r *replay) addReader(name, ackPolicy string, pushed bool) {
 	reader := r.newReader(name, ackPolicy)
 	options := ""
+	reader.restless = r.rand.Chance(500)
 	reader.ackEvery = keyed.Pick[uint64](r.rand, 1, 1, 3)
 	if reader.acks() {
 		// A small window stretches the replay over all changes of leader. A large one lets new messages overtake lost ones at once.
@@ -341,7 +354,7 @@ func (r *replay) addReader(name, ackPolicy string, pushed bool) {
 func (r *replay) newReader(name, ackPolicy string) *reader {
 	return &reader{
 		replay: r, name: name, ackPolicy: ackPolicy, first: 1, ackEvery: 1,
-		received: map[uint64]bool{}, receivedFirst: map[uint64]bool{},
+		received: map[uint64]bool{}, receivedFirst: map[uint64]bool{}, counts: map[uint64]uint64{},
 		seen: consumers.History{Name: r.stream + " > " + name, Config: consumers.Config{Cumulative: true, Drained: true}},
 	}
 }

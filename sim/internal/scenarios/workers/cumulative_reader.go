@@ -23,9 +23,14 @@ type reader struct {
 	// batch is the size of its pull requests, or 0 for a push consumer. During the replay, it acknowledges every ackEvery-th message.
 	batch    int
 	ackEvery uint64
+	// restless says that it subscribes anew for each fetch, and now and then leaves a fetch or its deliver subject early. As in a drain, it
+	// still takes what the server has sent by then, because no server can know what a client does with a message.
+	restless bool
 
 	server int
 	client *sites.Client
+	// unsubscribe is nil while it has no subscription.
+	unsubscribe func()
 	// noticesAt is when it will give up a connection that has broken, or 0.
 	noticesAt time.Duration
 	// pulls numbers the pull requests. The latest was sent at pulledAt, and is owed that many messages.
@@ -37,6 +42,8 @@ type reader struct {
 	received map[uint64]bool
 	// receivedFirst has the messages that have come with the delivery count 1.
 	receivedFirst map[uint64]bool
+	// counts has the delivery count with which each message has last come on the present connection.
+	counts map[uint64]uint64
 	// breaks has the last message that the reader got on each connection that has broken.
 	breaks []uint64
 }
@@ -51,15 +58,19 @@ func (r *reader) recover() {
 		r.noticesAt = 0
 		r.server = r.accepting(r.server)
 		r.client = r.Hub.Connect(r.server)
-		inbox := r.name + ".*"
-		if r.batch == 0 {
-			inbox = r.name + ".pushed"
-		}
-		r.client.Subscribe(inbox, "", r.take)
-		r.pull()
+		r.unsubscribe = nil
+		clear(r.counts)
 	}
-	if r.Now() > r.pulledAt+1100*time.Millisecond {
-		r.pull()
+	if r.unsubscribe == nil || r.batch > 0 && r.Now() > r.pulledAt+1100*time.Millisecond {
+		r.read()
+	}
+}
+
+// leave ends the subscription, if there is one.
+func (r *reader) leave() {
+	if r.unsubscribe != nil {
+		r.unsubscribe()
+		r.unsubscribe = nil
 	}
 }
 
@@ -77,14 +88,28 @@ func (r *reader) lastReceived() uint64 {
 	return 0
 }
 
-func (r *reader) pull() {
+// read subscribes if necessary, and sends the next pull request of a pull consumer.
+func (r *reader) read() {
+	r.pulls++
+	inbox := fmt.Sprint(r.name, ".", r.pulls)
+	pattern := r.name + ".*"
+	switch {
+	case r.batch == 0:
+		pattern = r.name + ".pushed"
+	case r.restless:
+		pattern = inbox
+		r.leave()
+	}
+	if r.unsubscribe == nil {
+		r.unsubscribe = r.client.Subscribe(pattern, "", r.take)
+	}
 	if r.batch == 0 {
 		return
 	}
-	r.pulls++
+
 	r.pulledAt, r.owed = r.Now(), r.batch
 	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, r.batch, time.Second)
-	r.client.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+r.stream+"."+r.name, fmt.Sprint(r.name, ".", r.pulls), request)
+	r.client.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+r.stream+"."+r.name, inbox, request)
 }
 
 func (r *reader) take(m *sites.Message) {
@@ -99,7 +124,10 @@ func (r *reader) take(m *sites.Message) {
 	if !r.acks() {
 		r.checkRepeat(d.StreamSeq, d.Count)
 	}
-	r.received[d.StreamSeq] = true
+	if before := r.counts[d.StreamSeq]; d.Count < before {
+		r.Fail("consumer-count", "%s: delivery %d of message %d has followed delivery %d", r.seen.Name, d.Count, d.StreamSeq, before)
+	}
+	r.received[d.StreamSeq], r.counts[d.StreamSeq] = true, d.Count
 	seen := d.Seen(0, int64(r.Now()))
 	seen.MayBeRepeat = r.failures > 0 && !refused
 	r.seen.Deliveries = append(r.seen.Deliveries, seen)
@@ -108,8 +136,11 @@ func (r *reader) take(m *sites.Message) {
 		r.respond(d.StreamSeq, m.Reply, "+ACK")
 	}
 	r.owed--
-	if r.owed == 0 {
-		r.pull()
+	switch leaves := r.restless && r.rand.Chance(100); {
+	case r.batch > 0 && (leaves || r.owed == 0):
+		r.read()
+	case leaves:
+		r.leave() // recover subscribes again
 	}
 }
 
@@ -119,7 +150,7 @@ func (r *reader) respond(seq uint64, reply, body string) {
 	r.client.Publish(reply, []byte(body))
 }
 
-// checkRepeat judges a delivery without acks. A route that a partition has held can bring a first delivery after the next leader's repeat.
+// checkRepeat judges a delivery without acks.
 func (r *reader) checkRepeat(seq, count uint64) {
 	switch {
 	case !r.received[seq]:
