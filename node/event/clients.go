@@ -7,7 +7,7 @@ import (
 	"weir/spec/ident"
 )
 
-//go:generate go tool stringer -type=Start,InputKind,Reading,Level,OpKind,LogErasure -output=enum_string.go
+//go:generate go tool stringer -type=Start,InputKind,Reading,Vigil,Level,OpKind,LogErasure -output=enum_string.go
 
 // Start describes how a connection begins with respect to TLS.
 type Start uint8

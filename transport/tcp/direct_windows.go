@@ -21,3 +21,6 @@ func hungUp(uintptr) bool { return false }
 
 // descriptorLimit is unlimited: sockets and files do not compete for handles on this system.
 func descriptorLimit() uint64 { return math.MaxInt64 }
+
+// sendStateOf cannot be determined on this system; pings notice a dead client instead.
+func sendStateOf(uintptr) sendState { return sendState{} }

@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -41,4 +42,17 @@ func hungUp(fd uintptr) bool {
 	look := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 	n, err := unix.Poll(look[:], 0)
 	return err == nil && n > 0
+}
+
+// sendStateOf asks the kernel about the output of a socket.
+func sendStateOf(fd uintptr) sendState {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return sendState{}
+	}
+	return sendState{
+		waiting:  info.Unacked > 0 || info.Notsent_bytes > 0,
+		attempts: int(info.Retransmits) + int(info.Probes),
+		sinceAck: time.Duration(info.Last_ack_recv) * time.Millisecond,
+	}
 }

@@ -31,3 +31,6 @@ func rawWritev(fd uintptr, _ []syscall.Iovec, buffers [][]byte) (written int, er
 
 // hungUp cannot be determined on this system; the reader notices instead.
 func hungUp(uintptr) bool { return false }
+
+// sendStateOf cannot be determined on this system; pings notice a dead client instead.
+func sendStateOf(uintptr) sendState { return sendState{} }

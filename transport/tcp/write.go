@@ -142,6 +142,7 @@ func (c *Conn) startWriting() (starts, protected bool) {
 		return false, false
 	}
 	c.writing = true
+	c.armVigil()
 	return true, c.protected
 }
 

@@ -57,6 +57,8 @@ type Sub struct {
 	Max uint64
 	// Slot is for the receiver's own bookkeeping.
 	Slot int
+	// Worker says that the receiver has taken a delivery with FewAttempts as its reader. The receiver keeps it.
+	Worker bool
 
 	// table is where the subscription is, nil outside of any.
 	table *Table
