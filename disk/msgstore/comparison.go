@@ -23,7 +23,7 @@ import (
 //
 // A question, in unsigned varints: 1 if every message is to be digested, else 0; then for each block its first sequence, its span, and its
 // live set. An answer: the checksum of the question; then for some of the first blocks a verdict and, unless that is differs, the digest and
-// the removed set.
+// the removed set. A block of which the sender has removed every message agrees, and has no message left.
 
 // The verdicts on a block.
 const (
@@ -58,6 +58,7 @@ type Comparison struct {
 	asked      []*block
 	sum        uint32   // of the last question
 	agreed     []*block // with the live messages of the snapshot; in any order
+	removed    []BlockID
 }
 
 // NewComparison begins to compare durable blocks with those of a snapshot. They must stay until it is Done. verify makes sure that every
@@ -93,6 +94,9 @@ func (c *Comparison) Done() bool { return len(c.waiting)+len(c.unverified)+len(c
 
 // Agreed returns the blocks that have the snapshot's messages, as far as they have been compared.
 func (c *Comparison) Agreed() []BlockID { return idsOf(c.agreed) }
+
+// Removed returns the blocks of which the snapshot has removed every message, as far as they have been compared.
+func (c *Comparison) Removed() []BlockID { return c.removed }
 
 func idsOf(blocks []*block) (ids []BlockID) {
 	for _, b := range blocks {
@@ -185,7 +189,9 @@ func (c *Comparison) TakeAnswer(answer []byte) error {
 		b.live.Subtract(&removed)
 		b.unmeasured += int(before - b.live.Len())
 		b.tainted = b.tainted || verdict == agreesTainted || c.files.unerased(b.ID)
-		if c.hasDigest(b, theirs) {
+		if b.live.Len() == 0 {
+			c.removed = append(c.removed, b.ID)
+		} else if c.hasDigest(b, theirs) {
 			c.agreed = append(c.agreed, b)
 			c.remember(b)
 		}
@@ -209,7 +215,7 @@ func (c *Comparison) hasDigest(b *block, theirs uint64) bool {
 	if c.whole && errors.Is(err, ErrCorrupt) {
 		c.files.noteDamaged(b.ID)
 	}
-	return err == nil && b.live.Len() > 0 && own.sum == theirs
+	return err == nil && own.sum == theirs
 }
 
 // set reads a set of sequences.
@@ -326,9 +332,12 @@ func (o *Original) appendVerdict(dst []byte, first, last uint64, theirs *seqset.
 		live.Unite(&b.live)
 	}
 	clip(&live, first, last)
+	if live.Len() == 0 {
+		return theirs.AppendBinary(append(dst, agreesTainted, 0))
+	}
 	removed := theirs.Clone()
 	removed.Subtract(&live)
-	if shared := theirs.Len() - removed.Len(); shared == 0 || shared < live.Len() {
+	if shared := theirs.Len() - removed.Len(); shared < live.Len() {
 		return append(dst, differs)
 	}
 
@@ -349,6 +358,19 @@ func (o *Original) appendVerdict(dst []byte, first, last uint64, theirs *seqset.
 		dst = append(dst, agrees)
 	}
 	return removed.AppendBinary(binary.AppendUvarint(dst, d.sum))
+}
+
+// Verify reads the live messages of a block from the device, like Files.Scrub. A block without any is intact.
+func (o *Original) Verify(id BlockID) error {
+	at := slices.IndexFunc(o.states, func(s BlockState) bool { return s.ID == id })
+	if at < 0 {
+		return nil
+	}
+	b, err := o.files.loadBlock(&o.states[at])
+	if err != nil {
+		return fmt.Errorf("load block %d: %w", id, err)
+	}
+	return o.files.Scrub(&Scrub{Block: id, Size: b.Size, contents: b.catalog})
 }
 
 // covering loads the blocks that reach into [first, last].

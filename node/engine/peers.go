@@ -101,7 +101,8 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	switch f.Kind {
 	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose,
-		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use, peerwire.Positions:
+		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use, peerwire.Positions,
+		peerwire.TipQuestion, peerwire.TipAnswer:
 		return e.groups.HandleFrame(p, f)
 	case peerwire.Join:
 		if err := e.groups.HandleFrame(p, f); err != nil {

@@ -8,7 +8,7 @@ import (
 )
 
 // IndexSections is the first section id of a checkpoint that belongs to the index of a stream's messages
-// (msgstore.StateSection, with this added to its id); the ids below it are the state machine's.
+// (msgstore.StateSection, with this added to its id); for the ids below it, see MembersSection and TermsSection.
 const IndexSections = uint64(1) << 62
 
 // IndexState returns the sections of the message index in a checkpoint.

@@ -23,10 +23,13 @@ type Snapshot struct {
 	// Manifest describes the snapshot that is staged or installed.
 	Manifest snapshot.Manifest
 	// Verify reads local blocks in full before reusing them as parts of the snapshot, unless an earlier Stage has. Otherwise damaged messages
-	// go unnoticed.
+	// go unnoticed. A ReadPart with Verify and without Max verifies the block at position Offset among those of the snapshot.
 	Verify bool
 	// Outdated tells a Stage that the snapshot will not be installed. Its blocks are fetched for a later one, and stay as they have come.
 	Outdated bool
+	// FreeRemoved makes a Stage free the blocks that an earlier Stage has counted in Staged.Removed, as Hollow does. The replica's state
+	// still has their messages, so nothing may read or verify these until it has reached the index of the snapshot, not even after a restart.
+	FreeRemoved bool
 	// Question, if not nil, makes a ReadPart answer a Staged.Question instead of reading a range.
 	Question []byte
 	// Discard makes an Unstage remove the staged data instead of keeping it for a later attempt.
@@ -81,6 +84,10 @@ type Staged struct {
 	Mended bool
 	// ExceedsFree means that the blocks that a Stage has found missing are larger than the free space of the disk.
 	ExceedsFree bool
+	// Removed counts the blocks of the replica that take space, although the snapshot has removed all their messages.
+	Removed int
+	// FitsAlone means that the disk has too little room for the missing blocks, but enough for the whole snapshot without the replica.
+	FitsAlone bool
 }
 
 // MissingBytes returns how much of the missing parts is still to come.

@@ -16,7 +16,7 @@ func TestRewriteOfAFormerReplicaIsIgnored(t *testing.T) {
 	g := s.Named(globalAccount, "S")
 	ticket := s.journal.Ticket()
 	g.saves.rewrite = ticket
-	s.dropReplica(g)
+	s.dropReplica(g, s.fateOf(g))
 	s.startLocalReplica(g)
 
 	s.HandleCompletion(&event.Completion{Kind: event.Rewrite, Ticket: ticket, Group: g.ID})

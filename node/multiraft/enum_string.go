@@ -14,15 +14,16 @@ func _() {
 	_ = x[groupNoAccount-3]
 	_ = x[groupIncomplete-4]
 	_ = x[groupUnstartable-5]
-	_ = x[groupStates-6]
+	_ = x[groupReplaced-6]
+	_ = x[groupStates-7]
 }
 
-const _groupState_name = "groupAbsentgroupRunninggroupFencedgroupNoAccountgroupIncompletegroupUnstartablegroupStates"
+const _groupState_name = "groupAbsentgroupRunninggroupFencedgroupNoAccountgroupIncompletegroupUnstartablegroupReplacedgroupStates"
 
-var _groupState_index = [...]uint8{0, 11, 23, 34, 48, 63, 79, 90}
+var _groupState_index = [...]uint8{0, 11, 23, 34, 48, 63, 79, 92, 103}
 
 func (i groupState) String() string {
-	if i < 0 || i > 6 {
+	if i < 0 || i > 7 {
 		return "groupState(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0
@@ -36,16 +37,17 @@ func _() {
 	_ = x[lackedAccount-1]
 	_ = x[lackedFiles-2]
 	_ = x[broke-3]
-	_ = x[cleared-4]
-	_ = x[groupEvents-5]
+	_ = x[replaced-4]
+	_ = x[cleared-5]
+	_ = x[groupEvents-6]
 }
 
-const _groupEvent_name = "startedlackedAccountlackedFilesbrokeclearedgroupEvents"
+const _groupEvent_name = "startedlackedAccountlackedFilesbrokereplacedclearedgroupEvents"
 
-var _groupEvent_index = [...]uint8{0, 7, 20, 31, 36, 43, 54}
+var _groupEvent_index = [...]uint8{0, 7, 20, 31, 36, 44, 51, 62}
 
 func (i groupEvent) String() string {
-	if i < 0 || i > 5 {
+	if i < 0 || i > 6 {
 		return "groupEvent(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

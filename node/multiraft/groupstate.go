@@ -7,11 +7,12 @@ import "weir/node/event"
 //	          ┌─ started ───────▶ running ── broke ───▶ fenced
 //	          ├─ lackedAccount ─▶ noAccount
 //	absent ───┼─ lackedFiles ───▶ incomplete
-//	          └─ broke ─────────▶ unstartable
+//	          ├─ broke ─────────▶ unstartable
+//	          └─ replaced ──────▶ replaced
 //
 //	any state ── cleared ───────▶ absent
 //
-// A group begins as absent. When the catalog places a stream here, startLocalReplica takes one of the four ways out of that state. Nothing
+// A group begins as absent. When the catalog places a stream here, startLocalReplica takes one of the five ways out of that state. Nothing
 // restarts in place: every new attempt, and every replacement of a replica, passes through absent again.
 //
 // A deleted stream leaves the registry in whichever state it has. The catalog's own group is only absent or running, because its replica
@@ -36,6 +37,8 @@ const (
 	groupIncomplete
 	// groupUnstartable means that the replica could not be loaded. Its data stays untouched until the catalog replaces or removes it.
 	groupUnstartable
+	// groupReplaced means that the data of a former replica is still here, until the leader has said whether it is needed (replaced.go).
+	groupReplaced
 	groupStates // how many there are
 )
 
@@ -52,26 +55,31 @@ const (
 	lackedFiles
 	// broke says that a start has failed for another reason, or that package repair has fenced the replica.
 	broke
+	// replaced says that the catalog has replaced a replica which has heard no leader since the start.
+	replaced
 	// cleared says that the catalog has moved or replaced the replica (applyPlacement), that the account has got JetStream
-	// (StartStreamsOf), or that the catalog has become current and can decide about an incomplete stream (resolveIncomplete).
+	// (StartStreamsOf), that the catalog has become current and can decide about an incomplete stream (resolveIncomplete), or that the
+	// data of a replaced replica has gone (volumesEnv.Answered).
 	cleared
 	groupEvents // how many there are
 )
 
 // groupTransitions maps an event and the current state to the next state.
 var groupTransitions = [groupEvents][groupStates]groupState{
-	// The columns are absent, running, fenced, noAccount, incomplete and unstartable.
-	started:       {groupRunning, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable},
-	lackedAccount: {groupNoAccount, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable},
-	lackedFiles:   {groupIncomplete, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable},
-	broke:         {groupUnstartable, groupFenced, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable},
-	cleared:       {groupAbsent, groupAbsent, groupAbsent, groupAbsent, groupAbsent, groupAbsent},
+	// The columns are absent, running, fenced, noAccount, incomplete, unstartable and replaced.
+	started:       {groupRunning, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable, groupReplaced},
+	lackedAccount: {groupNoAccount, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable, groupReplaced},
+	lackedFiles:   {groupIncomplete, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable, groupReplaced},
+	broke:         {groupUnstartable, groupFenced, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable, groupReplaced},
+	replaced:      {groupReplaced, groupRunning, groupFenced, groupNoAccount, groupIncomplete, groupUnstartable, groupReplaced},
+	cleared:       {groupAbsent, groupAbsent, groupAbsent, groupAbsent, groupAbsent, groupAbsent, groupAbsent},
 }
 
 // lifecycle is the state of a group, with what is needed to leave that state.
 type lifecycle struct {
 	state     groupState
 	kept      *event.Group // what a start that lacked the account has recovered from the disk
+	remains   remains      // of the replica that has last failed to start
 	stoppedID uint64       // Raft id of the replica that is stopped, by which its replacement is told from it
 }
 

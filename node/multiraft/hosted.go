@@ -4,6 +4,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/rules"
 	"weir/model/stream"
+	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
 )
 
@@ -26,6 +27,9 @@ type hosted struct {
 	saves     saveState
 	space     spaceState
 	readiness readinessState
+
+	marks markState     // see marks.go
+	terms volumes.Terms // of the entries that the replica of a clustered stream has applied
 }
 
 // setStream sets the state of a stream, for a replica that is about to start or to install a snapshot.

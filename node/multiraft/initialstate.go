@@ -25,6 +25,8 @@ type StreamMetadata struct {
 	// Replica is the Raft id of the replica whose log this is, Members are the first members of the group.
 	Replica uint64           `json:"replica"`
 	Members []replica.Member `json:"members"`
+	// Marks are added later, if at all.
+	Marks Marks `json:"marks,omitzero"`
 }
 
 // initialState is the state of a stream's machine and replica before the first entry.

@@ -8,7 +8,7 @@ import (
 
 // The round trip for which a consumer waits can end after its stream has left the server.
 func TestTransferOfAReplicaThatHasEndedIsNotResumed(t *testing.T) {
-	for name, end := range map[string]func(*Groups, *Group){"deleted": (*Groups).deleteStream, "moved": (*Groups).dropReplica} {
+	for name, end := range map[string]func(*Groups, *Group){"deleted": (*Groups).deleteStream, "moved": dropByFate} {
 		s := withStream(t)
 		end(s.Groups, s.byID[meta.FirstGroup])
 		s.carryOut()

@@ -9,12 +9,13 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
 )
 
-// A checkpoint holds the sections of the state machine, one with the members of the group, and from event.IndexSections on those of the
-// message index.
+// A checkpoint holds the sections of the state machine, one with the members of the group, one with the terms of its log, and from
+// event.IndexSections on those of the message index.
 
 // addIndexSections adds the changed and deleted sections of the message index to an update.
 func addIndexSections(u *checkpoint.Update, index *msgstore.Index) {
@@ -49,7 +50,9 @@ func markAllSections(g *Group) {
 
 // machineSections returns the state machine's part of an update.
 func machineSections(u checkpoint.Update) checkpoint.Update {
-	u.Put = slices.DeleteFunc(slices.Clone(u.Put), func(s checkpoint.Section) bool { return s.ID >= event.IndexSections })
+	u.Put = slices.DeleteFunc(slices.Clone(u.Put), func(s checkpoint.Section) bool {
+		return s.ID >= event.IndexSections || s.ID == event.TermsSection
+	})
 	u.Delete = slices.DeleteFunc(slices.Clone(u.Delete), func(id uint64) bool { return id >= event.IndexSections })
 	return u
 }
@@ -77,7 +80,7 @@ func restoreMachine(machine replica.Machine, state *checkpoint.State) (checkpoin
 	var members []replica.Member
 	for i := range state.Sections {
 		section := &state.Sections[i]
-		if section.ID >= event.IndexSections {
+		if section.ID >= event.IndexSections || section.ID == event.TermsSection {
 			continue
 		}
 		var err error
@@ -95,4 +98,13 @@ func restoreMachine(machine replica.Machine, state *checkpoint.State) (checkpoin
 	}
 	machine.MarkClean()
 	return checkpoint.Mark{Index: state.Index, Term: state.Term}, members, nil
+}
+
+// restoreTerms returns the terms in a checkpoint that has been loaded into a machine.
+func restoreTerms(machine replica.Machine, state *checkpoint.State) (volumes.Terms, error) {
+	var section []byte
+	if at := slices.IndexFunc(state.Sections, func(s checkpoint.Section) bool { return s.ID == event.TermsSection }); at >= 0 {
+		section = state.Sections[at].Data
+	}
+	return volumes.RestoreTerms(section, lastApplied(checkpoint.Mark{Index: state.Index, Term: state.Term}, machine))
 }

@@ -7,6 +7,7 @@ import (
 	"weir/disk/vfs"
 	"weir/node/event"
 	"weir/node/internal/step"
+	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -25,23 +26,31 @@ import (
 // The methods named Forget and removeStream end what one part of the server does for the group. Condemn stops a faulty replica later in
 // the step, and keeps its log and its files for the repair.
 
-// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
-func (gs *Groups) dropReplica(g *Group) {
-	// A digest shows that two states differ, but does not prove which of them is right.
-	stoppedForDigest := g.Health.Diverged() || g.replayErr != nil
-	keep := stoppedForDigest || gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
+// dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files, unless they have to wait for
+// an answer of the leader (replaced.go). Its subjects stay captured.
+func (gs *Groups) dropReplica(g *Group, fate volumes.Fate) {
+	var tip volumes.Tip
+	if fate == volumes.AskLeader {
+		tip = g.onVolume().Tip()
+	}
+
 	gs.resign(g)
 	gs.retireReplica(g)
 	gs.markAbsent(g)
 	gs.usage.update(g)
 	gs.observer.ReplicaDropped(g)
 	gs.checkpointer.noteReplicaDropped(g)
-	gs.deleteData(g, keep)
+	if fate == volumes.AskLeader {
+		gs.awaitLeader(g, tip)
+		return
+	}
+	gs.deleteData(g, fate == volumes.Keep)
 }
 
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
-	keep := gs.volumes.Irreplaceable(g.onVolume(), g.life.kept != nil)
+	keep := gs.volumes.Fate(g.onVolume(), g.life.kept != nil) != volumes.Delete || g.life.state == groupReplaced
+	gs.volumes.Forget(g.ID)
 	// After a restore from older volumes, the catalog lacks the newer streams, and can give their ids to other streams. The leader that
 	// was announced for this id may belong to one of those.
 	idMayBeReused := gs.catalog.ByGroup(g.ID) != nil || !gs.catalog.Deleted(g.ID, gs.config.Server)

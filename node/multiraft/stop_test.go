@@ -45,7 +45,7 @@ func (s *server) dropsAfter(d time.Duration) []event.Op {
 }
 
 func TestDropIsRepeatedUntilAPassingErrorEnds(t *testing.T) {
-	for name, end := range map[string]func(*Groups, *Group){"deleted": (*Groups).deleteStream, "moved": (*Groups).dropReplica} {
+	for name, end := range map[string]func(*Groups, *Group){"deleted": (*Groups).deleteStream, "moved": dropByFate} {
 		t.Run(name, func(t *testing.T) {
 			s := withStream(t)
 			end(s.Groups, s.byID[meta.FirstGroup])
@@ -93,7 +93,7 @@ func TestDropIsNotRepeatedAfterALastingError(t *testing.T) {
 func TestDropIsNotRepeatedForAReplicaThatIsBack(t *testing.T) {
 	s := withStream(t)
 	g := s.byID[meta.FirstGroup]
-	s.dropReplica(g)
+	s.dropReplica(g, s.fateOf(g))
 	s.completeDrop(t, s.takeDrops(), vfs.ErrExhausted)
 
 	s.startLocalReplica(g)
@@ -141,3 +141,5 @@ func TestReplacedReplicaIsSetAsideIfItsReplayWasRefused(t *testing.T) {
 		}
 	}
 }
+
+func dropByFate(gs *Groups, g *Group) { gs.dropReplica(g, gs.fateOf(g)) }

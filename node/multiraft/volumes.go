@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"weir/disk/checkpoint"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/event"
@@ -18,7 +19,12 @@ func (g *Group) WentBack() bool { return g.history.WentBack() }
 
 // onVolume returns the group for a call into package volumes.
 func (g *Group) onVolume() volumes.Group {
-	return volumes.Group{ID: g.ID, Entry: g.Entry, Replica: g.Replica, State: &g.history}
+	return volumes.Group{ID: g.ID, Entry: g.Entry, Replica: g.Replica, Terms: &g.terms, State: &g.history}
+}
+
+// lastApplied identifies the entry at a mark, which a machine has applied last.
+func lastApplied(mark checkpoint.Mark, machine replica.Machine) volumes.Entry {
+	return volumes.Entry{Term: mark.Term, Index: mark.Index, Time: machine.LastTime()}
 }
 
 // MetTwin handles another running server that has this one's identity, under the given name.
@@ -96,6 +102,12 @@ func (e volumesEnv) CatalogCurrent() bool { return e.gs.status.catalog.current()
 func (e volumesEnv) Submit(op event.Op) { e.gs.submitWithTicket(op) }
 
 func (e volumesEnv) Wake(id ident.Group) { e.gs.ticker.wake(e.gs.byID[id], e.gs) }
+
+func (e volumesEnv) Leader(id ident.Group) ident.Server { return e.gs.Leader(id) }
+
+func (e volumesEnv) ConfirmLeadership(id ident.Group, then func(confirmed bool)) {
+	e.gs.proposer.ConfirmLeadership(e.gs.byID[id], then)
+}
 
 func (e volumesEnv) Campaign(id ident.Group) {
 	if g := e.gs.withReplica(id); g != nil {

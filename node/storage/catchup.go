@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 
@@ -18,8 +19,10 @@ import (
 //  3. The others are fetched.
 //  4. Fetched blocks that do not fit between the kept ones are copied.
 //
-// None of this touches the replica's files or has to outlast a crash: the next attempt compares again.
+// None of this touches the replica's files or has to outlast a crash: the next attempt compares again. For a snapshot that does not fit,
+// see room.go.
 type catchUp struct {
+	sealed []msgstore.BlockState // the blocks of step 1
 	own    *msgstore.Comparison
 	merge  *msgstore.Merge // from the end of step 1
 	staged *msgstore.Comparison
@@ -40,6 +43,7 @@ func (st *staging) compareOwn(g *groupFiles, answer []byte) (event.Staged, error
 			st.local = append(st.local, states[i].ID)
 		}
 		g.blocks.Pin(st.local)
+		c.sealed = states
 		c.own = msgstore.NewComparison(g.blocks, states, st.states, st.verify)
 	}
 	if next, err := compare(c.own, answer); next.More || err != nil {
@@ -125,21 +129,40 @@ func (st *staging) installedSections() iter.Seq2[checkpoint.Section, error] {
 
 // answer compares blocks of a receiver with a pinned snapshot.
 func (p *pin) answer(question []byte) ([]byte, error) {
-	if p.original == nil {
-		var index []msgstore.StateSection
-		for i, _ := slices.BinarySearch(p.state.IDs, event.IndexSections); i < len(p.state.IDs); i++ {
-			data, err := p.state.Read(i)
-			if err != nil {
-				return nil, err
-			}
-			index = append(index, msgstore.StateSection{ID: p.state.IDs[i] - event.IndexSections, Data: data})
-		}
-
-		original, err := msgstore.NewOriginal(p.files, index)
-		if err != nil {
-			return nil, errors.Join(checkpoint.ErrCorrupt, err)
-		}
-		p.original = original
+	if err := p.loadOriginal(); err != nil {
+		return nil, err
 	}
 	return p.original.Answer(question)
+}
+
+// verify reads the block at a position among those of a pinned snapshot from the device.
+func (p *pin) verify(position uint64) error {
+	if position >= uint64(len(p.blocks)) {
+		return fmt.Errorf("the snapshot has only %d blocks: %w", len(p.blocks), event.ErrUnpinned)
+	}
+	if err := p.loadOriginal(); err != nil {
+		return err
+	}
+	return p.original.Verify(p.blocks[position])
+}
+
+func (p *pin) loadOriginal() error {
+	if p.original != nil {
+		return nil
+	}
+	var index []msgstore.StateSection
+	for i, _ := slices.BinarySearch(p.state.IDs, event.IndexSections); i < len(p.state.IDs); i++ {
+		data, err := p.state.Read(i)
+		if err != nil {
+			return err
+		}
+		index = append(index, msgstore.StateSection{ID: p.state.IDs[i] - event.IndexSections, Data: data})
+	}
+
+	original, err := msgstore.NewOriginal(p.files, index)
+	if err != nil {
+		return errors.Join(checkpoint.ErrCorrupt, err)
+	}
+	p.original = original
+	return nil
 }

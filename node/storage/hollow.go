@@ -20,6 +20,8 @@ type blockNeeds struct {
 	doubtful map[msgstore.BlockID]msgstore.Extent
 	// rewritten has, for blocks that were copied, the copy that no checkpoint has yet. A replay does not repeat the rewrite.
 	rewritten map[msgstore.BlockID]msgstore.BlockID
+	// freed has the blocks that this process has hollowed for a snapshot (room.go).
+	freed map[msgstore.BlockID]bool
 }
 
 func (n *blockNeeds) noteDoubtful(u *checkpoint.Update) {
@@ -70,14 +72,19 @@ func (g *groupFiles) hollow(dead []msgstore.BlockID) error {
 		if g.needed.livesOn(id, dead) {
 			continue
 		}
-		section, err := g.checkpoints.Section(event.IndexSections + uint64(id))
-		if err == nil {
-			g.beginBlock(id) // a snapshot that is being received may count on the file
-			err = g.blocks.Hollow(id, g.needed.doubtful[id].With(id, section))
-		}
-		if first == nil && !errors.Is(err, errors.ErrUnsupported) {
+		if err := g.hollowBlock(id); first == nil && !errors.Is(err, errors.ErrUnsupported) {
 			first = err
 		}
 	}
 	return first
+}
+
+// hollowBlock frees all of a block that no checkpoint needs in order to be loaded. The checkpoints must be settled.
+func (g *groupFiles) hollowBlock(id msgstore.BlockID) error {
+	section, err := g.checkpoints.Section(event.IndexSections + uint64(id))
+	if err != nil {
+		return err
+	}
+	g.beginBlock(id) // a snapshot that is being received may count on the file
+	return g.blocks.Hollow(id, g.needed.doubtful[id].With(id, section))
 }

@@ -75,6 +75,9 @@ func (s *shard) readPart(op *event.Op) ([]byte, error) {
 	if p == nil || p.group != op.Group || p.state == nil {
 		return nil, event.ErrUnpinned
 	}
+	if order.Verify && order.Max == 0 {
+		return nil, p.verify(order.Offset)
+	}
 	if order.Question != nil {
 		return p.answer(order.Question)
 	}

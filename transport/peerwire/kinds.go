@@ -45,7 +45,7 @@ const (
 	Answer Kind = 13
 	// SnapGet requests a range of a snapshot: Group, Token, Topic, Snapshot, Payload (the length, as a uvarint, or blocks to compare).
 	SnapGet Kind = 14
-	// SnapPart answers a SnapGet: Group, Token, Topic, Snapshot, Payload.
+	// SnapPart answers a SnapGet: Group, Token, Topic, Snapshot, Payload, OK.
 	SnapPart Kind = 15
 	// SnapEnd ends a snapshot transfer: Group, Token, OK, Reason.
 	SnapEnd Kind = 16
@@ -80,8 +80,13 @@ const (
 	// GiveBack says that the delivery in a Response or a Msg has reached no client: Group, and the Token, Subject and Reply of that
 	// delivery. It is sent at most once, and in the same session.
 	GiveBack Kind = 28
+	// TipQuestion asks the leader of a stream whether its log has gone on from the last entry of a replaced replica: Group, Payload (encoded
+	// by node/multiraft/internal/volumes).
+	TipQuestion Kind = 29
+	// TipAnswer answers a TipQuestion: OK, and the Group and Payload of that question.
+	TipAnswer Kind = 30
 
-	kindMax = GiveBack
+	kindMax = TipAnswer
 
 	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
 	Known Kind = 128
@@ -92,7 +97,7 @@ var kindNames = map[Kind]string{
 	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
 	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
 	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Positions: "Positions", Response: "Response",
-	GiveBack: "GiveBack", Known: "Known",
+	GiveBack: "GiveBack", TipQuestion: "TipQuestion", TipAnswer: "TipAnswer", Known: "Known",
 }
 
 // String implements fmt.Stringer.

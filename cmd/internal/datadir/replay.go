@@ -56,7 +56,7 @@ func load(m Machine, state *checkpoint.State) error {
 		return nil
 	}
 	for _, s := range state.Sections {
-		if s.ID >= event.MembersSection {
+		if s.ID >= event.TermsSection {
 			continue
 		}
 		if err := m.RestoreSection(s.ID, s.Data); err != nil {

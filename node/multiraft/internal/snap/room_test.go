@@ -7,7 +7,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"weir/disk/snapshot"
 	"weir/disk/vfs"
+	"weir/spec/ident"
 )
 
 // offerAfter lets time pass, offers server 2 a snapshot, and reports whether it has asked for the block.
@@ -53,6 +55,56 @@ func TestSnapshotThatDoesNotFit(t *testing.T) {
 			}
 			if needed := s.transfers.RoomNeeded(7); needed != 0 {
 				t.Errorf("%d bytes are still needed", needed)
+			}
+		})
+	}
+}
+
+func TestReplicaIsGivenUpOnlyIfAllConditionsHoldToTheEnd(t *testing.T) {
+	cases := []struct {
+		name string
+		// before is called before the follower's second fetch, and meanwhile once the leader has confirmed its majority.
+		before, meanwhile func(leader, follower *fakeServer)
+		givesUp           bool
+	}{
+		{name: "all hold", givesUp: true},
+		{name: "it would not fit", before: func(_, s *fakeServer) { s.fitsAlone = false }},
+		{name: "the disk fills up meanwhile", meanwhile: func(_, s *fakeServer) { s.fitsAlone = false }},
+		{name: "there is no majority", before: func(l, _ *fakeServer) { l.outnumbered = true }},
+		{name: "the majority is lost meanwhile", meanwhile: func(l, _ *fakeServer) { l.outnumbered = true }},
+		{name: "a block is damaged", before: func(l, _ *fakeServer) { l.fails["verify"] = []error{snapshot.ErrCorrupt} }},
+		{name: "the log catches up meanwhile", meanwhile: func(_, s *fakeServer) { s.replicas[7].index = 100 }},
+		{name: "another stream counts on the room", before: func(_, s *fakeServer) {
+			s.transfers.reserved = reservation{group: 8, until: s.now + IdleNanos}
+		}},
+	}
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld()
+			leader, s := w.servers[0], w.servers[1]
+			leader.replicas[7] = &fakeReplica{fakeServer: leader, leader: 1, index: 100, parts: map[uint64]uint64{0: 50, 1: 9000}}
+			s.replicas[7] = &fakeReplica{fakeServer: s, leader: 1, index: 5, staged: map[uint64]uint64{0: 50}}
+			s.cramped, s.fitsAlone, s.fails["part"] = true, true, slices.Repeat([]error{vfs.ErrNoSpace}, failuresMax)
+			if !w.offerAfter(0) || s.givenUp != nil {
+				t.Fatal("the first fetch is not tried beside the replica")
+			}
+
+			if c.before != nil {
+				c.before(leader, s)
+			}
+			w.offerAfter(diskBackoff * 1e9)
+			leader.transfers.Tick()
+			if c.meanwhile != nil {
+				c.meanwhile(leader, s)
+			}
+			w.deliver()
+			w.tick(2 * pollElections * 1e9)
+
+			if got := slices.Equal(s.givenUp, []ident.Group{7}); got != c.givesUp {
+				t.Errorf("the groups %v are given up, want that of the follower: %t", s.givenUp, c.givesUp)
+			}
+			if len(s.transfers.receivings)+leader.pins > 0 {
+				t.Errorf("the transfer has not ended:\n%s", w.show())
 			}
 		})
 	}

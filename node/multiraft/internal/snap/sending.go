@@ -25,6 +25,7 @@ type sending struct {
 	pinning, saving bool
 	until           int64
 	comparison      comparison
+	poll            poll
 	// erased says that a message of the group has been erased meanwhile.
 	erased bool
 	// asked are the requested pieces not yet sent. The next one is read no earlier than freeAt.
@@ -40,6 +41,7 @@ type read struct {
 	part, offset uint64
 	size         int
 	question     []byte // if not nil, the piece is the answer to it
+	verify       bool   // the block at the position offset is only verified
 }
 
 // Snapshots are rate-limited while clients publish: a snapshot byte costs about as much as a published one, and only publishers are
@@ -147,6 +149,11 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 	case string(f.Topic) == string(textCompare) && len(f.Payload) > 0:
 		s.asked = append(s.asked, read{to: from, group: group, pin: s.pin, question: slices.Clone(f.Payload)})
 		t.readRequested(s)
+	case string(f.Topic) == string(textVerify):
+		s.asked = append(s.asked, read{to: from, group: group, pin: s.pin, offset: f.Snapshot.Offset, verify: true})
+		t.readRequested(s)
+	case string(f.Topic) == string(textMajority):
+		t.beginPoll(s)
 	case n <= 0 || size == 0 || size > event.PieceBytesMax:
 		t.refuse(from, group, "invalid piece size")
 	default:
@@ -177,7 +184,7 @@ func (t *Transfers) readRequested(s *sending) {
 		r := s.asked[n]
 		ticket := t.env.Submit(event.Op{
 			Kind: event.ReadPart, Group: r.group,
-			Snapshot: event.Snapshot{Pin: r.pin, Part: r.part, Offset: r.offset, Max: r.size, Question: r.question},
+			Snapshot: event.Snapshot{Pin: r.pin, Part: r.part, Offset: r.offset, Max: r.size, Question: r.question, Verify: r.verify},
 		})
 		t.reads[ticket] = r
 		if now < t.busyUntil {
@@ -221,7 +228,7 @@ func (t *Transfers) pin(s *sending) {
 func (t *Transfers) unpin(s *sending) {
 	if s.pin != 0 {
 		t.env.Submit(event.Op{Kind: event.Unpin, Group: s.group, Snapshot: event.Snapshot{Pin: s.pin}})
-		s.pin, s.asked = 0, nil
+		s.pin, s.asked, s.poll = 0, nil, poll{}
 	}
 }
 
@@ -256,6 +263,10 @@ func (t *Transfers) pinned(c *event.Completion) {
 func (t *Transfers) partRead(c *event.Completion) {
 	r := t.reads[c.Ticket]
 	delete(t.reads, c.Ticket)
+	if r.verify {
+		t.verified(r, c.Err)
+		return
+	}
 	if c.Err != nil {
 		t.env.ReadFailed(r.group, c.Err)
 	}

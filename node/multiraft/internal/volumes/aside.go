@@ -18,33 +18,49 @@ import (
 // A replica that may hold the last copy of some messages is deleted only at a client's request. Otherwise it is set aside, as a data
 // directory on which a standalone server can be started.
 
-// Irreplaceable reports whether a replica that the catalog has ended may have entries that no other has. unstarted says that it has
-// data on the disk without running, because its account is missing from the configuration.
-func (k *Keeper) Irreplaceable(g Group, unstarted bool) bool {
+// Fate is what becomes of the data of a replica that the catalog has ended.
+type Fate uint8
+
+// The closed set of fates.
+const (
+	// Delete means that other replicas have all its entries, or that a client has deleted the stream.
+	Delete Fate = iota
+	// Keep means that it may have entries that no other replica has.
+	Keep
+	// AskLeader means that only the leader can tell; see Inquire. Otherwise the data is kept.
+	AskLeader
+)
+
+// Fate decides about a replica that the catalog has ended. unstarted says that it has data on the disk without running, because its
+// account is missing from the configuration.
+func (k *Keeper) Fate(g Group, unstarted bool) Fate {
 	r := g.Replica
 	hasData := r != nil && r.LastIndex() > 0 || unstarted
 	if !hasData || !k.config.Clustered {
-		return false
+		return Delete
 	}
 
 	switch entry := k.env.Catalog().ByGroup(g.ID); {
 	case k.forked:
-		return true
+		return Keep
 	case entry == nil:
 		// Whoever has deleted a stream that had gone back to an old volume has not seen the entries that only this replica has.
-		return !k.env.Catalog().Deleted(g.ID, k.config.Server) || r != nil && k.leftBehind(g)
+		if !k.env.Catalog().Deleted(g.ID, k.config.Server) || r != nil && k.leftBehind(g) {
+			return Keep
+		}
 	case len(entry.Replicas) == 1 && entry.Replicas[0].Server == k.config.Server && entry.IsConverged():
-		return true // its only successor was on this very disk, before that went back
+		return Keep // its only successor was on this very disk, before that went back
 	case r == nil || entry.Created != g.Entry.Created || errors.Is(r.Broken(), replica.ErrLogDiverged):
-		return true
+		return Keep
 	case k.leftBehind(g) || k.movedAway(entry) && k.unsurpassed(g):
-		return true
+		return Keep
+	case r.SoleVoter() && r.Lag() == 0 && r.Broken() == nil:
+		// An only voter takes part in its own move. If it has missed that, its volume is an old one, and that of its successor may be too.
+		return Keep
 	case !k.movedAway(entry) && r.Broken() == nil && !g.hadLeader:
-		return true // an earlier process has asked for its replacement, perhaps because it had diverged
+		return AskLeader // it was replaced while its volume was away, or at the request of an earlier process
 	}
-
-	// An only voter takes part in its own move. If it has missed that, its volume is an old one, and that of its successor may be too.
-	return r.SoleVoter() && r.Lag() == 0 && r.Broken() == nil
+	return Delete
 }
 
 func (k *Keeper) movedAway(entry *meta.Stream) bool {

@@ -2,8 +2,8 @@
 // assumes that this never happens.
 //
 // Servers tell each other how far their logs have got (positions.go). From that a Keeper decides who may be elected (history.go), whether the
-// others have gone on without a replica's entries (resumed.go), and whether a replica that has ended is kept (aside.go). It starts and drops
-// no replica itself.
+// others have gone on without a replica's entries (resumed.go), and whether a replica that has ended is kept (aside.go). Where only the
+// stream's leader can tell that, it asks the leader (inquiry.go, terms.go). It starts and drops no replica itself.
 package volumes
 
 import (
@@ -39,6 +39,11 @@ type Env interface {
 	Campaign(group ident.Group)
 	// Surveyed says that the wait for reports is over, so that no replica is Undecided any more.
 	Surveyed()
+	// Leader returns the server that leads a group, or 0. ConfirmLeadership finds out whether a majority follows this server as that leader.
+	Leader(group ident.Group) ident.Server
+	ConfirmLeadership(group ident.Group, then func(confirmed bool))
+	// Answered ends a Keeper.Inquire. goneOn is false too if no leader has answered.
+	Answered(group ident.Group, goneOn bool)
 	// Submit hands an operation to the storage. Its outcome goes to Keeper.Saved.
 	Submit(op event.Op)
 }
@@ -48,6 +53,7 @@ type Group struct {
 	ID      ident.Group
 	Entry   *meta.Stream     // nil for the catalog
 	Replica *replica.Replica // nil if this server has none
+	Terms   *Terms           // of that replica
 	*State
 }
 
@@ -91,6 +97,8 @@ type Keeper struct {
 	name   string        // of this server in the catalog that it has started with
 	clone  bool          // see Clone
 	asides []event.Aside // for the next append
+
+	inquiries []inquiry // at most one for each group
 }
 
 // New returns the Keeper of a starting server. ctx must hold the time of the start.

@@ -96,15 +96,15 @@ func (discard) Woke(*replica.Replica)                                  {}
 func TestUnstartedReplicaIsKeptUnlessItsStreamWasDeleted(t *testing.T) {
 	s := newServer(1)
 	g := s.create(t)
-	if !s.keeper.Irreplaceable(g, true) {
+	if s.keeper.Fate(g, true) != Keep {
 		t.Error("the data of a stream that has moved away is not kept")
 	}
 
-	if s.apply(meta.Delete(g.Entry)); s.keeper.Irreplaceable(g, true) {
+	if s.apply(meta.Delete(g.Entry)); s.keeper.Fate(g, true) != Delete {
 		t.Error("the data of a deleted stream is kept")
 	}
 
-	if s.catalog = meta.New(); !s.keeper.Irreplaceable(g, true) {
+	if s.catalog = meta.New(); s.keeper.Fate(g, true) != Keep {
 		t.Error("the data of a stream that the catalog has never known is not kept")
 	}
 }
@@ -124,7 +124,7 @@ func TestOwnElectionUnderAStaleCatalogDoesNotMakeAReplicaReplaceable(t *testing.
 		s := newServer(1)
 		g := s.create(t)
 		g.Replica, g.State, s.current = recoveredVoter(t), &c.state, c.current
-		if got := s.keeper.Irreplaceable(g, false); got != c.want {
+		if got := s.keeper.Fate(g, false) == Keep; got != c.want {
 			t.Errorf("%s: the replica that has moved away is kept: %t, want %t", c.name, got, c.want)
 		}
 	}
