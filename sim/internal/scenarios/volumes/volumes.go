@@ -1,4 +1,5 @@
-// Package volumes is the scenario of volumes that come back: from snapshots, late, cloned or swapped. It also replaces them by empty ones.
+// Package volumes is the scenario of volumes that come back: from snapshots, late, cloned or swapped. It also replaces them by empty ones,
+// and lets a stream outgrow one.
 //
 // Whatever an intact or newer volume holds is served or set aside, and the cluster becomes healthy without an operator.
 //
@@ -28,7 +29,7 @@ var Row = scenario.Row{
 
 var stories = []func(*run){
 	(*run).restoreOne, (*run).restoreTwo, (*run).restoreAll, (*run).restoreBehindTheBackOfOne, (*run).restoreUnreplicated,
-	(*run).mountLate, (*run).cloneAndSwap, (*run).rollOut,
+	(*run).mountLate, (*run).cloneAndSwap, (*run).rollOut, (*run).returnLate, (*run).returnLateToOldVolumes, (*run).outgrowVolume,
 }
 
 // run is one cluster and what its clients were promised.
@@ -38,6 +39,8 @@ type run struct {
 	rand *keyed.Rand
 	// a, b and c are the servers in a random order.
 	a, b, c int
+
+	segmentBytes int // of the log; 0: the default of a site
 
 	untagged  bool // servers start without the tag "ssd"
 	shortLogs bool // servers start with settings under which a follower soon needs a snapshot
@@ -53,9 +56,13 @@ type message struct {
 }
 
 func start(e *scenario.Env) scenario.Running {
+	story := int(e.Values["story"])
 	r := &run{}
+	if outgrows := story == len(stories)-1; outgrows {
+		r.segmentBytes = smallSegmentBytes
+	}
 	r.startCluster(e)
-	stories[e.Values["story"]](r)
+	stories[story](r)
 	return r.Report()
 }
 
@@ -66,7 +73,7 @@ func (r *run) startCluster(e *scenario.Env) {
 	r.c = 3 - r.a - r.b
 
 	checkpointBytes := keyed.Pick(r.rand, 0, 256)
-	r.Pair = sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: 3, Configure: func(_ int, c *engine.Config) {
+	r.Pair = sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: 3, SegmentBytes: r.segmentBytes, Configure: func(_ int, c *engine.Config) {
 		c.JetStream.CheckpointBytes = checkpointBytes
 		if r.shortLogs {
 			c.JetStream.CheckpointBytes, c.Cluster.LogTailBytes = 256, 1

@@ -1,18 +1,14 @@
 package volumes
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 	"time"
 
-	"weir/disk/memfs"
-	"weir/disk/vfs"
 	"weir/model/stream"
 	"weir/node/monitor"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/sites"
-	"weir/sim/world"
 )
 
 // WrongStateRow is the scenario in which the leader of a stream alone drops messages, and a follower then needs a snapshot. The wrong state
@@ -50,7 +46,8 @@ func startWrongState(e *scenario.Env) scenario.Running {
 	}
 	whole := func() bool { return r.hasAll(r.a) && r.hasAll(r.b) && r.hasAll(r.c) }
 	if !r.Await(scrubTime, whole) {
-		r.Fail("wrong-state-stays", "of %d messages, the replicas have %d, %d and %d", len(r.acked), r.stored(0), r.stored(1), r.stored(2))
+		r.Fail("wrong-state-stays", "of %d messages, the replicas have %d, %d and %d", len(r.acked),
+			r.stored(0, wrongStream), r.stored(1, wrongStream), r.stored(2, wrongStream))
 	}
 
 	r.judge(wrongStream)
@@ -72,15 +69,7 @@ func (r *run) misleadLeader() {
 // rotBehindWrongLeader damages a block of a follower. That follower still has the right state in memory, and so can outvote the leader.
 func (r *run) rotBehindWrongLeader() {
 	r.misleadLeader()
-	disk := r.site.Disk(r.c).Crash(memfs.KeepAll, 0) // a copy, whose reads are no part of the run
-	for _, file := range disk.Files(world.Dir) {
-		data, _ := vfs.ReadFile(disk, file)
-		if at := bytes.Index(data, []byte(r.acked[0].payload)); at >= 0 && strings.Contains(file, "/msgs/") {
-			if err := r.site.Rot(r.c, file, memfs.RotBit, int64(at)); err != nil {
-				r.Fail("not-stored", "%s cannot be damaged: %v", file, err)
-			}
-		}
-	}
+	r.spoil(r.c, r.acked[0])
 
 	busy := r.rand.Chance(500)
 	for end := r.Now() + scrubTime; busy && r.Now() < end && !r.Failed() && len(r.site.SetAside(r.a)) == 0; {
@@ -99,7 +88,8 @@ func (r *run) lagBehindWrongLeader() {
 	undecided := func(p monitor.Problem) bool { return strings.Contains(p.What, "no majority agrees") }
 	for end := r.Now() + 20*time.Second; !r.Failed() && !r.hasAll(r.c) && !slices.ContainsFunc(r.site.Problems(), undecided); {
 		if r.Sleep(time.Second); r.Now() > end {
-			r.Fail("wrong-state-spreads", "nobody is told of a wrong leader, and %s has %d of %d messages", name(r.c), r.stored(r.c), len(r.acked))
+			r.Fail("wrong-state-spreads", "nobody is told of a wrong leader, and %s has %d of %d messages", name(r.c),
+				r.stored(r.c, wrongStream), len(r.acked))
 		}
 	}
 
@@ -108,12 +98,12 @@ func (r *run) lagBehindWrongLeader() {
 	r.switchOn(r.a)
 }
 
-// stored returns how many messages the replica on a server has.
-func (r *run) stored(server int) int {
-	if own := r.site.Invariants.Replica(server, wrongStream); own != nil {
+// stored returns how many messages the replica of a stream on a server has.
+func (r *run) stored(server int, name string) int {
+	if own := r.site.Invariants.Replica(server, name); own != nil {
 		return int(own.Machine().(*stream.Machine).State().Msgs)
 	}
 	return 0
 }
 
-func (r *run) hasAll(server int) bool { return r.stored(server) == len(r.acked) }
+func (r *run) hasAll(server int) bool { return r.stored(server, wrongStream) == len(r.acked) }
