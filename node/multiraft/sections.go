@@ -29,6 +29,15 @@ func addIndexSections(u *checkpoint.Update, index *msgstore.Index) {
 	}
 }
 
+// addTermsSection adds the terms to an update, in their place among its sections, which ascend by id.
+func addTermsSection(u *checkpoint.Update, terms *volumes.Terms) {
+	at := len(u.Put)
+	for at > 0 && u.Put[at-1].ID > event.TermsSection {
+		at--
+	}
+	u.Put = slices.Insert(u.Put, at, checkpoint.Section{ID: event.TermsSection, Data: terms.Append(nil)})
+}
+
 // revertUpdate takes back an update that could not be saved, so that the next one includes its sections again.
 func revertUpdate(g *Group, u checkpoint.Update) {
 	g.Replica.Checkpoints.Failed(machineSections(u))

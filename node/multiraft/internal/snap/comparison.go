@@ -19,7 +19,7 @@ const (
 	comparisonNanos = IdleNanos / 2
 )
 
-//go:generate go tool stringer -type=comparisonState -output=enum_string.go
+//go:generate go tool stringer -type=comparisonState,reliefState -output=enum_string.go
 
 // comparisonState is how far a comparison has got.
 type comparisonState uint8

@@ -18,6 +18,8 @@ import (
 // A replica that may hold the last copy of some messages is deleted only at a client's request. Otherwise it is set aside, as a data
 // directory on which a standalone server can be started.
 
+//go:generate go tool stringer -type=Fate -output=enum_string.go
+
 // Fate is what becomes of the data of a replica that the catalog has ended.
 type Fate uint8
 
