@@ -30,8 +30,7 @@ func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uin
 		return true
 	}
 	config := g.Stream.Config()
-	if !config.AllowAtomic || config.Sealed || len(m.Header) == 0 ||
-		config.MaxMsgSize >= 0 && len(m.Header)+len(m.Payload) > int(config.MaxMsgSize) {
+	if !config.AllowAtomic || config.Sealed || len(m.Header) == 0 || exceedsMaxSize(config, m) {
 		return false // the state machine rejects it, in log order
 	}
 	id := header.Get(m.Header, header.BatchID)
@@ -57,6 +56,12 @@ func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uin
 		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
 	return true
+}
+
+// exceedsMaxSize reports whether a message is larger than max_msg_size without header.Once, which the stream removes.
+func exceedsMaxSize(config *jsapi.StreamConfig, m *bridge.Message) bool {
+	room := int(config.MaxMsgSize) - len(m.Payload)
+	return config.MaxMsgSize >= 0 && len(m.Header) > room && len(header.Delete(m.Header, header.Once)) > room
 }
 
 var errBatchScans = jsapi.CodeStreamGeneralError.With("the rollups and expected wildcard subjects of the batch concern too many messages; use smaller batches")
