@@ -118,6 +118,29 @@ func TestBatchesThatNameInputs(t *testing.T) {
 	r.write("s.a", onceOf(3), storedAs(5))
 }
 
+func TestABatchThatInheritsATTLRecordsItsInputs(t *testing.T) {
+	r := newOnceRig(t, nil)
+	r.api("STREAM.CREATE.LEASES", `{"name":"LEASES","subjects":["l.>"],"allow_atomic":true,"allow_msg_ttl":true,"max_msgs_per_subject":1,`+
+		`"metadata":{"weir.keep_ttl":"true"}}`)
+	r.write("l.a", "Nats-TTL: 1h", storedAs(1))
+
+	// As a worker does, the repetition expects the revision that the first batch has left.
+	for i, want := range []string{`"seq":3,"batch"`, repeats(3)} {
+		r.write("l.a", batchOf(1)+"|"+onceOf(1)+fmt.Sprint("|Nats-Expected-Last-Subject-Sequence: ", i+1), "")
+		r.write("l.b", batchOf(2), want)
+	}
+}
+
+func TestTheFieldOnceDoesNotCountTowardsTheSizeOfAMessage(t *testing.T) {
+	r := newOnceRig(t, nil)
+	r.api("STREAM.CREATE.SMALL", `{"name":"SMALL","subjects":["small"],"allow_atomic":true,"max_msg_size":80}`)
+	label := " " + strings.Repeat("l", 64)
+	r.write("small", onceOf(1)+label, storedAs(1))
+	r.write("small", batchOf(1)+"|"+onceOf(2)+label, "")
+	r.write("small", batchOf(2), `"seq":3,"batch"`)
+	r.write("small", batchOf(1)+"|"+onceOf(3)+"|Kept:"+label, "10054")
+}
+
 func TestOnlyAPurgeOfTheWholeStreamForgetsInputs(t *testing.T) {
 	for _, c := range []struct {
 		purge   string
@@ -191,5 +214,40 @@ func TestEachAccountHasItsOwnInputs(t *testing.T) {
 			r.send(guest, hpubWith("far.s.a", "_INBOX.r", onceOf(1)+`|Nats-Request-Info: {}`, "x"))
 		}
 		r.write("s.a", onceOf(1), storedAs(2))
+	}
+}
+
+func TestAnExporterNamesItsOwnInputsBeyondALink(t *testing.T) {
+	const guest, link ident.Conn = 1, 2
+	r := newRig(t, rightsConfig(t, "GUEST", nil,
+		exports.Account{Name: "GUEST", Exports: []exports.Export{{Kind: exports.Stream, Subject: "s.>"}}},
+		exports.Account{Name: "$G", Imports: []exports.Import{{Kind: exports.Stream, Account: "GUEST", Subject: "s.>"}}},
+	))
+	r.open(guest, `"user":"sender","headers":true`)
+	r.openLeaf(link, `"headers":true,"cluster":"far","user":"owner"`)
+	r.send(link, "LS+ s.>\r\n")
+
+	r.send(guest, hpubWith("s.a", "_INBOX.r", onceOf(1)+`|Nats-Request-Info: {"acc":"OTHER"}`, "x"))
+	if got := r.read(link); !strings.Contains(got, `"acc":"GUEST"`) || strings.Contains(got, "OTHER") {
+		t.Errorf("the link got %q", got)
+	}
+}
+
+// A delivery needs no right for the field, so no stream may obey it, even where the delivery loses its ack subject on the way.
+func TestADeliveryOverALinkNamesNoInputs(t *testing.T) {
+	for to, configure := range map[string]func(*engine.Config){
+		"s.a":     rightsConfig(t, "", []string{"s.a"}),
+		"far.s.a": rightsConfig(t, "GUEST", []string{"far.s.a"}, importing("s.>")...),
+	} {
+		t.Run(to, func(t *testing.T) {
+			r := newOnceRig(t, configure)
+			const link ident.Conn = 2
+			r.openLeaf(link, `"headers":true,"cluster":"far","user":"sender"`)
+			hdr := "NATS/1.0\r\n" + onceOf(1) + "\r\n\r\n"
+			for range 2 {
+				r.send(link, fmt.Sprintf("HMSG %s %s %d %[3]d\r\n%s\r\n", to, inventedAck, len(hdr), hdr))
+			}
+			r.write("s.a", onceOf(1), storedAs(3))
+		})
 	}
 }
