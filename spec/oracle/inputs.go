@@ -69,7 +69,7 @@ func (s *Stream) takeInputs(drafts ...Draft) (inputs []named, rest []Draft, _ *j
 			}
 			reply, label, _ := strings.Cut(strings.TrimLeft(value, " "), " ")
 			ack, valid := jsapi.ParseAckReply(reply)
-			if !valid || len(label) > labelBytes || len(inputs) == fieldsPerWrite {
+			if !valid || len(label) > labelBytes || strings.HasPrefix(label, "$JS.ACK.") || len(inputs) == fieldsPerWrite {
 				return nil, nil, errInvalidInput()
 			}
 			inputs = append(inputs, named{readerName{importer.Acc, ack.Stream, ack.Consumer, label}, place{ack.TimeNanos, ack.StreamSeq}, d.Subject})

@@ -236,6 +236,7 @@ func TestMalformedValuesAreRefused(t *testing.T) {
 		{values: []string{"$JS.ACK.S." + strings.Repeat("c", nameBytesMax+1) + ".1.2.3.4.0"}},
 		{values: []string{"$JS.ACK.*.c.1.2.3.4.0"}},
 		{values: []string{"_INBOX.x"}},
+		{values: []string{ack + " " + ack}},
 		{values: []string{"", ack}},
 		{values: []string{ack, "$JS.ACK.S.c.1.2.3.4"}},
 	} {

@@ -64,6 +64,8 @@ func (w *Write) add(value, account []byte, subjectHash uint32) (invalid string) 
 	switch {
 	case !ok || !isLiteral(reply) || len(ack.Stream) > nameBytesMax || len(ack.Consumer) > nameBytesMax:
 		return "its value must be the reply subject of a consumer's delivery, optionally followed by a blank and a label"
+	case bytes.HasPrefix(label, []byte("$JS.ACK.")):
+		return "a label may not be a reply subject; repeat the header to name several inputs"
 	case len(label) > LabelBytesMax:
 		return "a label may have at most " + strconv.Itoa(LabelBytesMax) + " bytes"
 	case len(w.claims) == WriteInputsMax:
