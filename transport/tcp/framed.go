@@ -376,18 +376,18 @@ func (f *framed) sendClose(status ws.StatusCode, text string) {
 // closeFor closes the connection with the status for reason.
 func (f *framed) closeFor(reason wire.Reason) error {
 	f.sendClose(statusOf(reason), reason.String())
-	linger(f.Conn)
+	linger(f.Conn, closeTimeout)
 	return f.Conn.Close()
 }
 
 // lingerBytesMax bounds the input that linger discards.
 const lingerBytesMax = 1 << 20
 
-// linger briefly waits for the peer to close its side. Closing a socket with unread input resets it, and the peer would lose the last
+// linger waits for the peer to close its side. Closing a socket with unread input resets it, and the peer would lose the last
 // output.
-func linger(sock net.Conn) {
+func linger(sock net.Conn, timeout time.Duration) {
 	half, can := sock.(interface{ CloseWrite() error })
-	if !can || half.CloseWrite() != nil || sock.SetReadDeadline(time.Now().Add(closeTimeout)) != nil {
+	if !can || half.CloseWrite() != nil || sock.SetReadDeadline(time.Now().Add(timeout)) != nil {
 		return
 	}
 	// Neither the data nor the error matters any more.

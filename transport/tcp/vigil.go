@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"net"
 	"syscall"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	unreachableAfter = 25 * time.Second
 	// vigilInterval is the time between two looks at a connection that has unacknowledged output. An attempt gets at least that long.
 	vigilInterval = time.Second
+	// returnWithin is how long a closed client can still get what it was sent. Pings would have left it about as long.
+	returnWithin = 4 * time.Minute
 )
 
 // sendState is what the kernel says about the output of a socket. The zero value stands for a system that does not tell.
@@ -44,7 +47,8 @@ type silence struct {
 
 // look takes the state of the socket, vigilInterval after the previous one, and reports whether the peer is unreachable.
 func (s *silence) look(state sendState) (unreachable bool) {
-	if !state.waiting || state.sinceAck < s.lasted+vigilInterval/2 {
+	// A client that reads nothing is probed only every two minutes in the end. Until a probe goes unanswered, its silence means nothing.
+	if !state.waiting || state.attempts == 0 || state.sinceAck < s.lasted+vigilInterval/2 {
 		*s = silence{}
 		return false
 	}
@@ -100,6 +104,39 @@ func (c *Conn) lookAtPeer() {
 	c.mu.Unlock()
 
 	if unreachable {
-		c.Abandon(wire.StaleConnection)
+		c.closeUnreachable()
 	}
+}
+
+// closeUnreachable ends the connection, but has the kernel go on sending what it has taken. That can be the last attempt of a job, and the
+// client may only be in a tunnel. A closed socket would drop it all as soon as the client sent anything, such as its first ack.
+func (c *Conn) closeUnreachable() {
+	remains := duplicate(c.base)
+	c.Abandon(wire.StaleConnection)
+	if remains == nil {
+		return
+	}
+
+	go func() {
+		linger(remains, returnWithin)
+		_ = remains.Close()
+	}()
+}
+
+// duplicate returns a second descriptor of a TCP socket, or nil if there is none to be had.
+func duplicate(sock net.Conn) net.Conn {
+	original, ok := sock.(*net.TCPConn)
+	if !ok {
+		return nil
+	}
+	file, err := original.File()
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	second, err := net.FileConn(file)
+	if err != nil {
+		return nil
+	}
+	return second
 }

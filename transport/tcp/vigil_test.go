@@ -1,6 +1,8 @@
 package tcp
 
 import (
+	"io"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -41,6 +43,13 @@ func TestVigilSparesAClientThatAnswers(t *testing.T) {
 		"its socket is full": func(second int) sendState {
 			return sendState{waiting: true, sinceAck: time.Duration(second%120) * time.Second}
 		},
+		"its socket is full, and only one window probe is lost": func(second int) sendState {
+			state := sendState{waiting: true, sinceAck: time.Duration(second%240) * time.Second}
+			if second%240 >= 120 {
+				state.attempts = 1
+			}
+			return state
+		},
 		"it drops what it gets": func(second int) sendState {
 			return sendState{waiting: true, attempts: second / 10, sinceAck: time.Duration(second%10) * time.Second}
 		},
@@ -52,5 +61,24 @@ func TestVigilSparesAClientThatAnswers(t *testing.T) {
 				t.Fatalf("a client is closed after %d seconds, although %s", second, name)
 			}
 		}
+	}
+}
+
+func TestUnreachableClientThatReturnsGetsWhatItWasSent(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux can tell that a client is unreachable")
+	}
+	c, client, r := pair(t, time.Minute)
+	if left, err := c.tryWrite([][]byte{make([]byte, 64<<20)}); err != nil || len(left) == 0 {
+		t.Fatalf("the socket is not full: %v", err)
+	}
+	c.closeUnreachable()
+	<-r.closed
+
+	if _, err := client.Write([]byte("PING\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.Copy(io.Discard, client); err != nil || got != int64(r.written) {
+		t.Errorf("the client has got %d of %d bytes: %v", got, r.written, err)
 	}
 }
