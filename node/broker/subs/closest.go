@@ -144,6 +144,9 @@ func (x *index) Reader(to []byte) (spelled int, only ident.Server) {
 		case n == spelled && server != only:
 			only = 0
 		}
+		if spelled == len(to) && only == 0 {
+			break // nothing can change that, and each delivery to a queue group would otherwise look at all members
+		}
 	}
 	return max(spelled, 0), only
 }

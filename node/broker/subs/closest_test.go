@@ -30,3 +30,18 @@ func TestOnlyTheClosestSubscriptionsBelongToTheReader(t *testing.T) {
 		t.Error("a server that may have a member of a queue group only overhears")
 	}
 }
+
+func TestReaderOfAQueueGroupIsKnownFromOneMember(t *testing.T) {
+	table, in, to := newTable(1), &inbox{}, []byte("jobs")
+	in.sub(table, "observer", ">", "")
+	for range 3 {
+		in.sub(table, "worker", "jobs", "workers")
+	}
+	send(table, "jobs") // a subject is cached when it repeats
+	send(table, "jobs")
+	clear(table.Match(to).Groups[0].Members[1:]) // a look at these members of the cached result would panic
+
+	if spelled, only := table.Reader(to); spelled != len(to) || only != 0 {
+		t.Errorf("the reader spells out %d bytes, on server %d", spelled, only)
+	}
+}
