@@ -31,7 +31,24 @@ const (
 var errMomentLost = fmt.Errorf("%w in keeping their common moment, in two points in a row; both points are kept, and the logs of the servers "+
 	"show whether leaders have changed or room was short", ErrIncomplete)
 
-//go:generate go tool stringer -type=momentState -output=enum_string.go
+// errRemovedMeanwhile is the outcome of a point that has lost its moment only because clients have deleted streams or erased messages.
+var errRemovedMeanwhile = errors.New("clients have removed data before it was saved")
+
+//go:generate go tool stringer -type=momentState,deviation -output=enum_string.go
+
+// deviation is why a point lacks the state that a stream had at the moment. Later values are graver.
+type deviation uint8
+
+const (
+	// noDeviation: the stream is saved as it was at the moment, or has a problem of its own.
+	noDeviation deviation = iota
+	// erased: the stream is saved as it was at the moment, but without messages that were erased since.
+	erased
+	// deleted: the stream was deleted before it could be saved, or it is saved late because it copies from such a stream.
+	deleted
+	// late: the stream is saved late for any other reason.
+	late
+)
 
 // momentState is what has come of the request for a moment.
 type momentState uint8
@@ -198,10 +215,14 @@ func refusedFor(err error, reason string) bool {
 	return importer.Refused(err, jsapi.CodeStreamSnapshot) && strings.Contains(err.Error(), reason)
 }
 
-// snapshot asks for a stream as it was at the run's moment, or else as it is now. It sets t.late.
+// snapshot asks for a stream as it was at the run's moment, or else as it is now. It sets t.deviation.
 func (r *run) snapshot(ctx context.Context, t *task, since *archive.Since) (from *importer.Snapshot, err error) {
 	// Once an origin is late, its copies must be later still, or they would lack the messages that have left the origin. See order.go.
-	followsLate := slices.ContainsFunc(t.after, func(earlier *task) bool { return earlier.late })
+	inherited := noDeviation
+	if r.moment.id != "" {
+		inherited = gravest(t.after)
+	}
+	followsLate := inherited >= deleted
 	atMoment := r.moment.id != "" && !followsLate
 	if atMoment {
 		from, err = r.Server.SnapshotAt(ctx, t.name, since, r.moment.id)
@@ -215,26 +236,50 @@ func (r *run) snapshot(ctx context.Context, t *task, since *archive.Since) (from
 		atMoment = false
 	}
 
-	deletedSince := t.listed && importer.Refused(err, jsapi.CodeStreamNotFound)
-	t.late = err == nil && !atMoment || deletedSince
+	switch {
+	case t.listed && importer.Refused(err, jsapi.CodeStreamNotFound):
+		t.deviation = deleted
+	case err != nil || atMoment:
+		t.deviation = noDeviation
+	case followsLate:
+		t.deviation = inherited
+	default:
+		t.deviation = late
+	}
 	return from, err
+}
+
+// gravest returns the highest deviation of tasks that are done.
+func gravest(tasks []*task) (d deviation) {
+	for _, t := range tasks {
+		d = max(d, t.deviation)
+	}
+	return d
 }
 
 // whyApart says why the saved streams are not of one moment, or returns "".
 func (r *run) whyApart() string {
-	late := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool { return !t.late })
+	apart := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool { return t.deviation == noDeviation })
 	switch m := &r.moment; {
 	case m.state == momentUncertain:
 		return "streams were created or deleted while it began"
-	case len(late) == 0:
+	case len(apart) == 0:
 		return ""
 	case m.state == momentUnsupported:
 		return "its streams have no common moment, because the server is no current Weir, or its upgrade is not finalized"
 	case m.failure != nil:
 		return fmt.Sprintf("the request for a common moment has failed: %v", m.failure)
-	case len(late) == 1:
-		return fmt.Sprintf("%s is not saved as it was when the point began", late[0].name)
-	default:
-		return fmt.Sprintf("%s and %d more streams are not saved as they were when the point began", late[0].name, len(late)-1)
 	}
+
+	why := fmt.Sprintf("%s is not saved as it was when the point began", apart[0].name)
+	if len(apart) > 1 {
+		why = fmt.Sprintf("%s and %d more streams are not saved as they were when the point began", apart[0].name, len(apart)-1)
+	}
+	if r.onlyRemovals() {
+		why += ", because clients have deleted streams or erased messages since"
+	}
+	return why
 }
+
+// onlyRemovals reports whether the point would be of one moment if no client had deleted a stream or erased a message.
+func (r *run) onlyRemovals() bool { return r.moment.state == momentBegun && gravest(r.tasks) < late }

@@ -180,6 +180,46 @@ func TestContinuousBackupFailsWhenTwoPointsLoseTheirMoment(t *testing.T) {
 	}, weirtest.Servers(3))
 }
 
+func TestRemovalsDuringEveryPointFailNoRun(t *testing.T) {
+	deleteStream := func(s *site, point uint64) { check(s.call(fmt.Sprint("STREAM.DELETE.T", point), `{}`)) }
+	for name, test := range map[string]struct {
+		remove func(s *site, point uint64)
+		want   error
+	}{
+		"deletion of an origin": {remove: deleteStream},
+		"erasure": {remove: func(s *site, point uint64) {
+			check(s.call("STREAM.MSG.DELETE.B", `{"seq":%d}`, point))
+			s.publish("B", "for the next point")
+			time.Sleep(time.Second)
+		}},
+		"deletion and a new leader": {want: errMomentLost, remove: func(s *site, point uint64) {
+			deleteStream(s, point)
+			check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+				s.createTwo(3)
+				s.create("T1", `"num_replicas":3`)
+				s.create("T2", `"num_replicas":3`)
+				s.create("U", `"sources":[{"name":"T1"},{"name":"T2"}]`)
+				err := runAndCollect(s.ctx, r, beforeSecondStream(s, store, func(point uint64) {
+					s.publish("A", "for the next point")
+					test.remove(s, point)
+				}))
+
+				if !errors.Is(err, test.want) {
+					t.Errorf("got %v, want %v", err, test.want)
+				}
+				s.expect(t, "point 1 is not of one moment", "point 2 is not of one moment")
+				if got := must(r.Numbers(s.ctx)); !slices.Equal(got, []uint64{1, 2}) {
+					t.Errorf("the points are %v", got)
+				}
+			}, weirtest.Servers(3))
+		})
+	}
+}
+
 func TestCopyOfALateQueueIsLateToo(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
 		s.create("A", `"num_replicas":1`)

@@ -116,7 +116,7 @@ func (o *Options) collect(ctx context.Context, repository *points.Repository, re
 // afterwards.
 func makePoint(ctx context.Context, repository *points.Repository, o *Options) (points.Retention, error) {
 	first, err := makeOnePoint(ctx, repository, o)
-	if !errors.Is(err, errMomentLost) {
+	if !errors.Is(err, errMomentLost) && !errors.Is(err, errRemovedMeanwhile) {
 		return first, err
 	}
 
@@ -126,6 +126,12 @@ func makePoint(ctx context.Context, repository *points.Repository, o *Options) (
 	again.Full, again.anew = false, nil
 	second, err := makeOnePoint(ctx, repository, &again)
 	o.suspects = again.suspects
+
+	// Some accounts delete streams or erase messages all the time, and no server can keep those for a backup. If that failed their runs,
+	// their operators could do nothing about it, and would overlook the real failures.
+	if errors.Is(err, errRemovedMeanwhile) && !errors.Is(err, ErrIncomplete) {
+		return first, nil
+	}
 	if err != nil {
 		return first, err // which keeps the first point too
 	}
@@ -156,7 +162,7 @@ func makeOnePoint(ctx context.Context, repository *points.Repository, o *Options
 		draft.Discard(ctx)
 
 		switch isFull := errors.Is(err, blob.ErrFull); {
-		case err == nil, errors.Is(err, ErrIncomplete):
+		case err == nil, errors.Is(err, ErrIncomplete), errors.Is(err, errRemovedMeanwhile):
 			return r.retention(), err
 		case errors.Is(err, errNothingToSave):
 			o.Out.say("NO POINT: %v, so point %d stays the newest and none expires; --same-origin makes an empty one", errNothingToSave, draft.Number-1)
@@ -226,13 +232,18 @@ func (r *run) write(ctx context.Context) error {
 	r.Out.say("%s; wrote %d messages, %s", describe(&r.draft.Point), r.sent.Load(), size(r.draft.Written))
 	r.Out.sayApart(&r.draft.Point)
 
-	switch {
-	case r.draft.Apart != "" && r.moment.state != momentUnsupported:
-		return errMomentLost
-	case len(r.draft.Problems) > 0:
-		return ErrIncomplete
+	var incomplete error
+	if len(r.draft.Problems) > 0 {
+		incomplete = ErrIncomplete
 	}
-	return nil
+	switch {
+	case r.draft.Apart == "" || r.moment.state == momentUnsupported:
+		return incomplete
+	case r.onlyRemovals():
+		return errors.Join(incomplete, errRemovedMeanwhile)
+	default:
+		return errMomentLost
+	}
 }
 
 func (r *run) saveAll(ctx context.Context) error {

@@ -30,8 +30,8 @@ type task struct {
 
 	// listed says that the stream existed just after the run's moment.
 	listed bool
-	// late says that the point lacks the stream's state at that moment: it was saved later, or was deleted before it could be saved.
-	late bool
+	// deviation says whether the point has the stream's state at that moment.
+	deviation deviation
 
 	// The outcome: the state that was saved and its account, or a problem.
 	saved            *jsapi.StreamState
@@ -119,7 +119,7 @@ func (r *run) giveUp(t *task, why error) {
 		outcome = "is as in the point before"
 	}
 
-	t.late = false // it is not saved at all, and another point would not help
+	t.deviation = noDeviation // it is not saved at all, and another point would not help
 	t.problem = fmt.Sprintf("%s: NOT BACKED UP, and %s: %v", t.name, outcome, why)
 	r.Out.say("%s", t.problem)
 }
@@ -172,7 +172,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 
 	if announced := from.State.Msgs; kept+received < announced {
 		r.Out.say("%s: %d of its %d messages were removed during the backup, and are left out", t.name, announced-kept-received, announced)
-		t.late = true // an erasure reaches even what the server keeps for a backup
+		t.deviation = max(t.deviation, erased) // an erasure reaches even what the server keeps for a backup
 	}
 
 	to.Below = end.trim(from.State, from.Consumers)
