@@ -61,7 +61,7 @@ func (c *Composer) Archive() []byte {
 	var record []byte
 	for _, s := range c.sessions {
 		record = capture.addSession(record, s)
-		capture.addQueue(s)
+		capture.addQueue(s, 0)
 	}
 	return capture.Archive()
 }

@@ -161,6 +161,29 @@ func TestACaptureOutlastsChanges(t *testing.T) {
 	expect(t, "archive", capture.Archive(), before)
 }
 
+func TestACaptureSharesTheRunsThatStillWait(t *testing.T) {
+	f := newFixture()
+	f.run = 4
+	f.away("a", Filter{Pattern: "t"})
+	f.send(12, "t", 1, 0)
+	capture, _ := f.Capture()
+	runBytes := func(from int) (bytes int) {
+		for _, r := range capture.runs[from:] {
+			bytes += len(r.run)
+		}
+		return bytes
+	}
+	expect(t, "the runs", len(capture.runs), 3)
+
+	f.send(12, "t", 1, 0)
+	for gone := range 4 {
+		expect(t, fmt.Sprint("the shared bytes without ", gone, " runs"), capture.SharedBytes(), runBytes(gone))
+		for range f.run {
+			f.dequeue(capture.runs[0].session)
+		}
+	}
+}
+
 // BenchmarkCapture measures the step in which a backup of 50,000 sessions begins.
 func BenchmarkCapture(b *testing.B) {
 	f := newFixture()

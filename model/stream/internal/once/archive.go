@@ -12,6 +12,7 @@ import (
 
 // Capture is the table at one moment. It shares the rows with the table, which copies a chunk before it next changes it.
 type Capture struct {
+	table   *Table
 	records []record
 	// Bytes is at least the length of the result of Archive.
 	Bytes int
@@ -29,7 +30,7 @@ func (t *Table) Capture() *Capture {
 		return nil
 	}
 	const numbersPerRecord = 6 + 2*columns
-	capture := &Capture{records: make([]record, 0, max(len(t.chunks), len(t.readers)))}
+	capture := &Capture{table: t, records: make([]record, 0, max(len(t.chunks), len(t.readers)))}
 	add := func(r *reader, c chunk) {
 		capture.records = append(capture.records, record{name: r.name, forgotten: r.forgotten, chunk: c})
 		capture.Bytes += len(r.name) + len(c.data) + numbersPerRecord*binary.MaxVarintLen64
@@ -44,6 +45,19 @@ func (t *Table) Capture() *Capture {
 		}
 	}
 	return capture
+}
+
+// SharedBytes returns the part of Bytes that takes no memory of its own, because the table still has the same rows. It reads the table.
+func (c *Capture) SharedBytes() (shared int) {
+	for i := range c.records {
+		captured := &c.records[i].chunk
+		live := c.table.chunks[captured.id]
+		// A chunk drops its oldest rows without a copy, so only the ends can be compared.
+		if live != nil && len(captured.data) > 0 && len(live.data) > 0 && &live.data[len(live.data)-1] == &captured.data[len(captured.data)-1] {
+			shared += len(captured.data)
+		}
+	}
+	return shared
 }
 
 // Archive encodes the records. It may run on another goroutine than the table.

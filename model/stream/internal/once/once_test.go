@@ -312,6 +312,26 @@ func TestInputsBeyondTheEndOfAnArchiveAreNew(t *testing.T) {
 	}
 }
 
+func TestCaptureSharesTheChunksThatHaveNotChanged(t *testing.T) {
+	table := new(New(section.NewDirty(), 0))
+	add := func(from, to uint64) {
+		for n := from; n <= to; n++ {
+			table.add(table.reader([]byte("r")), &row{colTime: 1000 * n, colSeq: n, colOutput: n})
+		}
+	}
+	add(1, 20*chunkRowsMax)
+	capture := table.Capture()
+	untouched := capture.SharedBytes()
+	add(20*chunkRowsMax+1, 30*chunkRowsMax)
+	grown := capture.SharedBytes()
+	table.Clear()
+	add(1, 20*chunkRowsMax)
+
+	if cleared := capture.SharedBytes(); untouched > capture.Bytes || grown >= untouched || grown < capture.Bytes*3/4 || cleared != 0 {
+		t.Errorf("of %d bytes, %d are shared at first, %d after more inputs, and %d after a purge", capture.Bytes, untouched, grown, cleared)
+	}
+}
+
 func TestRecordsAreBounded(t *testing.T) {
 	recordOf := func(nameBytes, rows int) []byte {
 		var c chunk

@@ -184,6 +184,9 @@ func (ms *Moments) reviewMarks() {
 			continue
 		}
 		removed, copied := int64(k.order.RemovedBytes()), int64(k.order.CapturedBytes)
+		for _, shared := range k.order.SharedBytes {
+			copied -= int64(shared())
+		}
 		if k.state == capturedOnDisk {
 			onDisk, inMemory = append(onDisk, keeping{k, removed}), append(inMemory, keeping{k, copied})
 		} else {

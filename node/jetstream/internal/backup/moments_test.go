@@ -29,7 +29,8 @@ type fakeLog struct {
 	deposed     bool
 	index       *msgstore.Index
 	beforeApply func() bool
-	copiedBytes int
+	// sharedBytes is the part of copiedBytes that the stream still has.
+	copiedBytes, sharedBytes int
 }
 
 const messageBytes = 1 << 20
@@ -76,6 +77,7 @@ func (l *leader) completePins() {
 func (l *leader) hold(id string) []ident.Group {
 	return l.Hold("A", id, []ident.Group{1, 2}, func(group ident.Group) *Backup {
 		order := &Backup{Group: group, CapturedBytes: l.logs[group].copiedBytes}
+		order.SharedBytes = []func() int{func() int { return l.logs[group].sharedBytes }}
 		order.State.LastSeq = l.logs[group].Applied
 		return order
 	})
@@ -207,9 +209,9 @@ func TestLargestCaptureGivesWay(t *testing.T) {
 		name             string
 		inMemory         bool
 		diskRoom, memory int64
-		// removed is how many of its 20 messages the first stream replaces, and the second replaces 3. copiedBytes are of the first stream.
-		removed, copiedBytes int
-		wantKept             bool
+		// removed is how many of its 20 messages the first stream replaces, and the second replaces 3. The bytes are of the first stream.
+		removed, copiedBytes, sharedBytes int
+		wantKept                          bool
 	}{
 		{name: "disk has room", diskRoom: diskRoomShare * room, removed: 7, wantKept: true},
 		{name: "disk is short", diskRoom: diskRoomShare * room, removed: 8},
@@ -218,10 +220,11 @@ func TestLargestCaptureGivesWay(t *testing.T) {
 		{name: "memory is short", inMemory: true, memory: room, removed: 8},
 		{name: "no memory limit", inMemory: true, removed: 20, wantKept: true},
 		{name: "many MQTT sessions", diskRoom: -1, memory: room, removed: 1, copiedBytes: room + 1},
+		{name: "long MQTT queues", diskRoom: -1, memory: room, removed: 1, copiedBytes: 3 * room, sharedBytes: 2 * room, wantKept: true},
 	} {
 		l := newLeader(test.inMemory)
 		l.diskRoom, l.step.Budget = test.diskRoom, budget.Budget(test.memory*int64(budget.Moments))
-		l.logs[1].copiedBytes = test.copiedBytes
+		l.logs[1].copiedBytes, l.logs[1].sharedBytes = test.copiedBytes, test.sharedBytes
 		l.apply(1, 20, 20)
 		l.apply(2, 20, 20)
 		l.begin("m")

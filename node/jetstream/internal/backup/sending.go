@@ -49,6 +49,8 @@ type Backup struct {
 	Config *jsapi.StreamConfig
 	// CapturedBytes is about how much memory the copies of consumers, MQTT sessions and the like take.
 	CapturedBytes int
+	// SharedBytes each return a part of CapturedBytes that the stream still has too. They require that sending has not begun.
+	SharedBytes []func() int
 	// Messages is the stream itself, which unlike the other fields moves on.
 	Messages Messages
 	// Consumers are the consumers to include.
@@ -224,7 +226,7 @@ func (s *sending) pack() {
 	if s.first {
 		s.order.State.Time = order.Now
 		order.State = new(s.order.State)
-		s.order.State.EncodeMQTT, s.order.State.EncodeOnce = nil, nil
+		s.order.State.EncodeMQTT, s.order.State.EncodeOnce, s.order.SharedBytes = nil, nil, nil
 		order.Consumers = s.order.Consumers
 		s.order.Consumers, s.order.Capture = nil, nil
 	}
