@@ -242,16 +242,22 @@ func TestCopyOfALateQueueIsLateToo(t *testing.T) {
 	}, weirtest.Servers(3))
 }
 
-func TestTwoCommandsBothGetAMoment(t *testing.T) {
+func TestSeveralCommandsEachKeepAMoment(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, _ *points.Repository) {
 		for i := range 6 {
 			s.create(fmt.Sprint("S", i), `"num_replicas":3`)
 		}
 		var commands sync.WaitGroup
-		for range 2 {
+		for range 3 {
 			commands.Go(func() {
+				store := newStore()
+				r := must(points.Create(s.ctx, store, nil))
+				store.intercept = func(_, _ string, do func() error) error {
+					time.Sleep(time.Second) // so that the runs overlap
+					return do()
+				}
 				var log strings.Builder
-				err := runAndCollect(s.ctx, must(points.Create(s.ctx, newStore(), nil)), &Options{Server: s.client, Out: &Output{Writer: &log}})
+				err := runAndCollect(s.ctx, r, &Options{Server: s.client, Out: &Output{Writer: &log}, serial: true})
 				if err != nil || strings.Contains(log.String(), "not of one moment") {
 					t.Errorf("%v: %s", err, &log)
 				}

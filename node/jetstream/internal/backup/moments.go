@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"weir/node/event"
 	"weir/node/internal/step"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -30,8 +32,9 @@ const (
 	restFactor = 20
 	// leaseTime is how long a moment outlasts the last sign of its client.
 	leaseTime = time.Minute
-	// momentsMax bounds the moments of one account. A further one ends the oldest, whose client may have died.
-	momentsMax = 2
+	// momentsMax bounds the moments of one account. A further one ends the oldest, whose client may have died. A client that is alive then
+	// asks again and ends the next one's, so there must be room for as many backups as a server can send at once.
+	momentsMax = SessionsMax
 	// reviewInterval is the time between two looks at what the moments keep.
 	reviewInterval = 100 * time.Millisecond
 )
@@ -87,6 +90,7 @@ func (ms *Moments) Hold(account, id string, groups []ident.Group, capture Captur
 	assert.True(ms.MayHold(account), "an account rests between two holds")
 	earlier := slices.DeleteFunc(slices.Clone(ms.open), func(m *moment) bool { return m.account != account })
 	if len(earlier) == momentsMax {
+		ms.step.Log(event.Warn, fmt.Sprintf("Account '%s' has begun more than %d backups at a time, so the oldest loses its moment", account, momentsMax))
 		ms.end(earlier[0])
 	}
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -148,8 +149,8 @@ func TestMarksThatDoNotCount(t *testing.T) {
 		"client is dead":    func(l *leader) { l.begin("m"); l.pass(leaseTime) },
 		"too many": func(l *leader) {
 			l.begin("m")
-			for range momentsMax {
-				l.begin("newer")
+			for i := range momentsMax {
+				l.begin(fmt.Sprint("newer", i))
 			}
 		},
 	} {
