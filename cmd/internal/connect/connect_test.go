@@ -88,7 +88,7 @@ func TestFailureNamesTheFlagForAnIgnoredContext(t *testing.T) {
 		t.Errorf("the environment has chosen %s", dialer.address)
 	}
 
-	if _, err := (Settings{Context: saved}).Connect("test", nats.SetCustomDialer(dialer)); strings.Contains(err.Error(), "ignores") {
+	if _, err := (Settings{Context: saved}).Connect("test", nats.SetCustomDialer(dialer)); strings.Contains(err.Error(), "NATS_CONTEXT") {
 		t.Errorf("with a context: %v", err)
 	}
 }

@@ -26,8 +26,24 @@ func (s Settings) OrEnvironment() Settings {
 // nats tool. hint belongs at the end of an error about connecting.
 //
 // The variables belong to the servers in NATS_URL, if that is set, and are never sent to another server. A warning then says that they
-// are left out, because a server with a no_auth_user would silently put the command into another account.
+// are left out, because a server with a no_auth_user would silently put the command into another account. Likewise, the login of the
+// context in NATS_CONTEXT is used only for the servers of that context, and only if there is no other.
 func (s Settings) WithEnvironmentLogin() (_ Settings, hint string) {
+	s, hint = s.withVariables()
+	name := os.Getenv("NATS_CONTEXT")
+	if name == "" || s.Login != (Login{}) || s.Cert != "" || strings.Contains(s.Server, "@") {
+		return s, hint
+	}
+	saved, err := readContext(name)
+	if err != nil || !includes(cmp.Or(saved.Server, nats.DefaultURL), cmp.Or(s.Server, nats.DefaultURL)) {
+		return s, hint
+	}
+	s.Login, s.Cert, s.Key, s.CA = saved.Login, saved.Cert, saved.Key, cmp.Or(s.CA, saved.CA)
+	return s, hint
+}
+
+// withVariables is WithEnvironmentLogin without NATS_CONTEXT.
+func (s Settings) withVariables() (_ Settings, hint string) {
 	completed := s
 	// The client prefers a user in the URL to any other.
 	if !strings.Contains(s.Server, "@") {
@@ -104,11 +120,11 @@ func addresses(urls string) (all []string) {
 	return all
 }
 
-// IgnoredContext returns, for the end of an error about connecting, a hint if NATS_CONTEXT is set and has no effect.
+// IgnoredContext returns, for the end of an error about connecting, a hint if NATS_CONTEXT is set and --context is not.
 func (s Settings) IgnoredContext() string {
 	name := os.Getenv("NATS_CONTEXT")
 	if name == "" || s.Context != "" {
 		return ""
 	}
-	return fmt.Sprintf("; weir ignores NATS_CONTEXT, so pass --context %s to use that context", name)
+	return fmt.Sprintf("; NATS_CONTEXT gives only the login for its own servers, so pass --context %s to use all of that context", name)
 }

@@ -1,6 +1,8 @@
 package connect
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -71,6 +73,26 @@ func TestTheLoginOfTheEnvironmentStaysWithItsServers(t *testing.T) {
 		}
 		if got, hint := (Settings{Server: c.server}).WithEnvironmentLogin(); got != want || (hint != "") != c.taken {
 			t.Errorf("%+v: %+v with the hint %q", c, got, hint)
+		}
+	}
+}
+
+func TestTheContextOfTheEnvironmentGivesTheLoginForItsServers(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "app.json")
+	if err := os.WriteFile(file, []byte(`{"url":"nats://a:4222","token":"word","jetstream_domain":"hub"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ environment, server, want string }{
+		{server: "a", want: "word"},
+		{server: "b"},
+		{server: ""},
+		{server: "a", environment: "TOKEN=other", want: "other"},
+	} {
+		setEnvironment(t, c.environment)
+		t.Setenv("NATS_CONTEXT", file)
+		want := Settings{Server: c.server, Login: Login{Token: c.want}}
+		if got, _ := (Settings{Server: c.server}).WithEnvironmentLogin(); got != want {
+			t.Errorf("%+v: got %+v", c, got)
 		}
 	}
 }
