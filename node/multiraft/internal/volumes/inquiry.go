@@ -121,11 +121,14 @@ func (k *Keeper) answer(to ident.Server, group ident.Group, tip Tip) {
 		if !confirmed || !known || g.Entry == nil || g.Replica == nil {
 			return
 		}
-
-		// A rescue begins a new epoch only with its first entry, and until it ends, a minority confirms the leader.
-		epoch := g.Replica.Machine().(*stream.Machine).Epoch().ID
-		sameHistory := tip.Created == g.created() && tip.Epoch == epoch && !g.Replica.Rescue.Active()
-		goneOn := sameHistory && g.Terms.Contains(tip.Last)
-		k.peers.Send(to, &peerwire.Frame{Kind: peerwire.TipAnswer, Group: group, OK: goneOn, Payload: tip.append(nil)})
+		k.peers.Send(to, &peerwire.Frame{Kind: peerwire.TipAnswer, Group: group, OK: g.hasGoneOnFrom(tip), Payload: tip.append(nil)})
 	})
+}
+
+// hasGoneOnFrom reports whether the local replica of a stream has applied the last entry of a tip, and no rescue has come since.
+func (g Group) hasGoneOnFrom(tip Tip) bool {
+	// A rescue begins a new epoch only with its first entry, and until it ends, a minority confirms the leader.
+	epoch := g.Replica.Machine().(*stream.Machine).Epoch().ID
+	sameHistory := tip.Created == g.created() && tip.Epoch == epoch && !g.Replica.Rescue.Active()
+	return sameHistory && g.Terms.Contains(tip.Last)
 }
