@@ -28,10 +28,12 @@ func (gs *Groups) fateOf(g *Group) volumes.Fate {
 	switch {
 	case fate != volumes.AskLeader:
 		return fate
-	case g.marks.Diverged || !g.Stream.Version().Has(rules.LeadersKnowTheirTerms):
-		return volumes.Keep // earlier releases have not marked a divergence
+	case g.marks.Diverged:
+		return volumes.Keep
 	case g.givenUp():
-		return volumes.Delete
+		return volumes.Delete // whatever its version, since it may have lacked room since before an upgrade
+	case !g.Stream.Version().Has(rules.LeadersKnowTheirTerms):
+		return volumes.Keep // earlier releases have not marked a divergence
 	case g.onVolume().Tip().Last.Index != g.Replica.LastIndex():
 		return volumes.Keep // its log is being restarted
 	}

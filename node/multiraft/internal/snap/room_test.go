@@ -60,6 +60,32 @@ func TestSnapshotThatDoesNotFit(t *testing.T) {
 	}
 }
 
+// afterFillingTheDisk returns a world in which a snapshot has not fitted beside the replica of server 2, but would fit without it.
+func afterFillingTheDisk(t *testing.T) *fakeWorld {
+	t.Helper()
+	w := newWorld()
+	leader, s := w.servers[0], w.servers[1]
+	leader.replicas[7] = &fakeReplica{fakeServer: leader, leader: 1, index: 100, parts: map[uint64]uint64{0: 50, 1: 9000}}
+	s.replicas[7] = &fakeReplica{fakeServer: s, leader: 1, index: 5, staged: map[uint64]uint64{0: 50}}
+	s.cramped, s.fitsAlone, s.fails["part"] = true, true, slices.Repeat([]error{vfs.ErrNoSpace}, failuresMax)
+	if !w.offerAfter(0) || s.givenUp != nil {
+		t.Fatal("the first fetch is not tried beside the replica")
+	}
+	return w
+}
+
+// After a rollback, the previous release would take freed blocks for damage.
+func TestRemovedBlocksAreFreedOnlyAfterTheUpgrade(t *testing.T) {
+	for _, pinned := range []bool{true, false} {
+		w := afterFillingTheDisk(t)
+		s := w.servers[1]
+		s.pinned, s.removed = pinned, 3
+		if w.offerAfter(diskBackoff * 1e9); (s.removed > 0) != pinned {
+			t.Errorf("pinned %t: %d of 3 removed blocks are left", pinned, s.removed)
+		}
+	}
+}
+
 func TestReplicaIsGivenUpOnlyIfAllConditionsHoldToTheEnd(t *testing.T) {
 	cases := []struct {
 		name string
@@ -68,6 +94,12 @@ func TestReplicaIsGivenUpOnlyIfAllConditionsHoldToTheEnd(t *testing.T) {
 		givesUp           bool
 	}{
 		{name: "all hold", givesUp: true},
+		{name: "the leader reads for a long time", givesUp: true, meanwhile: func(_, s *fakeServer) {
+			expired := s.transfers.shortages[7]
+			expired.until = s.now
+			s.transfers.shortages[7] = expired
+		}},
+		{name: "the upgrade is not finalized", before: func(_, s *fakeServer) { s.pinned = true }},
 		{name: "it would not fit", before: func(_, s *fakeServer) { s.fitsAlone = false }},
 		{name: "the disk fills up meanwhile", meanwhile: func(_, s *fakeServer) { s.fitsAlone = false }},
 		{name: "there is no majority", before: func(l, _ *fakeServer) { l.outnumbered = true }},
@@ -80,15 +112,8 @@ func TestReplicaIsGivenUpOnlyIfAllConditionsHoldToTheEnd(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld()
+			w := afterFillingTheDisk(t)
 			leader, s := w.servers[0], w.servers[1]
-			leader.replicas[7] = &fakeReplica{fakeServer: leader, leader: 1, index: 100, parts: map[uint64]uint64{0: 50, 1: 9000}}
-			s.replicas[7] = &fakeReplica{fakeServer: s, leader: 1, index: 5, staged: map[uint64]uint64{0: 50}}
-			s.cramped, s.fitsAlone, s.fails["part"] = true, true, slices.Repeat([]error{vfs.ErrNoSpace}, failuresMax)
-			if !w.offerAfter(0) || s.givenUp != nil {
-				t.Fatal("the first fetch is not tried beside the replica")
-			}
-
 			if c.before != nil {
 				c.before(leader, s)
 			}
