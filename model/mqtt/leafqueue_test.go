@@ -90,6 +90,22 @@ func TestWhichLeafQueuesTakeAMessage(t *testing.T) {
 	}
 }
 
+func TestANewLeafNodeKeepsOnlyWhatItSelectsFromItsSiblings(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(depotConn), selectOp(depotConn), openOp(shopConn))
+	f.do(publishOp(deviceConn, "in.flight", 1, LeafWindowBytesMin))
+	for _, to := range []string{"other", "selected", "retained", "other"} {
+		op := publishOp(depotConn, to, 1, LeafWindowBytesMin)
+		op.Kind, op.Message.Retain = Cross, to == "retained"
+		f.do(op)
+	}
+	f.do(publishOp(deviceConn, "other", 1, 1), selectOp(shopConn, Interest{Pattern: "selected", Want: WantedLive}))
+
+	if got, want := f.drainLeaf(shopConn), []string{"in.flight", "selected", "retained", "other"}; !slices.Equal(got, want) {
+		t.Errorf("%q cross, want %q", got, want)
+	}
+}
+
 func TestFullLeafQueueDropsItsOldestAndRefusesNobody(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "a", Want: WantedByStream}), awayOp(hubConn))

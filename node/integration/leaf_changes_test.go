@@ -165,7 +165,7 @@ func TestCommandsCrossOnceThroughAHubServerWithoutJetStream(t *testing.T) {
 
 // newSharingSites returns a hub and a site. At the hub, the link is in the account SITE. The account of the user office imports the
 // subject t from there twice, and exports its own t as cmd.t.
-func newSharingSites(t *testing.T) (f *linkedSites, site *rig) {
+func newSharingSites(t *testing.T, ofSite jsapi.AccountLimits) (f *linkedSites, site *rig) {
 	hubUsers, err := auth.New(auth.Config{NoAuthUser: "admin", Users: []auth.User{
 		{Name: "admin", Password: "p", Account: "SITE"}, {Name: "office", Password: "p", Account: "OFFICE"},
 	}})
@@ -178,7 +178,7 @@ func newSharingSites(t *testing.T) (f *linkedSites, site *rig) {
 	}
 	f = newLinkedSites(t, hubUsers, 0, func(c *engine.Config) {
 		unlimited := jsapi.Unlimited()
-		c.Accounts = []engine.Account{{Name: "SITE", JetStream: &unlimited}, {Name: "OFFICE", JetStream: &unlimited}}
+		c.Accounts = []engine.Account{{Name: "SITE", JetStream: &ofSite}, {Name: "OFFICE", JetStream: &unlimited}}
 		c.Shared = []exports.Account{
 			{Name: "SITE", Exports: exported, Imports: []exports.Import{importAs("OFFICE", "cmd.t")}},
 			{Name: "OFFICE", Exports: exported, Imports: []exports.Import{importAs("SITE", "in.first"), importAs("SITE", "in.second")}},
@@ -188,7 +188,7 @@ func newSharingSites(t *testing.T) (f *linkedSites, site *rig) {
 }
 
 func TestAStreamOfAnImportingAccountGetsTheBacklog(t *testing.T) {
-	f, site := newSharingSites(t)
+	f, site := newSharingSites(t, jsapi.Unlimited())
 	hub := f.hub.rigs[0]
 	declare := func(verb string, maxMsgs int) {
 		f.ask(hub, "office", "$JS.API.STREAM."+verb+".IN", fmt.Sprintf(`{"name":"IN","subjects":["in.*"],"discard":"new","max_msgs":%d}`, maxMsgs))
@@ -222,7 +222,7 @@ func TestAStreamOfAnImportingAccountGetsTheBacklog(t *testing.T) {
 
 func TestImportedCommandsWaitForASite(t *testing.T) {
 	for server := range 2 {
-		f, site := newSharingSites(t)
+		f, site := newSharingSites(t, jsapi.Unlimited())
 		got, c := f.connectValve(site, "cmd/t"), f.newCommander(f.hub.rigs[server], "office")
 		watcher := f.login(site, "admin", "cmd.t")
 		for _, qos := range []uint8{0, 1, 0, 1, 1, 0} {
@@ -241,5 +241,67 @@ func TestImportedCommandsWaitForASite(t *testing.T) {
 		if !slices.Equal(got(), c.sent) {
 			t.Errorf("from server %d, the device has got %v", server, got())
 		}
+	}
+}
+
+func TestImportedCommandsCrossAWorkingLinkOfAFullAccount(t *testing.T) {
+	for server := range 2 {
+		limits := jsapi.Unlimited()
+		limits.MaxStore = 64 << 10
+		f, site := newSharingSites(t, limits)
+		hub := f.hub.rigs[0]
+		f.must(site, "STREAM.CREATE.CMD", `{"name":"CMD","subjects":["cmd.t"]}`)
+		got, c := f.connectValve(site, "cmd/t"), f.newCommander(f.hub.rigs[server], "office")
+		f.must(hub, "STREAM.CREATE.FILL", `{"name":"FILL","num_replicas":2}`)
+		for size := 32 << 10; size > 0; size /= 2 {
+			for !strings.Contains(f.ask(hub, "admin", "FILL", strings.Repeat("x", size)), `"error"`) {
+			}
+		}
+
+		for _, qos := range []uint8{1, 0, 1} {
+			c.publish(qos)
+			f.runFor(time.Second)
+		}
+		c.sent = append(c.sent, "<3>")
+		c.rig.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, Retain: true, Topic: []byte("t"), Payload: []byte("<3>")})
+		f.runFor(2 * time.Second)
+		if !slices.Equal(got(), c.sent) {
+			t.Errorf("from server %d, the device has got %v", server, got())
+		}
+		if info := f.must(site, "STREAM.INFO.CMD", ""); !strings.Contains(info, `"messages":4,`) {
+			t.Errorf("from server %d, the site's stream has not got 4 commands: %s", server, info)
+		}
+		site.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 2, Filters: []mqttwire.Filter{{Topic: []byte("cmd/+")}}})
+		if f.runFor(time.Second); !slices.Equal(got(), append(c.sent, "<3>")) {
+			t.Errorf("from server %d, the site has not retained the last command: %v", server, got())
+		}
+		if list := f.must(hub, "MQTT.SESSION.LIST", ""); regexp.MustCompile(`"dropped":[1-9]`).MatchString(list) {
+			t.Errorf("commands that have crossed count as drops: %s", list)
+		}
+	}
+}
+
+func TestASlowStreamOfAnImportingAccountDoesNotHoldUpTheLink(t *testing.T) {
+	f, site := newSharingSites(t, jsapi.Unlimited())
+	hub := f.hub.rigs[0]
+	admit := func(verb string, maxMsgs int) {
+		f.ask(hub, "office", "$JS.API.STREAM."+verb+".IN", fmt.Sprintf(`{"name":"IN","subjects":["in.*"],"discard":"new","max_msgs":%d}`, maxMsgs))
+	}
+	admit("CREATE", 1)
+	f.must(hub, "STREAM.CREATE.OWN", `{"name":"OWN","subjects":["t"]}`)
+	f.connectDevice(site, commanderConn, "admin")
+
+	// The importer takes one message in a second, and falls so far behind that its queue is long.
+	const rounds, perRound = 9, 4
+	payload := make([]byte, 512<<10)
+	for round := range rounds {
+		for i := range perRound {
+			site.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, ID: uint16(1 + round*perRound + i), QoS: 1, Topic: []byte("t"), Payload: payload})
+		}
+		admit("UPDATE", 2+round)
+		f.runFor(time.Second)
+	}
+	if info := f.must(hub, "STREAM.INFO.OWN", ""); !strings.Contains(info, fmt.Sprintf(`"messages":%d,`, rounds*perRound)) {
+		t.Errorf("the stream of the link's own account should have %d messages: %s", rounds*perRound, info)
 	}
 }

@@ -100,8 +100,12 @@ func (st *stay) pass(e *leafEnd) {
 	}
 	st.nextAt = s.Step.Mono + int64(stayInterval/2)
 
-	op := &mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}}
-	m := &linkwire.Message{Kind: linkwire.Idle, Account: []byte(e.account.name), Body: op.Append(nil)}
+	s.sendToGateways(linkwire.Idle, []byte(e.account.name), &mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}})
+}
+
+// sendToGateways sends an operation to each other server that can hold leaf queues.
+func (s *Service) sendToGateways(kind linkwire.Kind, account []byte, op *mqtt.Op) {
+	m := &linkwire.Message{Kind: kind, Account: account, Body: op.Append(nil)}
 	for _, peer := range s.Peers.All() {
 		if peer.Hello.JetStream && peer.Version().Has(rules.MQTTLeafQueues) {
 			s.sendToPeer(peer, m)
@@ -109,12 +113,20 @@ func (st *stay) pass(e *leafEnd) {
 	}
 }
 
+// operationOf decodes what sendToGateways has sent, which must be of a kind.
+func operationOf(m *linkwire.Message, kind mqtt.OpKind) (op mqtt.Op, err error) {
+	r := fields.NewReader(m.Body)
+	if op.Read(&r); r.Failed() || op.Kind != kind {
+		return op, linkwire.Malformed("operation")
+	}
+	return op, nil
+}
+
 // idleQueue handles the Idle of another server.
 func (s *Service) idleQueue(m *linkwire.Message) error {
-	var op mqtt.Op
-	r := fields.NewReader(m.Body)
-	if op.Read(&r); r.Failed() || op.Kind != mqtt.IdleLeaf {
-		return linkwire.Malformed("operation")
+	op, err := operationOf(m, mqtt.IdleLeaf)
+	if err != nil {
+		return err
 	}
 
 	g := s.Groups.Named(string(m.Account), StreamName)

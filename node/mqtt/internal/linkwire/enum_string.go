@@ -23,14 +23,15 @@ func _() {
 	_ = x[Paused-13]
 	_ = x[Resume-14]
 	_ = x[Idle-15]
+	_ = x[Unqueued-16]
 }
 
-const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAskPausePausedResumeIdle"
+const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAskPausePausedResumeIdleUnqueued"
 
-var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66, 71, 77, 83, 87}
+var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66, 71, 77, 83, 87, 95}
 
 func (i Kind) String() string {
-	if i < 1 || i > 15 {
+	if i < 1 || i > 16 {
 		return "Kind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1
