@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -266,19 +267,24 @@ func (r *run) whyApart() string {
 	case len(apart) == 0:
 		return ""
 	case m.state == momentUnsupported:
-		return "its streams have no common moment, because the server is no current Weir, or its upgrade is not finalized"
+		return "its streams have no common moment, which needs a Weir newer than 0.13.0 on every server, and a finalized upgrade"
 	case m.failure != nil:
 		return fmt.Sprintf("the request for a common moment has failed: %v", m.failure)
 	}
 
-	why := fmt.Sprintf("%s is not saved as it was when the point began", apart[0].name)
+	worst := slices.MaxFunc(apart, func(a, b *task) int { return cmp.Compare(a.deviation, b.deviation) })
+	why := fmt.Sprintf("%s is not saved as it was when the point began, because %s", worst.name, causes[worst.deviation])
 	if len(apart) > 1 {
-		why = fmt.Sprintf("%s and %d more streams are not saved as they were when the point began", apart[0].name, len(apart)-1)
-	}
-	if r.onlyRemovals() {
-		why += ", because clients have deleted streams or erased messages since"
+		why += fmt.Sprintf("; %d streams are affected in all", len(apart))
 	}
 	return why
+}
+
+// causes explain the deviations of a stream to the user.
+var causes = [...]string{
+	erased:  "a client has erased messages of it",
+	deleted: "a client has deleted it or its origin",
+	late:    "it or its origin got a new leader, was recreated, lacked room on its server, or had to be downloaded again",
 }
 
 // onlyRemovals reports whether the point would be of one moment if no client had deleted a stream or erased a message.

@@ -149,7 +149,8 @@ func TestPointThatLosesItsMomentSaysSoAndAnotherFollows(t *testing.T) {
 				})
 				options.Keep = 0
 				check(runAndCollect(s.ctx, r, options))
-				s.expect(t, "point 1 is not of one moment: B is not saved", "point 2 of")
+				cause := map[string]string{"new leader": "got a new leader", "deletion": "has deleted it", "erasure": "has erased"}[name]
+				s.expect(t, "point 1 is not of one moment: B is not saved", cause, "point 2 of")
 
 				if apart := must(r.Point(s.ctx, 2)).Apart; apart != "" {
 					t.Errorf("the second point is not of one moment either: %s", apart)
