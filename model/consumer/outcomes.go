@@ -34,6 +34,8 @@ type Outcomes struct {
 	SilentSince int64
 	// FailingSince is the first timeout or NAK since the last sign of progress, or 0.
 	FailingSince int64
+	// Resumed is the end of the latest pause, or 0.
+	Resumed int64
 
 	// firstNew is the first sequence that was published after the consumer began.
 	firstNew uint64

@@ -6,17 +6,20 @@ import "weir/model/effect"
 // so at the same entry on every replica.
 func (s *State) Paused() bool { return s.paused }
 
-// pauseChanged applies and reports a new pause_until.
+// pauseChanged applies and reports a pause_until that is new or has elapsed.
 func (s *State) pauseChanged(b *Batch) {
+	wasPaused := s.paused
 	s.paused = s.policy.pauseUntil > b.Time
+	if wasPaused && !s.paused {
+		s.outcomes.Resumed = b.Time
+	}
 	s.ReportPause(b)
 }
 
 // resume ends a pause that has elapsed.
 func (s *State) resume(b *Batch) {
 	if s.paused && s.policy.pauseUntil <= b.Time {
-		s.paused = false
-		s.ReportPause(b)
+		s.pauseChanged(b)
 	}
 }
 

@@ -120,6 +120,43 @@ func TestProblemsOfConsumers(t *testing.T) {
 	}
 }
 
+func TestAPauseDoesNotCountAsTimeWithoutProgress(t *testing.T) {
+	for _, test := range []struct {
+		name, want     string
+		pulls, elapses bool
+	}{
+		{name: "resumed", want: "consumer_unread"},
+		{name: "elapsed", want: "consumer_unread", elapses: true},
+		{name: "ack wait ends during the pause", want: "consumer_stuck", pulls: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			const pause = "$JS.API.CONSUMER.PAUSE.S.C"
+			c := newCluster(t, 3)
+			c.create("S", 3)
+			c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.C",
+				`{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit","max_ack_pending":1}}`, `"created"`)
+			c.expect(0, "S", "x", `"seq"`)
+			if test.pulls {
+				c.expect(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", "1", "x")
+			}
+
+			until := time.Unix(0, c.rigs[0].now.Wall).Add(time.Hour)
+			if test.elapses {
+				until = until.Add(70*time.Second - time.Hour)
+			}
+			c.expect(0, pause, fmt.Sprintf(`{"pause_until":%q}`, until.UTC().Format(time.RFC3339)), `"paused":true`)
+			c.runFor(75 * time.Second)
+			if !test.elapses {
+				c.expect(0, pause, "", `"paused":false`)
+			}
+			c.expectProblems()
+
+			c.runFor(61 * time.Second)
+			c.expectProblems(test.want + " $G > S > C")
+		})
+	}
+}
+
 func TestProblemsOfRefusalsEnd(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) { config.Limits.Connections = 1 })
 	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","discard":"new","max_bytes":1000,"max_consumers":1}`, `"created"`)

@@ -134,14 +134,15 @@ func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem 
 		return nil
 	}
 
-	since := c.Outcomes().FailingSince
-	noAck := d.age(since).Round(time.Second)
-	failing := since != 0 && c.NumAckPending() > 0 && noAck >= max(c.Config().AckWait, stuckAfter)
+	// No worker can make progress during a pause, so both times count from its end.
+	o := c.Outcomes()
+	noAck := d.age(max(o.FailingSince, o.Resumed)).Round(time.Second)
+	failing := o.FailingSince != 0 && c.NumAckPending() > 0 && noAck >= max(c.Config().AckWait, stuckAfter)
 
 	// A worker that is busy with a long job has no pull waiting.
 	busy := c.NumAckPending() > 0 && c.NumQueued() == 0
 	due := c.NumPending() + uint64(c.NumQueued())
-	idle := d.age(max(c.Delivered().Last, c.AckFloor().Last, c.Created())).Round(time.Second)
+	idle := d.age(max(c.Delivered().Last, c.AckFloor().Last, c.Created(), o.Resumed)).Round(time.Second)
 
 	switch {
 	case failing && c.AtMaxAckPending():
