@@ -89,6 +89,9 @@ func (s *State) Owes(seq uint64) bool {
 	return s.exhausted.seqs.Len() > 0 && s.exhausted.seqs.Contains(seq)
 }
 
+// NumExhausted returns the number of messages that the consumer has given up without a dead letter, and that the stream still holds.
+func (s *State) NumExhausted() uint64 { return s.exhausted.seqs.Len() }
+
 // LowestOwed is a sequence below which the consumer owes nothing.
 func (s *State) LowestOwed() uint64 {
 	lowest := s.cursor

@@ -3,7 +3,6 @@ package embedded
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"runtime/debug"
 	"time"
 
@@ -19,9 +18,9 @@ const reportWithin = 2 * time.Second
 
 func (m *monitoring) newConsole() *console.Console {
 	problems := func() []monitor.Problem { return monitor.Problems(m) }
-	healthy := func() bool { return monitor.Handle("/healthz", nil, m).Status == http.StatusOK }
+	health := func() monitor.Health { return monitor.CheckHealth(m) }
 	return console.New(console.Env{
-		Source: m, Problems: problems, Healthy: healthy, Ask: m.askConsole, FreeBytes: osfs.FreeBytes, Now: time.Now,
+		Source: m, Problems: problems, Health: health, Ask: m.askConsole, FreeBytes: osfs.FreeBytes, Now: time.Now,
 	})
 }
 

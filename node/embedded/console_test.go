@@ -49,7 +49,7 @@ func TestConsoleIgnoresARequestBeforeTheHostIsAttached(t *testing.T) {
 	p.answerClaims(event.Claims{Subject: "$SYS.REQ.SERVER.ID.CONSOLE", Reply: "inbox"})
 }
 
-func TestConsoleShowsAServerWithoutAMajorityAsUnavailable(t *testing.T) {
+func TestConsoleShowsAServerWithoutAMajorityAsWaiting(t *testing.T) {
 	soak.Only(t, soak.Elections)
 	servers := threeServers(newTestServer(t, true))
 	const status = "/console/state servers.name=n0.status"
@@ -57,7 +57,7 @@ func TestConsoleShowsAServerWithoutAMajorityAsUnavailable(t *testing.T) {
 
 	servers[1].stop()
 	servers[2].stop()
-	servers[0].shows(map[string]any{"/healthz status": "unavailable", status: "unavailable"})
+	servers[0].shows(map[string]any{"/healthz status": "unavailable", status: "waiting"})
 }
 
 func TestConsoleCountsNoAckAsPublished(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strings"
 
 	"weir/spec/assert"
 )
@@ -45,6 +46,8 @@ type healthQuery struct {
 	details                   bool
 	serverOnly, enabledOnly   bool
 	metaOnly, startup         bool
+
+	needsRemotes, needsOperators bool
 }
 
 // PublicHealth answers /healthz for anybody: with the status, and without the reason for it. It reports false for a question about an
@@ -66,6 +69,25 @@ func PublicHealth(query url.Values, source Source) (Answer, bool) {
 	return Answer{Status: code, ContentType: "application/json", Body: fmt.Appendf(nil, `{"status":%q}`, status)}, true
 }
 
+// Health is the outcome of /healthz without parameters.
+type Health struct {
+	// Reason says why the check fails, without the remedy. It is "" for a healthy server.
+	Reason string
+	// Waiting is set if the check fails only because groups have no leader. The cause then lies with other servers or with the routes.
+	Waiting bool
+}
+
+// CheckHealth makes the checks of /healthz. Of several reasons, it prefers one that lies with this server.
+func CheckHealth(source Source) Health {
+	failed := (&healthQuery{details: true}).run(source).Errors
+	if len(failed) == 0 {
+		return Health{}
+	}
+	own := slices.IndexFunc(failed, func(e healthError) bool { return e.Kind != ProblemNoLeader })
+	reason, _, _ := strings.Cut(failed[max(own, 0)].Error, "; ")
+	return Health{Reason: reason, Waiting: own < 0}
+}
+
 // healthz validates the parameters, checks that JetStream is ready, and then checks the named account, stream or consumer.
 func (r *request) healthz() Answer {
 	q := queryParser{query: r.query}
@@ -75,14 +97,19 @@ func (r *request) healthz() Answer {
 	h.enabledOnly = q.boolean("js-enabled") || h.enabledOnly
 	h.metaOnly = q.boolean("js-meta-only")
 	h.startup = q.boolean("startup")
-	needsRemotes, needsOperators := q.boolean("leaf-remotes-connected"), q.boolean("operators-valid")
+	h.needsRemotes, h.needsOperators = q.boolean("leaf-remotes-connected"), q.boolean("operators-valid")
 	if q.err != nil {
 		return text(statusBadRequest, q.err.Error())
 	}
-	doc := healthz{Status: "ok", code: statusOK}
-	server := r.source.Server()
+	return h.run(r.source).answer(h.details)
+}
+
+// run makes the checks that the query selects.
+func (h *healthQuery) run(source Source) *healthz {
+	doc := &healthz{Status: "ok", code: statusOK}
+	server := source.Server()
 	var unconnected []string
-	if needsRemotes && server.UnconnectedRemotes != nil {
+	if h.needsRemotes && server.UnconnectedRemotes != nil {
 		unconnected = server.UnconnectedRemotes()
 	}
 	switch {
@@ -101,21 +128,21 @@ func (r *request) healthz() Answer {
 		for _, reason := range unconnected {
 			doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: reason})
 		}
-	case needsOperators && server.InvalidOperators != "":
+	case h.needsOperators && server.InvalidOperators != "":
 		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: server.InvalidOperators})
 	case h.startup:
-		snapshot := r.source.Snapshot(Want{Streams: true, UnhealthyOnly: true, Recovering: true, FirstOnly: !h.details})
+		snapshot := source.Snapshot(Want{Streams: true, UnhealthyOnly: true, Recovering: true, FirstOnly: !h.details})
 		doc.report(healthJetStream, snapshot.startupFaults(&server))
 	case !h.serverOnly && !h.enabledOnly:
 		want := Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""}
 		// Only the first problem is shown. Describing all would slow down the very catching up that the probe waits for.
 		want.FirstOnly = want.UnhealthyOnly && !h.details
-		snapshot := r.source.Snapshot(want)
+		snapshot := source.Snapshot(want)
 		if snapshot.JetStream != nil {
-			doc.check(&snapshot, &h)
+			doc.check(&snapshot, h)
 		}
 	}
-	return doc.answer(h.details)
+	return doc
 }
 
 // check reports streams that are unavailable or behind the rest of the cluster.

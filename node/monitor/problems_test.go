@@ -57,6 +57,23 @@ func TestServerWithoutACatalogSaysWhatItWaitsFor(t *testing.T) {
 	}
 }
 
+func TestAServerWaitsOnlyIfNoFaultIsItsOwn(t *testing.T) {
+	leaderless := Stream{Behind: "no leader; start the others", BehindKind: ProblemNoLeader}
+	for _, c := range []struct {
+		streams []Stream
+		want    Health
+	}{
+		{nil, Health{}},
+		{[]Stream{leaderless}, Health{Reason: "JetStream stream 'A > ' is not current: no leader", Waiting: true}},
+		{[]Stream{leaderless, {Damage: "block 1"}}, Health{Reason: "JetStream stream 'A > ' has damaged data: block 1"}},
+	} {
+		s := &troubled{snapshot: Snapshot{JetStream: &JetStream{Accounts: []Account{{Name: "A", Streams: c.streams}}}}}
+		if got := CheckHealth(s); got != c.want {
+			t.Errorf("got %+v, want %+v", got, c.want)
+		}
+	}
+}
+
 func TestARemedyLeadsToItsRunbook(t *testing.T) {
 	p := Explained(ProblemDamaged, "A", "S", "message 7 is damaged; restore the stream")
 	if want := "Restore the stream. See weir help corruption."; p.Remedy != want {

@@ -201,9 +201,21 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 	v.env.FillStreamInfo(id, &s.Info)
 	s.DeadLetters = g.Stream.DeadLetters()
 	if v.want.Consumers {
-		s.Consumers = v.consumers(g, s.Info.Cluster)
+		s.Exhausted = exhausted(g)
+		s.Consumers = v.consumers(g, s.Info.Cluster) // last, because the engine may run meanwhile
 	}
 	return s
+}
+
+// exhausted returns monitor.Stream.Exhausted.
+func exhausted(g *Group) map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, c := range g.Stream.Consumers() {
+		if n := c.NumExhausted(); n > 0 {
+			counts[c.Name()] = n
+		}
+	}
+	return counts
 }
 
 // consumers describes the consumers of a served stream with the given members.

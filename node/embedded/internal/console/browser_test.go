@@ -175,7 +175,10 @@ func TestChromiumShowsAnOutage(t *testing.T) {
 	gate.Only(t, "starts a browser")
 
 	b := browser.Start(t)
-	console := outage().console("n2")
+	c := outage()
+	c.servers["n2"].health = monitor.Health{Reason: marked("no leader"), Waiting: true}
+	c.servers["n3"].health = monitor.Health{Reason: "disk full"}
+	console := c.console("n2")
 	var dead atomic.Bool
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if dead.Load() {
@@ -197,6 +200,9 @@ func TestChromiumShowsAnOutage(t *testing.T) {
 	expect(t, "consoles", b.Run(`() => String(document.querySelectorAll('td a[href^=http]').length)`), "2")
 
 	for _, page := range []struct{ address, shows string }{
+		{"streams", "Clients of n2 cannot publish to or consume from A > SOLO or A > ORDERS."},
+		{"", "could lose their majority.Its /healthz fails with: " + marked("no leader")},
+		{"server?server=n3", "n3 is running, but is not healthy.Its /healthz fails with: disk full"},
 		{"consumers", "workerstream unavailable"},
 		{"consumers?stream=SOLO", "Consumersunknown"},
 		{"consumer?account=A&stream=ORDERS&consumer=worker", "The state of this consumer is unknown"},

@@ -32,7 +32,7 @@ type server struct {
 	// answer stands for the console at the other end of a route.
 	answer    func(request []byte) []byte
 	down      bool
-	unhealthy bool
+	health    monitor.Health
 	release   string
 	http      monitor.HTTP
 	problems  []monitor.Problem
@@ -49,7 +49,7 @@ func newCluster(names ...string) *cluster {
 		s.console = New(Env{
 			Source: s, Now: func() time.Time { return c.clock }, FreeBytes: func(string) (int64, error) { return 1 << 30, nil },
 			Problems: func() []monitor.Problem { return s.problems },
-			Healthy:  func() bool { return !s.unhealthy },
+			Health:   func() monitor.Health { return s.health },
 			Ask:      func(id string, request []byte) []byte { return c.servers[id].answer(request) },
 		})
 		s.answer = s.console.Answer

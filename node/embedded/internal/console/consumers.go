@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/node/monitor"
 )
 
 // Consumer is a row of the list of consumers.
@@ -29,6 +30,8 @@ type Consumer struct {
 
 	info   *jsapi.ConsumerInfo
 	stream *jsapi.StreamInfo
+	// exhausted counts the stored messages that it has given up without a dead letter.
+	exhausted uint64
 }
 
 func (r *Consumer) selectedBy(s *selection) bool {
@@ -54,19 +57,20 @@ func (r *Consumer) rank(s *selection) rank {
 	return place
 }
 
-func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, deadLetters []jsapi.SubjectCount, h *history) {
+func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, replica *monitor.Stream, h *history) {
 	of := object{stream.AccountID, stream.Name, asJSON(info.Name)}
-	trouble := v.troubles[of]
+	trouble, deadLetter := v.troubles[of], info.Config.DeadLetterSubject()
 	r := Consumer{
 		Account: stream.Account, AccountID: of.account, Stream: of.stream, Name: of.consumer,
 		Backlog: info.NumPending, AckPending: info.NumAckPending, Redelivered: info.NumRedelivered, Rate: h.rate(of),
-		Reason: reasonOf(info, stream.info, trouble), Trouble: trouble != "",
-		Filters: clipAll(info.Config.Filters()), DeadLetter: clip(info.Config.DeadLetterSubject()), info: info, stream: stream.info,
+		Trouble: trouble != "", Filters: clipAll(info.Config.Filters()), DeadLetter: clip(asJSON(deadLetter)),
+		info: info, stream: stream.info, exhausted: replica.Exhausted[info.Name],
 	}
 	bySubject := func(c jsapi.SubjectCount, subject string) int { return strings.Compare(c.Subject, subject) }
-	if i, found := slices.BinarySearchFunc(deadLetters, info.Config.DeadLetterSubject(), bySubject); found {
-		r.DeadLetters = deadLetters[i].Msgs
+	if i, found := slices.BinarySearchFunc(replica.DeadLetters, deadLetter, bySubject); found {
+		r.DeadLetters = replica.DeadLetters[i].Msgs
 	}
+	r.Reason = r.judge(trouble, v.unread[subjectOf{object{account: of.account, stream: of.stream}, deadLetter}])
 	v.consumers = append(v.consumers, r)
 }
 
@@ -80,7 +84,7 @@ func (r *Consumer) detail() *Detail {
 		limits = append(limits, Limit{"Waiting pulls", "max_waiting", uint64(info.NumWaiting), positive(config.MaxWaiting), ""})
 	}
 	return &Detail{
-		Config: document(&config), Limits: limits, Why: explain(r.Reason, info, r.stream), Commands: consumerCommands(info.Stream, info.Name),
+		Config: document(&config), Limits: limits, Why: r.explain(), Commands: consumerCommands(info.Stream, info.Name),
 		State: document(map[string]any{"created": info.Created, "delivered": info.Delivered, "ack_floor": info.AckFloor}),
 	}
 }

@@ -8,6 +8,12 @@ import (
 // object names a consumer, a stream or an account. The zero value stands for the server.
 type object struct{ account, stream, consumer string }
 
+// subjectOf names a subject of a stream.
+type subjectOf struct {
+	stream  object
+	subject string
+}
+
 // inventory is all that a server knows at one moment, other than its connections and sessions. It is not modified once it is taken.
 type inventory struct {
 	server       Server
@@ -19,6 +25,8 @@ type inventory struct {
 	problems []monitor.Problem
 	// troubles has the kind of the first problem of each object.
 	troubles map[object]monitor.ProblemKind
+	// unread has the dead-letter subjects that are a problem, because they hold messages that nothing reads.
+	unread map[subjectOf]bool
 
 	accounts []Account
 	// streams has all of the catalog, and places their indexes. consumers has those of the streams that are led here.
@@ -35,7 +43,7 @@ func (c *Console) takeInventory() *inventory {
 	v := &inventory{
 		server: describeServer(&server, &snapshot, c.env.FreeBytes), serverDetail: serverDetail(&server, &snapshot),
 		cluster: server.Cluster.Name, members: snapshot.Versions.Servers,
-		problems: c.env.Problems(), troubles: map[object]monitor.ProblemKind{},
+		problems: c.env.Problems(), troubles: map[object]monitor.ProblemKind{}, unread: map[subjectOf]bool{},
 		streams: make([]Stream, 0, len(snapshot.Catalog)), places: make(map[object]int, len(snapshot.Catalog)),
 	}
 	if snapshot.Cluster != nil {
@@ -46,14 +54,15 @@ func (c *Console) takeInventory() *inventory {
 		if p.Server == server.Name {
 			v.server.Status = "trouble"
 		}
-		if of := (object{p.Account, asJSON(p.Stream), asJSON(p.Consumer)}); v.troubles[of] == "" {
+		of := object{p.Account, asJSON(p.Stream), asJSON(p.Consumer)}
+		if v.troubles[of] == "" {
 			v.troubles[of] = p.Kind
 		}
+		if p.Kind == monitor.ProblemDeadLetters {
+			v.unread[subjectOf{of, p.Item}] = true
+		}
 	}
-	// A server can be unavailable without a problem of its own, for example when the others are down.
-	if !c.env.Healthy() {
-		v.server.Status = "unavailable"
-	}
+	v.server.addHealth(c.env.Health())
 
 	accountName := server.Trust.AccountNames()
 	v.addAccounts(&snapshot, accountName, &c.history)

@@ -50,6 +50,9 @@ func merge(own *Report, others []*Report, s *selection) *state {
 		}
 	}
 	all.StreamsTotal += unserved
+	if s.View == consumerView && len(all.Consumers) > 0 {
+		s.deadLetter = all.Consumers[0].DeadLetter
+	}
 
 	all.addAbsent(own.Members)
 	all.addProblems(reports, s)

@@ -13,8 +13,33 @@ type Availability struct {
 	Streams int `json:"streams"`
 	// Unavailable counts those without a leader. Merging the reports adds those whose leader has no majority.
 	Unavailable int `json:"unavailable"`
+	// Named are the first of the unavailable streams.
+	Named []StreamName `json:"named,omitempty"`
 	// Unreported counts the streams of this page that no leader has described. Their consumers and MQTT sessions are unknown.
 	Unreported int `json:"unreported"`
+}
+
+// StreamName identifies a stream. About is the stream in words, as in a problem.
+type StreamName struct {
+	AccountID string `json:"account_id"`
+	Name      string `json:"name"`
+	About     string `json:"about"`
+}
+
+// namesInBanner is the length of Availability.Named at which further streams are only counted.
+const namesInBanner = 3
+
+// addUnavailable counts n streams, of which example is one.
+func (a *Availability) addUnavailable(n int, example StreamName) {
+	// While a leader steps down, it may still report its stream, which another server has already counted.
+	if slices.Contains(a.Named, example) {
+		a.Unavailable += n - 1
+		return
+	}
+	a.Unavailable += n
+	if len(a.Named) < namesInBanner {
+		a.Named = append(a.Named, example)
+	}
 }
 
 func (r *Stream) leaderless() bool { return r.Leader == "" && r.ledElsewhere == "" }
@@ -34,7 +59,7 @@ func (v *inventory) availability(s *selection) Availability {
 		stream := &v.streams[i]
 		// A new stream has no leader either, but its first election is not listed as a problem.
 		if stream.leaderless() && v.troubles[object{account: stream.AccountID, stream: stream.Name}] != "" {
-			a.Unavailable++
+			a.addUnavailable(1, StreamName{stream.AccountID, stream.Name, stream.Account + " > " + stream.Name})
 		}
 		if stream.unreported(s) && within(s.Account, stream.AccountID) && within(name, stream.Name) {
 			a.Unreported++
@@ -49,14 +74,16 @@ func (all *state) addAvailability(reports []*Report) {
 	for _, r := range reports {
 		// Each server with JetStream has counted the whole catalog.
 		a.Streams = max(a.Streams, r.Availability.Streams)
-		a.Unavailable = max(a.Unavailable, r.Availability.Unavailable)
 		a.Unreported = max(a.Unreported, r.Availability.Unreported)
+		if r.Availability.Unavailable > a.Unavailable {
+			a.Unavailable, a.Named = r.Availability.Unavailable, r.Availability.Named
+		}
 	}
 
 	// The leader of an idle stream does not step down when it loses its majority, and only that leader lists the problem.
 	for _, p := range all.Problems {
 		if p.Kind == monitor.ProblemNoQuorum {
-			a.Unavailable += max(p.Streams, 1)
+			a.addUnavailable(max(p.Streams, 1), StreamName{p.Account, asJSON(p.Stream), asJSON(p.About)})
 		}
 	}
 	a.Unavailable = min(a.Unavailable, a.Streams)

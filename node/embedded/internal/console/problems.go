@@ -103,6 +103,10 @@ func (s *selection) concerns(p *monitor.Problem) bool {
 	if p.Session != "" && !within(s.Stream, mqtt.StreamName) {
 		return false
 	}
+	// Dead letters are listed for their stream, but each subject belongs to the consumers that name it.
+	if p.Kind == monitor.ProblemDeadLetters && s.Consumer != "" && clip(asJSON(p.Item)) != s.deadLetter {
+		return false
+	}
 
 	related := func(page, problem string) bool { return problem == "" || within(page, asJSON(problem)) }
 	return within(s.Server, p.Server) && within(s.Account, p.Account) && related(s.Stream, p.Stream) && related(s.Consumer, p.Consumer)

@@ -98,11 +98,7 @@ func (c *Console) report(s *selection) *Report {
 	}
 
 	v := c.inventory.get(c.env.Now, c.takeInventory)
-	problems := groupProblems(v.problems, s)
-	r := &Report{
-		Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement,
-		Problems: selectProblems(problems, s), ProblemsTotal: len(problems), PageRows: s.rows, Availability: v.availability(s),
-	}
+	r := &Report{Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement, PageRows: s.rows, Availability: v.availability(s)}
 
 	switch s.View {
 	case overview:
@@ -146,9 +142,12 @@ func (c *Console) report(s *selection) *Report {
 	case consumerView:
 		r.addConsumers(v, s)
 		if len(r.Consumers) == 1 {
-			r.Detail = r.Consumers[0].detail()
+			r.Detail, s.deadLetter = r.Consumers[0].detail(), r.Consumers[0].DeadLetter
 		}
 	}
+
+	problems := groupProblems(v.problems, s)
+	r.Problems, r.ProblemsTotal = selectProblems(problems, s), len(problems)
 
 	// Every replica has the history, so that it outlasts a change of leader, but only the leader sends it.
 	if s.Stream != "" && r.Detail != nil && r.Detail.State != nil {

@@ -55,6 +55,8 @@ type selection struct {
 	rows int
 	// silent names the servers that sent no Report. The catalog stands in for the streams that they lead.
 	silent []string
+	// deadLetter is Consumer.DeadLetter of the consumer whose page this is, once its row is known.
+	deadLetter string
 }
 
 func parseSelection(query url.Values) *selection {

@@ -11,9 +11,11 @@ import (
 type Server struct {
 	Name    string `json:"name"`
 	Release string `json:"release,omitempty"`
-	// Status is "ok", "trouble" for a server with a problem of its own, "unavailable" if its /healthz says so, "down", or "silent" for a
-	// server that is connected and sent no Report.
-	Status       string `json:"status"`
+	// Status is "ok", "trouble" for a server with a problem of its own, "down", or "silent" for a server that is connected and sent no
+	// Report. If its /healthz fails, it is "waiting" where the cause lies with other servers, and otherwise "unavailable".
+	Status string `json:"status"`
+	// WhyUnhealthy is the reason for which its /healthz fails.
+	WhyUnhealthy string `json:"why_unhealthy,omitempty"`
 	LeadsCatalog bool   `json:"leads_catalog,omitempty"`
 	Clients      int    `json:"clients"`
 	// MQTTClients are those of Clients that speak MQTT.
@@ -70,6 +72,17 @@ func describeServer(server *monitor.Server, snapshot *monitor.Snapshot, freeByte
 		s.FreeBytes = free
 	}
 	return s
+}
+
+// addHealth lets a failed health check override the status.
+func (s *Server) addHealth(health monitor.Health) {
+	s.WhyUnhealthy = clip(health.Reason)
+	switch {
+	case health.Waiting:
+		s.Status = "waiting"
+	case health.Reason != "":
+		s.Status = "unavailable"
+	}
 }
 
 func serverDetail(server *monitor.Server, snapshot *monitor.Snapshot) *Detail {

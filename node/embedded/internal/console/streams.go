@@ -130,7 +130,7 @@ func (v *inventory) addReplica(account string, s *monitor.Stream, h *history) {
 
 	r.firstConsumer, r.Consumers = len(v.consumers), len(s.Consumers)
 	for i := range s.Consumers {
-		v.addConsumer(r, &s.Consumers[i], s.DeadLetters, h)
+		v.addConsumer(r, &s.Consumers[i], s, h)
 	}
 }
 

@@ -21,6 +21,9 @@ const (
 	awaitsAcks   Reason = "waits for acks"
 	paused       Reason = "paused"
 	windowFull   Reason = "at max_ack_pending"
+	gaveUp       Reason = "gave up on messages"
+	deadLettered Reason = "has dead letters"
+	noMatchYet   Reason = "no match yet"
 	noMatch      Reason = "no subject matches"
 	nobodyPulls  Reason = "nobody pulls"
 	noSubscriber Reason = "nobody subscribes"
@@ -36,9 +39,10 @@ type Explanation struct {
 // betweenDeliveries is for how long after a delivery a consumer counts as delivering. A busy worker has no pull waiting most of the time.
 const betweenDeliveries = 3 * time.Second
 
-// reasonOf judges a consumer. trouble is the kind of its problem, if it has one.
-func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.ProblemKind) Reason {
-	config := c.Config
+// judge returns the reason of a consumer. trouble is the kind of its problem, if it has one. unreadLetters is set if its dead-letter
+// subject holds messages that nothing reads.
+func (r *Consumer) judge(trouble monitor.ProblemKind, unreadLetters bool) Reason {
+	c, config, stream := r.info, r.info.Config, r.stream
 	recent := func(last *jsapi.Time) bool {
 		return last != nil && time.Duration(c.TimeStamp-*last) < betweenDeliveries
 	}
@@ -53,8 +57,14 @@ func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.P
 		return windowFull
 	case recent(c.Delivered.Last):
 		return delivering
-	case idle && (neverMatched || trouble == monitor.ProblemConsumerFilter):
+	case idle && trouble == monitor.ProblemConsumerFilter:
 		return noMatch
+	case idle && neverMatched:
+		return noMatchYet
+	case idle && r.exhausted > 0:
+		return gaveUp
+	case idle && unreadLetters:
+		return deadLettered
 	case idle:
 		return caughtUp
 	case config.Push() && !c.PushBound:
@@ -71,15 +81,17 @@ func atMaxAckPending(c *jsapi.ConsumerInfo) bool {
 	return c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
 }
 
-func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Explanation {
-	config := c.Config
+func (r *Consumer) explain() *Explanation {
+	c, config, stream := r.info, r.info.Config, r.stream
 	filters := strings.Join(clipAll(config.Filters()), ", ")
 	work := fmt.Sprintf("The consumer has %s to deliver and %s unacknowledged",
 		english.Plural(int(c.NumPending), "message", ""), humanize.Comma(int64(c.NumAckPending)))
+	unmatched := fmt.Sprintf("The stream holds %s, and none from the consumer's position on matches %s.",
+		english.Plural(int(stream.State.Msgs), "message", ""), filters)
 	subjects := command("List the subjects that the stream holds", "nats stream subjects", c.Stream)
 
 	e := &Explanation{}
-	switch reason {
+	switch r.Reason {
 	case delivering:
 		e.Text = work + "."
 		if atMaxAckPending(c) {
@@ -91,6 +103,12 @@ func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Ex
 			e.Text += fmt.Sprintf(" The stream is at sequence %d, and no message after %d matches %s.", stream.State.LastSeq, c.Delivered.Stream, filters)
 			e.Commands = []Command{subjects}
 		}
+	case gaveUp:
+		e.Text = fmt.Sprintf("The consumer has nothing to deliver, but the stream holds %s that the consumer has given up on, and will not deliver again.",
+			english.Plural(int(r.exhausted), "message", ""))
+	case deadLettered:
+		e.Text = fmt.Sprintf("The consumer has nothing to deliver, but its dead-letter subject %s holds %s.",
+			r.DeadLetter, english.Plural(int(r.DeadLetters), "failed message", ""))
 	case awaitsAcks:
 		e.Text = work + ". A message that gets no ack is delivered again after ack_wait, or after its back-off."
 	case paused:
@@ -103,9 +121,11 @@ func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Ex
 		e.Text = work + ", which is all that max_ack_pending allows. Each ack lets one new message through, so check that the workers acknowledge."
 		raise := fmt.Sprint("nats consumer edit --max-pending ", 2*config.MaxAckPending)
 		e.Commands = []Command{command("If they do, and can take more", raise, c.Stream, c.Name)}
+	case noMatchYet:
+		e.Text = "The consumer waits for its first message. " + unmatched
+		e.Commands = []Command{subjects}
 	case noMatch:
-		e.Text = fmt.Sprintf("The stream holds %s, and none from the consumer's position on matches %s.",
-			english.Plural(int(stream.State.Msgs), "message", ""), filters)
+		e.Text = unmatched
 		if len(stream.Config.Subjects) > 0 {
 			e.Text += " The stream listens on " + strings.Join(clipAll(stream.Config.Subjects), ", ") + "."
 		}

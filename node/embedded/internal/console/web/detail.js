@@ -3,7 +3,7 @@
 /** @import {Detail} from './state.js' */
 import {html} from './dom.js';
 import {card, commands, gauge} from './draw.js';
-import {bytes, duration, whole} from './text.js';
+import {bytes, exactDuration, whole} from './text.js';
 
 const DURATION = /(_age|_window|_wait|_ttl|_expires|_heartbeat|_threshold|_timeout|_interval|_deadline|backoff)$/;
 const SIZE = /(_bytes|_size|max_payload|max_pending|max_memory|max_storage)$/;
@@ -19,7 +19,7 @@ function format(name, value) {
 
   if (value === -1 || value === 0 && ZERO_IS_NO_LIMIT.test(name)) return 'no limit';
   if (name === 'num_replicas' && value === 0) return 'as the stream';
-  if (DURATION.test(name)) return duration(value);
+  if (DURATION.test(name)) return exactDuration(value);
   if (SIZE.test(name)) return bytes(value);
   return name.endsWith('port') ? String(value) : whole(value);
 }

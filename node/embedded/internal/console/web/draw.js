@@ -54,8 +54,12 @@ export function gauge({name, used, max, unit}) {
 export function consumerTone({trouble, reason = ''}) {
   if (trouble) return 'wrong';
   if (['delivering', 'caught up', 'waits for acks'].includes(reason)) return 'ok';
-  return reason === 'paused' || reason === '' ? '' : 'warn';
+  return ['paused', 'no match yet', ''].includes(reason) ? '' : 'warn';
 }
 
 /** @param {string} status */
-export const serverStatus = status => badge(status === 'ok' ? 'ok' : status === 'silent' ? 'warn' : 'wrong', status);
+export function serverStatus(status) {
+  if (status === 'waiting') return badge('warn', 'running, waits for others');
+  if (status === 'unavailable') return badge('wrong', 'running, not healthy');
+  return badge(status === 'ok' ? 'ok' : status === 'silent' ? 'warn' : 'wrong', status);
+}

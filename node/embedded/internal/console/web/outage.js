@@ -2,10 +2,11 @@
 
 /** @import {Child} from './dom.js' */
 /** @import {Route} from './route.js' */
-/** @import {Server, State} from './state.js' */
+/** @import {Availability, Server, State} from './state.js' */
 import {html} from './dom.js';
 import {link} from './draw.js';
 import {isCatalogLeaderless} from './problems.js';
+import {streamRoute} from './route.js';
 import {count, whole} from './text.js';
 
 /** @param {Server[]} servers */
@@ -31,6 +32,17 @@ export function consoleLink(server, text) {
 }
 
 /**
+ * Names the unavailable streams. The banner also heads the pages of healthy streams, where "this stream" would accuse the wrong one.
+ * @type {(availability: Availability) => Child[]}
+ */
+function unavailableStreams({unavailable, named = []}) {
+  const links = named.map(s => link(streamRoute(s.account_id, s.name), s.about));
+  const others = unavailable - named.length;
+  if (others > 0) links.push(link({view: 'streams'}, count(others, named.length > 0 ? 'other stream' : 'stream')));
+  return links.flatMap((element, i) => [i > 0 && (i < links.length - 1 ? ', ' : ' or '), element]);
+}
+
+/**
  * Heads every page while a stream is unavailable or a server is down.
  * @type {(state: State) => Child}
  */
@@ -42,8 +54,7 @@ export function outage(state) {
     return html('section', 'notice outage wrong',
       html('h2', '', `${share(unavailable, streams, 'stream')} unavailable`),
       cause && html('p', '', html('b', '', cause)),
-      html('p', '', `Clients of ${self} cannot publish to ${unavailable === 1 ? 'this stream' : 'these streams'} or consume from `,
-        unavailable === 1 ? 'it. ' : 'them. ', link({view: 'streams'}, 'Show the streams')));
+      html('p', '', `Clients of ${self} cannot publish to or consume from `, ...unavailableStreams(state.availability), '.'));
   }
 
   // A stream that has a leader can still refuse writes, for example on a full disk.
@@ -51,6 +62,18 @@ export function outage(state) {
   return cause && html('section', 'notice outage warn',
     allServed && html('h2', '', 'No stream is unavailable'),
     html('p', '', html('b', '', cause)));
+}
+
+/**
+ * Says why a running server fails its health check, which an operator could otherwise take as a call to restart it.
+ * @type {(server: Server) => Child}
+ */
+export function whyUnhealthy({name, status, why_unhealthy}) {
+  const waiting = status === 'waiting';
+  return why_unhealthy && html('article', `notice ${waiting ? 'warn' : 'wrong'}`,
+    html('p', '', html('b', '', waiting ? `${name} is running, and waits for other servers.` : `${name} is running, but is not healthy.`),
+      waiting && ' Restarting it would not help, and other streams could lose their majority.'),
+    html('p', 'soft', `Its /healthz fails with: ${why_unhealthy}`));
 }
 
 /**

@@ -7,7 +7,7 @@ import {details} from './detail.js';
 import {html} from './dom.js';
 import {card, commands, consumerTone, link, note, serverStatus, tiles} from './draw.js';
 import {flow} from './flow.js';
-import {absentServers, consoleLink, unknownRows} from './outage.js';
+import {absentServers, consoleLink, unknownRows, whyUnhealthy} from './outage.js';
 import {plots} from './plots.js';
 import {concerning, problemList, routeOf} from './problems.js';
 import {accountRoute, streamRoute} from './route.js';
@@ -59,6 +59,7 @@ const missing = (state, kind, name) => [
 const overview = (state, route) => [
   problemList(state.problems ?? []),
   html('div', 'problems',
+    ...state.servers.map(whyUnhealthy),
     !!state.more_problems && html('p', 'notice', `At least ${count(state.more_problems, 'further problem')}: see /problemz of each server.`),
     ...(state.activities ?? []).map(text => html('p', 'notice', text))),
   plots(state, route, ['published', 'sent', 'sync']),
@@ -74,6 +75,7 @@ function server(state, route) {
 
   return [
     title(['server'], s.name, serverStatus(s.status), consoleLink(s, 'open its console')),
+    whyUnhealthy(s),
     problemList(concerning(state)),
     s.started && tiles(
       ['Release', s.release], ['Up for', timeFromNow(s.started)], ['Clients', link({view: 'connections', server: s.name}, whole(s.clients))],
@@ -130,6 +132,9 @@ const PROBLEM_OF_REASON = {
   'no subject matches': 'consumer_filter',
 };
 
+// With these reasons, nothing keeps a consumer from delivering.
+const UNHINDERED = ['delivering', 'caught up', 'waits for acks', 'no match yet', 'gave up on messages', 'has dead letters'];
+
 /** @type {Page} */
 function consumer(state, route) {
   const c = state.consumers?.[0];
@@ -145,7 +150,7 @@ function consumer(state, route) {
     title(['consumer of ', link(streamRoute(c.account_id, c.stream), c.stream), ' in ', link(accountRoute(c.account_id), c.account)], c.name),
     html('section', `notice why ${tone}`,
       html('div', 'heading',
-        html('h2', 'sentence', tone === 'ok' ? c.reason : `Not delivering: ${c.reason}`),
+        html('h2', 'sentence', UNHINDERED.includes(c.reason ?? '') ? c.reason : `Not delivering: ${c.reason}`),
         repeated?.since && html('small', {title: repeated.since}, `a problem for ${timeFromNow(repeated.since)}`)),
       html('p', '', why.text),
       repeated && html('p', 'sentence soft', repeated.remedy),

@@ -19,6 +19,12 @@ export function routeOf({kind, server, account, stream, consumer, session}) {
 /** @type {(problem: Problem) => string} */
 const about = p => p.streams ? `${count(p.streams, 'stream')}, such as ${p.about}` : p.about;
 
+/**
+ * Names one of several problems of one kind. Where an object has more than one, their items tell them apart.
+ * @type {(p: Problem, ofKind: Problem[]) => string}
+ */
+const label = (p, ofKind) => p.item && ofKind.some(other => other !== p && other.about === p.about) ? `${about(p)} (${p.item})` : about(p);
+
 /** @param {Problem} p */
 export const isCatalogLeaderless = p => p.kind === 'no_leader' && !p.stream;
 
@@ -49,8 +55,9 @@ export function problemList(problems) {
   const kindOf = p => isCatalogLeaderless(p) ? 'catalog' : p.kind ?? p.what;
   return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap((kind, i, kinds) => {
     const above = problems.find(p => kindOf(p) === kinds[i - 1]);
-    const [first, ...folded] = problems.filter(p => kindOf(p) === kind);
-    const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(about).join(', ')}`);
+    const ofKind = problems.filter(p => kindOf(p) === kind);
+    const [first, ...folded] = ofKind;
+    const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(p => label(p, ofKind)).join(', ')}`);
     return [problem(first, above), folded.length > 0 && html('details', '', summary, html('div', 'problems', ...folded.map(p => problem(p))))];
   }));
 }

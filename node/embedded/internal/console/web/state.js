@@ -9,11 +9,13 @@
  * }} State
  */
 
-/** @typedef {{streams: number, unavailable: number, unreported: number}} Availability */
+/** @typedef {{streams: number, unavailable: number, named?: StreamName[], unreported: number}} Availability */
+
+/** @typedef {{account_id: string, name: string, about: string}} StreamName */
 
 /**
  * @typedef {{
- *   kind?: string, urgent?: boolean, server?: string, account?: string, stream?: string, consumer?: string, session?: string,
+ *   kind?: string, urgent?: boolean, server?: string, account?: string, stream?: string, consumer?: string, session?: string, item?: string,
  *   about: string, streams?: number, since?: string, what: string, remedy: string, command?: string
  * }} Problem
  */
@@ -21,7 +23,8 @@
 /**
  * @typedef {{
  *   name: string, release?: string, status: string, leads_catalog?: boolean, clients: number, mqtt_clients?: number, replicas: number,
- *   leaders: number, stored_bytes: number, free_bytes: number, memory_bytes: number, at_ms: number, started?: string, console?: string
+ *   leaders: number, stored_bytes: number, free_bytes: number, memory_bytes: number, at_ms: number, started?: string, console?: string,
+ *   why_unhealthy?: string
  * }} Server
  */
 

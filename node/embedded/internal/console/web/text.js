@@ -34,6 +34,20 @@ export function duration(nanos) {
   return `${Number((nanos / size).toFixed(1))} ${unit}`;
 }
 
+/**
+ * Shows a setting, which must not be rounded: 100 s is "1 min 40 s".
+ * @type {Format}
+ */
+export function exactDuration(nanos) {
+  let rest = BigInt(nanos);
+  const parts = TIME_UNITS.flatMap(([unit, size]) => {
+    const n = rest / BigInt(size);
+    rest %= BigInt(size);
+    return n ? `${n} ${unit}` : [];
+  });
+  return parts.join(' ') || '0 s';
+}
+
 let serverNow = 0;
 
 /**

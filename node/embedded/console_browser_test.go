@@ -1,0 +1,189 @@
+//go:build unix
+
+package embedded
+
+import (
+	"flag"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/node/auth"
+	"weir/spec/browser"
+	"weir/spec/gate"
+	"weir/spec/soak"
+)
+
+var pictures = flag.String("pictures", "", "a `directory` for pictures of the console's pages")
+
+// viewer has the console of a real server open in Chromium.
+type viewer struct {
+	t     *testing.T
+	tab   *browser.Tab
+	pages int
+}
+
+func (s *testServer) openConsole(tab *browser.Tab) *viewer {
+	tab.Emulate(browser.Desktop, "light")
+	tab.Open(s.http)
+	return &viewer{t: s.t, tab: tab}
+}
+
+// readConsole goes to an address, and returns the text of the page as it is drawn at present, with single spaces.
+const readConsole = `async hash => {
+	location.hash = hash;
+	while (document.querySelector('main').dataset.address !== location.hash) await new Promise(wake => setTimeout(wake, 10));
+	return document.body.innerText.replace(/\s+/g, ' ');
+}`
+
+// sees waits until the page at an address has all the texts, and then returns its whole text.
+func (v *viewer) sees(address string, texts ...string) (page string) {
+	v.t.Helper()
+	converges(v.t, func() string {
+		page = v.tab.Run(readConsole, address)
+		for _, text := range texts {
+			if !strings.Contains(page, text) {
+				return fmt.Sprintf("the page %q lacks %q: %s", address, text, page)
+			}
+		}
+		return ""
+	})
+
+	if v.pages++; *pictures != "" {
+		v.tab.Photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d.png", v.t.Name(), v.pages)))
+	}
+	return page
+}
+
+func (v *viewer) lacks(page string, texts ...string) {
+	v.t.Helper()
+	for _, text := range texts {
+		if strings.Contains(page, text) {
+			v.t.Errorf("the page says %q: %s", text, page)
+		}
+	}
+}
+
+func TestChromiumNamesTheStreamThatIsUnavailable(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	tab := browser.Start(t)
+	servers := threeServers(newTestServer(t, true))
+	nc := servers[0].connect(nats.UserInfo("FREE", "secret"))
+	succeed(t, nc, "$JS.API.STREAM.CREATE.ORDERS", `{"name":"ORDERS","num_replicas":3}`)
+	succeed(t, nc, "$JS.API.STREAM.CREATE.SOLO", `{"name":"SOLO","placement":{"tags":["n2"]}}`)
+	servers[2].stop()
+
+	v := servers[0].openConsole(tab)
+	v.sees("stream?account=FREE&stream=ORDERS", "1 of 2 streams is unavailable", "Clients of n0 cannot publish to or consume from FREE > SOLO.")
+	succeed(t, nc, "ORDERS", "")
+}
+
+func TestChromiumSaysWhyARunningServerFailsItsHealthCheck(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	tab := browser.Start(t)
+	servers := threeServers(newTestServer(t, true))
+	succeed(t, servers[0].connect(nats.UserInfo("FREE", "secret")), "$JS.API.STREAM.CREATE.PAIR", `{"name":"PAIR","num_replicas":2}`)
+
+	// Without its leader, the follower can elect nobody.
+	const pair = "/console/state?view=streams streams."
+	servers[0].shows(map[string]any{pair + "followers.current": true})
+	named := map[any]*testServer{"n0": servers[0], "n1": servers[1], "n2": servers[2]}
+	leader, follower := servers[0].figure(pair+"leader"), servers[0].figure(pair+"followers.name")
+	named[leader].stop()
+
+	v := named[follower].openConsole(tab)
+	for _, address := range []string{"", fmt.Sprint("server?server=", follower)} {
+		v.sees(address, fmt.Sprint(follower, " running, waits for others"), "Restarting it would not help",
+			"Its /healthz fails with: JetStream stream 'FREE > PAIR'", fmt.Sprintf("are unreachable (%s)", leader))
+	}
+}
+
+func TestChromiumListsRealClientsLinksAndSessions(t *testing.T) {
+	gate.Only(t, "starts a browser")
+	tab := browser.Start(t)
+	hub := newTestServer(t, true).start(`server_name: hub, jetstream { store_dir: "@DIR@", domain: hub }, mqtt { listen: "127.0.0.1:-1" }` + allPorts)
+	newTestServer(t, true).start(fmt.Sprintf(`server_name: shop, leafnodes { remotes: [{url: "nats-leaf://%s"}] }`, hub.addresses[auth.LeafNode]))
+	hub.connect(nats.Name("billing"))
+
+	camera := hub.device(hub.deviceOptions("camera").SetCleanSession(false))
+	laptop := hub.device(hub.deviceOptions("laptop").SetCleanSession(false))
+	laptop.await(laptop.Subscribe("door/#", 1, nil))
+	laptop.Disconnect(0)
+	hub.shows(map[string]any{"/console/state?view=connections connections_total": 2})
+	for range 3 {
+		camera.await(camera.Publish("door/front", 1, false, "open"))
+	}
+
+	v := hub.openConsole(tab)
+	v.sees("connections", "Connections 2", "billing go "+nats.Version+" $G hub 127.0.0.1:", "camera MQTT 3.1.1 $G hub 127.0.0.1:")
+	v.sees("leafs", "Connected leaf links 1", "shop leaf node $G hub 127.0.0.1:")
+	v.sees("sessions", "camera connected $G", "laptop away for", "door/# 3 ", "Copy command")
+}
+
+// mailServer has the stream MAIL, and a client.
+func mailServer(t *testing.T) (*testServer, *nats.Conn) {
+	s := newTestServer(t, true).start(`jetstream { store_dir: "@DIR@" }`)
+	nc := s.connect()
+	succeed(t, nc, "$JS.API.STREAM.CREATE.MAIL", `{"name":"MAIL","subjects":["mail.>","dead.>"]}`)
+	return s, nc
+}
+
+// addMailConsumer adds a consumer for the subject mail.NAME. options are further fields of its configuration, each behind a comma.
+func addMailConsumer(t *testing.T, nc *nats.Conn, name, options string) {
+	succeed(t, nc, "$JS.API.CONSUMER.DURABLE.CREATE.MAIL."+name,
+		fmt.Sprintf(`{"stream_name":"MAIL","config":{"durable_name":%q,"ack_policy":"explicit","filter_subject":"mail.%[1]s"%s}}`, name, options))
+}
+
+const mailConsumer = "consumer?account=$G&stream=MAIL&consumer="
+
+func TestChromiumSaysWhyAConsumerIsIdle(t *testing.T) {
+	gate.Only(t, "starts a browser")
+	tab := browser.Start(t)
+	s, nc := mailServer(t)
+	work := func(consumer, answer string) {
+		succeed(t, nc, "mail."+consumer, "")
+		m := must(nc.Request("$JS.API.CONSUMER.MSG.NEXT.MAIL."+consumer, nil, patience))
+		must(nc.Request(m.Reply, []byte(answer), patience))
+	}
+
+	addMailConsumer(t, nc, "failing", `,"max_deliver":1`)
+	for range 4 {
+		work("failing", "-NAK")
+	}
+	for _, name := range []string{"a", "b", "c"} {
+		addMailConsumer(t, nc, name, fmt.Sprintf(`,"metadata":{"weir.dead_letter_subject":"dead.%s"}`, name))
+		work(name, "+TERM")
+	}
+	addMailConsumer(t, nc, "done", fmt.Sprintf(`,"ack_wait":%d`, 100*time.Second))
+	work("done", "+ACK")
+	addMailConsumer(t, nc, "rare", "")
+	succeed(t, nc, "$JS.API.CONSUMER.CREATE.MAIL.typo", `{"stream_name":"MAIL","config":{"name":"typo","durable_name":"typo","filter_subject":"mial.x"}}`)
+
+	v := s.openConsole(tab)
+	v.sees("", "2 more of this kind: $G > MAIL (dead.b), $G > MAIL (dead.c)")
+	v.lacks(v.sees(mailConsumer+"failing", "Gave up on messages", "4 messages that the consumer has given up on"), "Not delivering", "dead.")
+	v.lacks(v.sees(mailConsumer+"b", "Has dead letters", "1 dead letter on dead.b"), "dead.a", "dead.c")
+	v.lacks(v.sees(mailConsumer+"done", "Caught up", "ack_wait 1 min 40 s"), "dead.")
+	v.lacks(v.sees(mailConsumer+"rare", "No match yet", "waits for its first message"), "Not delivering", "Correct the filter")
+	v.sees(mailConsumer+"typo", "Not delivering: no subject matches", "Correct the filter")
+}
+
+func TestChromiumDoesNotCountAPauseAsTimeWithoutAClient(t *testing.T) {
+	soak.Only(t, soak.Timing)
+	tab := browser.Start(t)
+	s, nc := mailServer(t)
+	for _, name := range []string{"resumed", "forgotten"} {
+		addMailConsumer(t, nc, name, "")
+		succeed(t, nc, "mail."+name, "")
+	}
+	succeed(t, nc, "$JS.API.CONSUMER.PAUSE.MAIL.resumed", `{"pause_until":"2200-01-01T00:00:00Z"}`)
+
+	v := s.openConsole(tab)
+	v.sees(mailConsumer+"forgotten", "nobody pulls", "a problem for")
+	succeed(t, nc, "$JS.API.CONSUMER.PAUSE.MAIL.resumed", "")
+	v.lacks(v.sees(mailConsumer+"resumed", "nobody pulls"), "a problem for")
+}
