@@ -3,13 +3,18 @@
 package explorer
 
 import (
+	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
+	"weir/sim/trace"
+	"weir/sim/world"
 	"weir/spec/browser"
 	"weir/spec/gate"
 )
@@ -35,6 +40,17 @@ const whatWentWrong = `async () => {
 	return [(view.time / SECOND).toFixed(1), ...visible.map(c => c.text)].join("; ");
 }`
 
+var pictures = flag.String("pictures", "", "directory in which the tests save pictures of pages")
+
+// fileURL writes the page of a recording, and returns its address.
+func fileURL(t *testing.T, r *recording.Recording) string {
+	file := filepath.Join(t.TempDir(), "run.html")
+	if err := os.WriteFile(file, HTML(r), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return "file://" + file
+}
+
 func TestChromiumLabelsAMessageWhereItWasLost(t *testing.T) {
 	gate.Only(t, "starts a browser")
 
@@ -43,18 +59,145 @@ func TestChromiumLabelsAMessageWhereItWasLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, _ := recording.Run(p, sim.Options{})
-	file := filepath.Join(t.TempDir(), "run.html")
-	if err := os.WriteFile(file, HTML(r), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	url := fileURL(t, r)
 
 	const want = "1.6; 1. the publish of message 1 is acknowledged; 2. message 1 is lost: server 1 restarts after a power cut and leads without it"
 	b := browser.Start(t)
 	for _, width := range []int{browser.Phone, browser.Desktop} {
 		b.Emulate(width, "light")
-		b.Open("file://" + file)
+		b.Open(url)
 		if got := b.Run(whatWentWrong); got != want {
 			t.Errorf("at %d pixels, the page shows\n%s\nwant\n%s", width, got, want)
 		}
 	}
+}
+
+// linkedRun returns the first seed that passes with faults and a change of leader at sites that are linked, and nothing like it elsewhere.
+func linkedRun(t *testing.T) *recording.Recording {
+	for seed := uint64(1); seed < 500; seed++ {
+		p := plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true})
+		if !p.TakenOver() {
+			continue
+		}
+		r, _ := recording.Run(p, sim.Options{})
+		if len(r.Findings)+len(r.Faults) > 0 || len(r.Inner) != 1 {
+			continue
+		}
+		if s := r.Inner[0]; len(s.Sites) > 1 && len(s.Faults) > 0 && slices.ContainsFunc(s.Groups, func(g recording.Group) bool { return changesLeader(s, g) }) {
+			t.Logf("seed %d", seed)
+			return r
+		}
+	}
+	t.Fatal("no seed is suitable")
+	return nil
+}
+
+func changesLeader(r *recording.Recording, g recording.Group) bool {
+	leaders := map[int]bool{}
+	for _, e := range r.Elections {
+		if r.Groups[e.Group] == g {
+			leaders[r.Events.Lane[e.Event]] = true
+		}
+	}
+	return len(leaders) > 1
+}
+
+// reading begins a function that uses the page as a reader does.
+const reading = `async () => {
+	while (!document.documentElement.dataset.ready) await new Promise(wake => setTimeout(wake, 10));
+	const { run, view, list } = current.page;
+	const drawn = () => new Promise(requestAnimationFrame);
+	const press = (key, shiftKey) => document.activeElement.dispatchEvent(new KeyboardEvent("keydown", { key, shiftKey, bubbles: true }));
+	const enter = (id, value, kind) => Object.assign($(id), { value }).dispatchEvent(new Event(kind));
+	const moment = async () => (await drawn(), [$("simulation").value, $("group").value, $("clock").textContent, current.page.view.span.toFixed(), $("detail").textContent].join());
+	const must = (what, holds) => { if (!holds) throw new Error("not true: " + what) };
+	await drawn();`
+
+var readings = []struct{ name, script string }{
+	{"sites and links", `
+		must("the sites are shown, with their faults", /^sites .*: [1-9]\d* faults?/.test($("simulation").selectedOptions[0].text));
+		const lanes = view.lanes.filter(Boolean).map(lane => lane.name);
+		must("each site has servers", run.sites.every(site => lanes.includes(site + "-1")));
+		must("a link has a lane", run.calls.some(call => view.lanes[call.lane].name.startsWith("link ") && call.end > call.call));
+		must("messages cross it", run.messages.kind.some((kind, i) => kind === KIND.leaf && run.messages.effect[i] >= 0 && current.page.diagram.shown(i)));
+		must("the page fits", document.documentElement.scrollWidth <= innerWidth);`},
+	{"opening", `
+		const lane = run.lane[view.event], leads = time => run.role(lane, view.group, time).startsWith("leader");
+		must("a server takes over", leads(view.time) && !leads(view.time - 1) && run.electionsOf(view.group)[0] < view.event);`},
+	{"arrow keys after a click on a tab", `
+		$("tab-events").focus();
+		$("tab-events").click();
+		const before = view.event;
+		press("ArrowRight");
+		must("the key steps", view.event > before);`},
+	{"faults and elections", `
+		press("Home");
+		const visited = new Set();
+		for ($("leap").click(); !visited.has(view.event); $("leap").click()) visited.add(view.event);
+		const elections = [...visited].filter(event => !run.faults.some(f => f.event === event));
+		must("every fault is visited", run.faults.every(f => visited.has(f.event)));
+		must("the others are elections", elections.length > 1 && elections.every(event => run.eventText(event).includes("leads " + run.groups[view.group].name)));
+		press("ArrowLeft", true);
+		must("Shift and the key go back", view.event === [...visited].at(-2));`},
+	{"search", `
+		for (const word of ["elected", "election"]) {
+			enter("search", word, "input");
+			must(word + " finds every election", [...run.elections.keys()].every(event => list.found.includes(event)));
+		}
+		enter("search", "", "input");`},
+	{"main servers", `
+		enter("simulation", 0, "change");
+		must("they are shown", current.page.view.lanes[0].name === "server 1");
+		enter("simulation", 1, "change");`},
+}
+
+func TestChromiumShowsSitesWhereSomethingHappens(t *testing.T) {
+	gate.Only(t, "starts a browser")
+
+	b := browser.Start(t)
+	linked := linkedRun(t)
+	url := fileURL(t, linked)
+	b.Emulate(browser.Phone, "dark")
+	b.Open(url)
+	b.Run(reading + readings[0].script + "}")
+	b.Emulate(browser.Desktop, "light")
+	b.Resize(browser.Desktop, 900)
+	for i, r := range readings {
+		t.Log(r.name)
+		b.Run(reading + r.script + "await drawn()}")
+		if *pictures != "" {
+			b.Photograph(filepath.Join(*pictures, fmt.Sprintf("sites-%d.png", i)))
+		}
+	}
+
+	before := b.Run(reading + `enter("group", Number(view.group === 0), "change"); press("+"); press("ArrowLeft"); return moment()}`)
+	b.Open(url)
+	if after := b.Run(reading + "return moment()}"); after != before {
+		t.Errorf("the page showed %q, and shows %q after a reload", before, after)
+	}
+
+	b.Open(fileURL(t, brokenAtASite(linked.Plan)))
+	b.Run(reading + `
+		must("a failed run opens at the site that failed", run.sites && run.end - view.time < SECOND && !$("jump").hidden);
+		must("it names the failure", $("verdict").textContent.startsWith("Two leaders"));}`)
+}
+
+// brokenAtASite records a run in which the checker of a site reports a violation after a thousand events.
+func brokenAtASite(p *plan.Plan) *recording.Recording {
+	r := recording.New()
+	return r.Recording(sim.Run(p, sim.Options{Watch: func(w *world.World, tr *trace.Trace) {
+		r.Begin(w, tr)
+		record := w.WatchSites
+		w.WatchSites = func() world.SiteWatcher {
+			watch := record()
+			return func(name string, site *world.World, tr *trace.Trace) {
+				tr.Observe = func(trace.Code, uint64, uint64) {
+					if tr.Events == 1000 {
+						site.Invariants.Violate("two-leaders", "made up by the test")
+					}
+				}
+				watch(name, site, tr)
+			}
+		}
+	}}))
 }

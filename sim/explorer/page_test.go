@@ -45,8 +45,13 @@ func TestPageHoldsTheRunAndNeedsNothingElse(t *testing.T) {
 
 	r, result := recording.Run(plan.Generate(3, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
 	page := HTML(r)
-	if got := decoded(t, page); uint64(len(got.Events.At)) != result.Events || len(got.Messages.Sent) != len(r.Messages.Sent) {
-		t.Errorf("the page holds %d events and %d messages of %d and %d", len(got.Events.At), len(got.Messages.Sent), result.Events, len(r.Messages.Sent))
+	got := decoded(t, page)
+	events := len(got.Events.At)
+	for _, inner := range got.Inner {
+		events += len(inner.Events.At)
+	}
+	if uint64(events) != result.Events || len(got.Messages.Sent) != len(r.Messages.Sent) {
+		t.Errorf("the page holds %d events and %d messages of %d and %d", events, len(got.Messages.Sent), result.Events, len(r.Messages.Sent))
 	}
 	for _, unwanted := range []string{"http:", "https:", " src=", "href=", "@import", "url(", "fetch(", "{{"} {
 		if bytes.Contains(bytes.ReplaceAll(page, []byte(`href="data:,"`), nil), []byte(unwanted)) { // an empty icon, lest browsers ask for one

@@ -29,6 +29,12 @@ type Watcher interface {
 	Injects(f *plan.Fault, ends bool)
 	// Strikes: a fault takes effect on a server, or on Several. That can be long after its time in the plan, or never.
 	Strikes(f *plan.Fault, node int)
+	// Lurks: a fault begins on a server that is down. Its next process may meet the fault, but the tally of the run does not count it.
+	Lurks(f *plan.Fault, node int)
+	// Links: a server of this site has made a leaf connection to a server of another site.
+	Links(dialed, accepted LeafEnd)
+	// Silences: the leaf link of a server begins to hold back bytes on one of its lines, or carries them on all lines again.
+	Silences(node int, silent bool)
 }
 
 // Several stands for all targets of a fault that strikes them as one, such as a partition.
@@ -60,6 +66,22 @@ func (Nobody) Injects(*plan.Fault, bool) {}
 
 // Strikes implements Watcher.
 func (Nobody) Strikes(*plan.Fault, int) {}
+
+// Lurks implements Watcher.
+func (Nobody) Lurks(*plan.Fault, int) {}
+
+// Links implements Watcher.
+func (Nobody) Links(_, _ LeafEnd) {}
+
+// Silences implements Watcher.
+func (Nobody) Silences(int, bool) {}
+
+// LeafEnd is a leaf connection as one of its two servers knows it.
+type LeafEnd struct {
+	Site string
+	Node int
+	ID   ident.Conn
+}
 
 // Connection is one direction between a client and a server.
 type Connection struct {

@@ -98,7 +98,7 @@ func (m *machine) beginFault(i int) bool {
 	if strikesNow || f.Kind == plan.FaultJoin {
 		m.w.countFault(f, m.Index)
 	} else if !slices.Contains(faultsOfProcesses, f.Kind) {
-		m.w.Watcher.Strikes(f, m.Index) // the next process may meet it
+		m.w.Watcher.Lurks(f, m.Index)
 	}
 
 	down := max(f.DurMillis, 1) * 1_000_000

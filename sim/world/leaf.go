@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"time"
 
 	"weir/node/auth"
@@ -8,6 +9,7 @@ import (
 	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
+	"weir/sim/watch"
 	"weir/transport/wire"
 )
 
@@ -31,6 +33,7 @@ type Uplink struct {
 	link *Link // the edge's end of the latest connection
 	// accepted has the hub's ends of the connections since the last ResetAtHub.
 	accepted []*Link
+	silent   bool // as the watcher was last told
 }
 
 // NewUplink makes a server dial a hub, which is another world of the same Sites. All lines begin with the given shape.
@@ -41,8 +44,21 @@ func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
 	for range hub.machines {
 		u.Up, u.Down = append(u.Up, w.NewLine(shape)), append(u.Down, w.NewLine(shape))
 	}
+	for _, line := range slices.Concat(u.Up, u.Down) {
+		line.Reshaped = u.reportSilence
+	}
+	u.reportSilence()
 	u.redialAfter(leafReconnect / 2)
 	return u
+}
+
+// reportSilence tells the watcher when the first line has fallen silent, and when the last one carries bytes again.
+func (u *Uplink) reportSilence() {
+	silent := slices.ContainsFunc(slices.Concat(u.Up, u.Down), func(l *network.Line) bool { return l.Shape().Silent })
+	if silent != u.silent {
+		u.silent = silent
+		u.edge.w.Watcher.Silences(u.edge.Index, silent)
+	}
 }
 
 // Connected reports whether the server of the edge has a connection, which may be dead without its knowledge.
@@ -95,6 +111,7 @@ func (u *Uplink) connect(hub *machine) {
 	joinLinks(accepted, dialed, u.Down[u.Hub])
 	u.link, u.accepted = dialed, append(u.accepted, accepted)
 	u.Connections++
+	u.edge.w.Watcher.Links(dialed.leafEnd(), accepted.leafEnd())
 
 	remote := &event.Uplink{
 		Account: "$G", DenyImports: u.DenyImports, DenyExports: u.DenyExports,
@@ -113,6 +130,10 @@ func (m *machine) newLeafLink() *Link {
 	w.links[l.ID] = l
 	w.trace.Add(trace.Opened, uint64(l.ID), 0, []byte("leaf connection of "+m.Name))
 	return l
+}
+
+func (l *Link) leafEnd() watch.LeafEnd {
+	return watch.LeafEnd{Site: l.machine.w.site.Name, Node: l.machine.Index, ID: l.ID}
 }
 
 // joinLinks leads what one server writes over a line to another.

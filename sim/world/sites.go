@@ -38,11 +38,19 @@ type Sites struct {
 	commits *invariant.Commits
 	now     int64
 	worlds  []*World
+	watch   SiteWatcher // nil if nobody watches
 }
+
+// SiteWatcher is called for each site of one set before its servers start, and may install a World.Watcher.
+type SiteWatcher func(name string, site *World, tr *trace.Trace)
 
 // NewSites returns an empty set of sites whose events go into the trace of w.
 func (w *World) NewSites(key keyed.Key) *Sites {
-	return &Sites{key: key, trace: w.trace, commits: w.Invariants.Commits}
+	s := &Sites{key: key, trace: w.trace, commits: w.Invariants.Commits}
+	if w.WatchSites != nil {
+		s.watch = w.WatchSites()
+	}
+	return s
 }
 
 // Add starts the servers of a site. The result runs through Sites.RunUntil, not through its own.
@@ -62,6 +70,9 @@ func (s *Sites) Add(c SiteConfig, clients Clients) *World {
 	}
 
 	s.worlds = append(s.worlds, w)
+	if s.watch != nil {
+		s.watch(c.Name, w, w.trace)
+	}
 	w.Start(clients)
 	return w
 }

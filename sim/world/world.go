@@ -142,6 +142,8 @@ type World struct {
 	Invariants *invariant.Checker
 	// Watcher looks at the run from inside.
 	Watcher watch.Watcher
+	// WatchSites, unless nil, is called for each new set of Sites.
+	WatchSites func() SiteWatcher
 }
 
 // New returns the world of a plan, with no node started yet.

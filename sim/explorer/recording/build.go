@@ -1,6 +1,7 @@
 package recording
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"weir/sim/question"
 	"weir/sim/trace"
 	"weir/sim/workload"
+	"weir/sim/world"
 )
 
 // builder puts a recording together when the run has ended.
@@ -17,7 +19,7 @@ type builder struct {
 	*Recorder
 	out     *Recording
 	plan    *plan.Plan
-	records []trace.Record   // a copy of the trace's
+	records []trace.Record   // by event
 	clients map[int]int      // lanes, by the index of the client
 	numbers map[uint64]int   // clients, by their number in the history
 	next    uint64           // number of the next client after an unknown outcome
@@ -34,34 +36,83 @@ type builder struct {
 	work    map[int]int      // the event that gave a worker its newest work
 }
 
-// Run runs a plan and returns its recording beside the result.
+// Run runs a plan and returns its recording beside the result. options.Watch may observe the trace, but not install a watcher.
 func Run(p *plan.Plan, options sim.Options) (*Recording, *sim.Result) {
-	r := New()
-	options.Keep, options.Watch = true, r.Begin
+	r, other := New(), options.Watch
+	options.Watch = func(w *world.World, tr *trace.Trace) {
+		if other != nil {
+			other(w, tr)
+		}
+		r.Begin(w, tr)
+	}
 	result := sim.Run(p, options)
 	return r.Recording(result), result
+}
+
+// newBuilder begins the recording of what has run by a plan.
+func (r *Recorder) newBuilder(p *plan.Plan) *builder {
+	r.nameGroups()
+	b := &builder{
+		Recorder: r, plan: p, clients: map[int]int{}, numbers: map[uint64]int{}, input: None, fault: None,
+		starts: map[uint64]int{}, crashed: map[uint64]int{}, owner: map[uint64]int{}, called: map[uint64]int{}, gaveUp: map[uint64]int64{}, work: map[int]int{},
+		ended: r.steps, gave: r.submits,
+		out: &Recording{Version: Version, End: r.sites[0].world.Now(), Findings: []Finding{}, Lanes: slices.Clone(r.servers), Servers: len(r.servers)},
+	}
+	for _, at := range r.places {
+		b.records = append(b.records, at.translated())
+	}
+	return b
+}
+
+// innerRecordings returns the inner simulations of a run.
+func (r *Recorder) innerRecordings(result *sim.Result, findings []Finding) (all []*Recording) {
+	for _, inner := range r.inner {
+		all = append(all, inner.innerRecording())
+	}
+
+	// A scenario reports what went wrong at its sites as soon as they have ended, before the main world has moved on.
+	if wrong := result.Seen.Wrong; len(wrong) > 0 && wrong[0].Class == result.Class() {
+		for i, inner := range slices.Backward(r.inner) {
+			if inner.began == wrong[0].At {
+				all[i].Findings = []Finding{findings[0]}
+				all[i].Findings[0].At, all[i].Findings[0].Text = all[i].End, findings[0].Detail
+				break
+			}
+		}
+	}
+	return all
+}
+
+// innerRecording returns the inner simulation that r has looked at.
+func (r *Recorder) innerRecording() *Recording {
+	b := r.newBuilder(&plan.Plan{}) // all faults of sites are injected
+	out := b.out
+	for _, s := range r.sites {
+		out.Sites = append(out.Sites, s.name)
+		b.clients[s.index] = len(out.Lanes)
+		out.Lanes = append(out.Lanes, Lane{s.located("clients")})
+	}
+	b.markInjections()
+	b.events()
+	out.Faults = b.faults()
+	b.travel()
+	b.leafLinks()
+	out.Groups, out.States, out.Logs, out.Texts = r.groups, r.states, r.logs, r.texts.list
+	out.renumberTerms()
+	return out
 }
 
 // Recording returns the run that has ended with a result.
 func (r *Recorder) Recording(result *sim.Result) *Recording {
 	p := result.Plan
-	out := &Recording{
-		Version: Version, Plan: p, PlanText: string(p.Encode()), Hash: fmt.Sprintf("%016x", result.Hash), Count: result.Events, End: result.VirtualNanos,
-		Findings: []Finding{}, Servers: p.Machines(),
-	}
-	r.nameGroups()
+	b := r.newBuilder(p)
+	out := b.out
+	out.Plan, out.PlanText, out.Hash, out.Count = p, string(p.Encode()), fmt.Sprintf("%016x", result.Hash), result.Events
 	for i := range result.Findings {
 		f := &result.Findings[i]
 		out.Findings = append(out.Findings, Finding{Class: f.Class, Detail: f.Detail, At: f.At, Text: r.named(f.Detail), Meaning: meanings[f.Class]})
 	}
-	for i := range p.Machines() {
-		out.Lanes = append(out.Lanes, Lane{fmt.Sprintf("server %d", i+1)})
-	}
-	b := &builder{
-		Recorder: r, out: out, plan: p, clients: map[int]int{}, numbers: map[uint64]int{}, input: None, fault: None,
-		starts: map[uint64]int{}, crashed: map[uint64]int{}, owner: map[uint64]int{}, called: map[uint64]int{}, gaveUp: map[uint64]int64{}, work: map[int]int{},
-		ended: r.steps, gave: r.submits, records: slices.Clone(r.trace.Records),
-	}
+	out.Inner = r.innerRecordings(result, out.Findings)
 	b.number()
 	if question.Of(p) != nil {
 		b.events()
@@ -130,6 +181,8 @@ func (b *builder) client(index int) int {
 
 // travel adds the messages.
 func (b *builder) travel() {
+	// Those of leaf connections were added last.
+	slices.SortStableFunc(b.messages, func(m, n message) int { return cmp.Compare(m.sent, n.sent) })
 	out, before := &b.out.Messages, int64(0)
 	for i := range b.messages {
 		m := &b.messages[i]

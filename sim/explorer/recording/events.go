@@ -42,7 +42,7 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 	machine, incarnation := life(r)
 	at := int(machine)
 	switch r.Code {
-	case trace.Opened, trace.ToNode, trace.Closed:
+	case trace.Opened, trace.ToNode, trace.ToClient, trace.Closed:
 		return b.connection(i, r)
 	case trace.Boot:
 		cause = None
@@ -58,14 +58,14 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		if sent, known := arrived[i]; known {
 			cause = sent
 		}
-		return b.begins(i, at), cause, fmt.Sprintf("hears from server %d", r.B+1)
+		return b.begins(i, at), cause, "hears from " + b.servers[r.B].Name
 	case trace.PeerUp, trace.PeerDown:
 		what := map[trace.Code]string{trace.PeerUp: "connected with", trace.PeerDown: "has lost its connection to"}[r.Code]
-		return b.begins(i, at), None, fmt.Sprintf("%s server %d", what, r.B+1)
+		return b.begins(i, at), None, what + " " + b.servers[r.B].Name
 	case trace.ToPeer:
-		return at, b.input, fmt.Sprintf("sends to server %d", r.B+1)
+		return at, b.input, "sends to " + b.servers[r.B].Name
 	case trace.Role:
-		return at, b.input, b.role(r)
+		return at, b.input, b.role(i, r)
 	case trace.DiskStart:
 		worker := int(r.A)
 		b.starts[r.A] = i
@@ -79,15 +79,13 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		if r.A >= uint64(len(b.plan.Faults)) {
 			return None, None, what + r.Text // injected, or of a user's plan
 		}
-		return None, None, what + b.Recorder.fault(b.plan, &b.plan.Faults[r.A])
+		return None, None, what + b.places[i].site.fault(&b.plan.Faults[r.A])
 	case trace.Phase:
 		return None, None, phaseText(r)
 	case trace.Call, trace.Return, trace.Unknown, trace.Deliver:
 		return b.atClient(r)
 	case trace.Woke:
 		return b.begins(i, b.server(i)), None, "a timer fires"
-	case trace.ToClient:
-		return b.owner[r.A], b.input, line([]byte(r.Text))
 	case trace.Log:
 		return b.at, b.input, machineTag.ReplaceAllString(r.Text, "")
 	case trace.Digest:
@@ -130,8 +128,14 @@ func (b *builder) step(i int) int {
 	return i
 }
 
-// connection describes what reaches a server from a client.
+// connection describes what happens to a connection at its server.
 func (b *builder) connection(i int, r *trace.Record) (lane, cause int, text string) {
+	if end := b.leafEnds[ident.Conn(r.A)]; end != nil {
+		return b.onLeaf(i, r, end)
+	}
+	if r.Code == trace.ToClient {
+		return b.owner[r.A], b.input, line([]byte(r.Text))
+	}
 	if r.Code != trace.ToNode {
 		lane, known := b.owner[r.A]
 		if !known {
@@ -183,11 +187,13 @@ func phaseText(r *trace.Record) string {
 	return texts[min(int(r.A), len(texts)-1)] + r.Text
 }
 
-// role says how the role of a replica has changed.
-func (b *builder) role(r *trace.Record) string {
+// role says how the role of a replica has changed, and notes an election.
+func (b *builder) role(i int, r *trace.Record) string {
 	_, term, _ := strings.Cut(r.Text, "in term ")
-	name := b.groups[b.group(ident.Group(r.B))].Name
+	group := b.places[i].site.group(ident.Group(r.B))
+	name := b.groups[group].Name
 	if r.Leads() {
+		b.out.Elections = append(b.out.Elections, Election{Event: i, Group: group})
 		return fmt.Sprintf("leads %s in term %s", name, term)
 	}
 	return fmt.Sprintf("does not lead %s, term %s", name, term)

@@ -1,7 +1,6 @@
 package recording
 
 import (
-	"fmt"
 	"strings"
 
 	"weir/disk/memfs"
@@ -18,6 +17,7 @@ var faultNames = map[string]string{
 	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "version change", plan.FaultRelease: "no longer pinned to the old version",
 	plan.FaultSuspend: "pause of a busy leader", plan.FaultRollout: "each disk is replaced in turn",
 	plan.FaultGray: "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
+	leafSilence: "silent leaf link",
 }
 
 // shapes say in which direction servers are cut off.
@@ -41,29 +41,29 @@ func faultName(f *plan.Fault) string {
 }
 
 // fault describes a fault as it is planned: what, and whom it is to hit.
-func (r *Recorder) fault(p *plan.Plan, f *plan.Fault) string {
+func (s *site) fault(f *plan.Fault) string {
 	what := faultName(f)
 	switch {
 	case plan.Triggered(f):
-		return what + ", triggered by " + f.On // the plan does not say which server that was
+		return s.located(what) + ", triggered by " + f.On // the plan does not say which server that was
 	case plan.AwaitsCall(f):
-		return what + " at a single call"
+		return s.located(what + " at a single call")
 	case f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0:
-		return what
+		return s.located(what)
 	case f.Kind == plan.FaultCrash && awaited[f.On] != "":
 		what += " waits for the next " + awaited[f.On]
 	}
 	var who []string
-	for node := range p.Machines() {
+	for node := range s.world.Machines() {
 		if f.Nodes>>node&1 == 1 {
-			who = append(who, fmt.Sprint("server ", node+1))
+			who = append(who, s.servers[s.lane(node)].Name)
 		}
 	}
 	if f.Leads != 0 {
-		who = append(who, "leader of "+r.groups[r.group(ident.Group(f.Leads))].Name)
+		who = append(who, "leader of "+s.groups[s.group(ident.Group(f.Leads))].Name)
 	}
 	if len(who) == 0 {
-		who = append(who, "server 1")
+		who = append(who, s.servers[s.first].Name)
 	}
 	return what + ": " + strings.Join(who, ", ")
 }

@@ -19,7 +19,7 @@ func (r *Recorder) named(detail string) string {
 		if err != nil {
 			return words
 		}
-		if i, known := r.groupOf[ident.Group(number)]; known {
+		if i, known := r.sites[0].groupOf[ident.Group(number)]; known {
 			return r.groups[i].Name
 		}
 		return words

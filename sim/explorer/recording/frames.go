@@ -33,11 +33,13 @@ const (
 	// FromClient and FromServer are bytes of a connection of a client.
 	FromClient
 	FromServer
+	// Leaf is bytes of a leaf connection between two sites.
+	Leaf
 )
 
 // String names the kind.
 func (k Kind) String() string {
-	return [...]string{"entries", "acknowledgement", "vote", "heartbeat", "read", "snapshot", "routed", "other", "request", "answer"}[k]
+	return [...]string{"entries", "acknowledgement", "vote", "heartbeat", "read", "snapshot", "routed", "other", "request", "answer", "leaf"}[k]
 }
 
 func digits(n int) string { return strconv.Itoa(n) }
@@ -52,7 +54,7 @@ var frameNames = map[peerwire.Kind]string{
 }
 
 // describeFrame says what a frame between servers is about.
-func (r *Recorder) describeFrame(m *message, data []byte) {
+func (s *site) describeFrame(m *message, data []byte) {
 	m.kind, m.group = Other, None
 	var f peerwire.Frame
 	if peerwire.Parse(data, &f) != nil {
@@ -60,24 +62,24 @@ func (r *Recorder) describeFrame(m *message, data []byte) {
 	}
 	switch f.Kind {
 	case peerwire.Raft:
-		m.group = r.group(f.Group)
+		m.group = s.group(f.Group)
 		if msg, err := raftwire.ParseMessage(f.Payload); err == nil {
-			m.kind, m.term, m.text = raftKind(msg), msg.GetTerm(), r.texts.add(raftText(msg))
+			m.kind, m.term, m.text = raftKind(msg), msg.GetTerm(), s.texts.add(raftText(msg))
 		}
 	case peerwire.Beat:
-		m.kind, m.text = Heartbeat, r.texts.add(beatText(f.Payload))
+		m.kind, m.text = Heartbeat, s.texts.add(beatText(f.Payload))
 		var b raftwire.Beat
 		if rest, err := raftwire.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
-			m.group, m.term = r.group(b.Group), b.Term
+			m.group, m.term = s.group(b.Group), b.Term
 		}
 	case peerwire.Response:
-		m.kind, m.text = Routed, r.texts.add("answer to a forwarded message")
+		m.kind, m.text = Routed, s.texts.add("answer to a forwarded message")
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
-		m.kind, m.text = Routed, r.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)
+		m.kind, m.text = Routed, s.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:
-		m.kind, m.group, m.text = Snapshot, r.group(f.Group), r.texts.add(frameNames[f.Kind])
+		m.kind, m.group, m.text = Snapshot, s.group(f.Group), s.texts.add(frameNames[f.Kind])
 	default:
-		m.text = r.texts.add(frameNames[f.Kind])
+		m.text = s.texts.add(frameNames[f.Kind])
 	}
 }
 

@@ -12,17 +12,24 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Recorder looks at one run. Begin is for sim.Options.Watch.
+// Recorder looks at one run, or at one of its inner simulations. Begin is for sim.Options.Watch.
 type Recorder struct {
-	world *world.World
-	trace *trace.Trace
-	texts texts
+	sites   []*site
+	servers []Lane
+	places  []place // by event
+	full    bool    // a trace keeps no more records
+	texts   texts
+
+	// inner holds a recorder for each set of sites that a scenario has run, and began says when the main world stood still for this one.
+	inner []*Recorder
+	began int64
 
 	messages []message
 	sent     map[frameKey]int     // the newest message between servers with the same frame
 	flying   map[*byte][]int      // messages between servers by the bytes that carry them
 	toServer map[ident.Conn][]int // messages under way on a connection, the oldest first
 	toClient map[arrival]int
+	leafEnds map[ident.Conn]*leafEnd
 	submits  []mark // work for the disk, by worker
 	steps    []mark // ends of steps, by server
 
@@ -30,7 +37,6 @@ type Recorder struct {
 	injections map[int]injection // by event
 
 	groups   []Group
-	groupOf  map[ident.Group]int
 	replicas map[replicaKey]*known
 	states   States
 	logs     Logs
@@ -65,76 +71,84 @@ type arrival struct {
 func New() *Recorder {
 	return &Recorder{
 		texts: newTexts(), sent: map[frameKey]int{}, flying: map[*byte][]int{}, toServer: map[ident.Conn][]int{},
-		toClient: map[arrival]int{}, groupOf: map[ident.Group]int{}, replicas: map[replicaKey]*known{}, injections: map[int]injection{},
+		toClient: map[arrival]int{}, replicas: map[replicaKey]*known{}, injections: map[int]injection{}, leafEnds: map[ident.Conn]*leafEnd{},
 	}
 }
 
-// Begin looks at a run that is about to begin and whose trace is kept.
+// Begin looks at a run that is about to begin.
 func (r *Recorder) Begin(w *world.World, tr *trace.Trace) {
-	r.world, r.trace = w, tr
-	w.Watcher = r
+	r.watch("", w, tr)
+	w.WatchSites = func() world.SiteWatcher {
+		inner := New()
+		inner.began = w.Now()
+		r.inner = append(r.inner, inner)
+		return inner.watch
+	}
 }
 
-// event is the newest event of the trace.
-func (r *Recorder) event() int { return len(r.trace.Records) - 1 }
+// event is the newest event.
+func (r *Recorder) event() int { return len(r.places) - 1 }
 
 // Sends implements watch.Watcher.
-func (r *Recorder) Sends(from, to int, frames []byte) {
+func (s *site) Sends(from, to int, frames []byte) {
+	from, to = s.lane(from), s.lane(to)
 	each(frames, func(frame []byte) {
-		m := message{from: from, to: to, sent: r.trace.Time, arrives: None, cause: r.event(), effect: None}
-		r.describeFrame(&m, frame)
-		r.sent[frameKey{from, to, sum(frame)}] = len(r.messages)
-		r.messages = append(r.messages, m)
+		m := message{from: from, to: to, sent: s.world.Now(), arrives: None, cause: s.event(), effect: None}
+		s.describeFrame(&m, frame)
+		s.sent[frameKey{from, to, sum(frame)}] = len(s.messages)
+		s.messages = append(s.messages, m)
 	})
 }
 
 // Passes implements watch.Watcher.
-func (r *Recorder) Passes(from, to int, at int64, frames []byte) {
+func (s *site) Passes(from, to int, at int64, frames []byte) {
+	from, to = s.lane(from), s.lane(to)
 	var all []int
 	each(frames, func(frame []byte) {
-		i, known := r.sent[frameKey{from, to, sum(frame)}]
+		i, known := s.sent[frameKey{from, to, sum(frame)}]
 		if !known {
 			return
 		}
-		if r.messages[i].arrives != None { // It comes twice.
-			r.messages = append(r.messages, r.messages[i])
-			i = len(r.messages) - 1
-			r.messages[i].effect = None
+		if s.messages[i].arrives != None { // It comes twice.
+			s.messages = append(s.messages, s.messages[i])
+			i = len(s.messages) - 1
+			s.messages[i].effect = None
 		}
-		r.messages[i].arrives = at
+		s.messages[i].arrives = at
 		all = append(all, i)
 	})
 	if len(all) > 0 {
-		r.flying[&frames[0]] = all
+		s.flying[&frames[0]] = all
 	}
 }
 
 // Arrives implements watch.Watcher.
-func (r *Recorder) Arrives(_ int, frames []byte) {
+func (s *site) Arrives(_ int, frames []byte) {
 	if len(frames) == 0 {
 		return
 	}
-	for _, i := range r.flying[&frames[0]] {
-		r.messages[i].effect, r.messages[i].arrives = r.event(), r.trace.Time
+	for _, i := range s.flying[&frames[0]] {
+		s.messages[i].effect, s.messages[i].arrives = s.event(), s.world.Now()
 	}
-	delete(r.flying, &frames[0])
+	delete(s.flying, &frames[0])
 }
 
 // Carries implements watch.Watcher.
-func (r *Recorder) Carries(c watch.Connection, at int64, data []byte) {
-	m := message{from: c.Node, to: c.Client, sent: r.trace.Time, arrives: at, cause: r.event(), effect: None, group: None}
-	m.kind, m.text = FromServer, r.texts.add(line(data))
+func (s *site) Carries(c watch.Connection, at int64, data []byte) {
+	c.ID, c.Client, c.Node = s.conn(c.ID), s.client(c.Client), s.lane(c.Node)
+	m := message{from: c.Node, to: c.Client, sent: s.world.Now(), arrives: at, cause: s.event(), effect: None, group: None}
+	m.kind, m.text = FromServer, s.texts.add(line(data))
 	if !c.ToServer {
-		r.toClient[arrival{c.Client, at}] = len(r.messages)
-		r.messages = append(r.messages, m)
+		s.toClient[arrival{c.Client, at}] = len(s.messages)
+		s.messages = append(s.messages, m)
 		return
 	}
 	m.from, m.to, m.kind = c.Client, c.Node, FromClient
-	if m.cause >= 0 && !ofClient(r.trace.Records[m.cause].Code) {
+	if m.cause >= 0 && !ofClient(s.places[m.cause].translated().Code) {
 		m.cause = None // it answers a ping or dials
 	}
-	r.toServer[c.ID] = append(r.toServer[c.ID], len(r.messages))
-	r.messages = append(r.messages, m)
+	s.toServer[c.ID] = append(s.toServer[c.ID], len(s.messages))
+	s.messages = append(s.messages, m)
 }
 
 // ofClient says whether events of a code happen at a client.
@@ -150,10 +164,10 @@ func ofClient(code trace.Code) bool {
 const workers = event.DiskQueues
 
 // Submits implements watch.Watcher.
-func (r *Recorder) Submits(node int, ops []event.Op) {
+func (s *site) Submits(node int, ops []event.Op) {
 	for i := range ops {
-		worker := node*workers + int(ops[i].Queue())
-		r.submits = append(r.submits, mark{r.event(), worker})
+		worker := s.lane(node)*workers + int(ops[i].Queue())
+		s.submits = append(s.submits, mark{s.event(), worker})
 	}
 }
 

@@ -1,6 +1,9 @@
 // Package recording keeps what a person wants to see of a simulated run: every event with its cause, every message with where it was
 // sent and where it arrived, and the state of every replica after each step.
 //
+// A scenario may run sites of its own, with a clock of their own, while the main world stands still. Each such inner simulation has a
+// recording of its own inside that of the run.
+//
 // A Recorder looks at a run through watch.Watcher and the run's trace. The package promises that a recorded run has the hash of the
 // same run without a recorder, and that equal runs give equal recordings, byte for byte. It judges nothing and draws nothing.
 package recording
@@ -26,13 +29,13 @@ type Recording struct {
 	Plan     *plan.Plan `json:"-"`
 	PlanText string     `json:"plan"` // a text, because JavaScript would round the plan's large numbers
 	Hash     string     `json:"hash"`
-	Count    uint64     `json:"count"` // events of the run, of which a very long one has more than are here
+	Count    uint64     `json:"count"` // events of the run, with those of Inner; a very long run has more than are here
 	End      int64      `json:"end"`   // virtual nanoseconds
 	Findings []Finding  `json:"findings"`
 	Harm     *Harm      `json:"harm,omitempty"`
 	Faults   []Fault    `json:"faults,omitempty"`
 	Lanes    []Lane     `json:"lanes"`
-	Servers  int        `json:"servers"` // lanes that are servers; the others are clients
+	Servers  int        `json:"servers"` // lanes that are servers; the others are clients and leaf links
 	Groups   []Group    `json:"groups"`
 	Texts    []string   `json:"texts"`
 	Events   Events     `json:"events"`
@@ -40,6 +43,12 @@ type Recording struct {
 	States   States     `json:"states"`
 	Logs     Logs       `json:"logs"`
 	Calls    Calls      `json:"calls"`
+
+	// Elections has an entry for each time that a replica became the leader of its group.
+	Elections []Election `json:"elections,omitempty"`
+	// Inner holds the inner simulations of a run. They have Sites, and neither plan, hash nor count.
+	Inner []*Recording `json:"inner,omitempty"`
+	Sites []string     `json:"sites,omitempty"`
 
 	// Zero is the virtual time that the page shows as 0. The clock of a user's plan starts there, after the cluster is set up.
 	Zero int64 `json:"zero,omitempty"`
@@ -59,7 +68,13 @@ type Finding struct {
 	Meaning string `json:"meaning,omitempty"`
 }
 
-// Lane is a server or a client.
+// Election is the event in which a replica became the leader.
+type Election struct {
+	Event int `json:"event"`
+	Group int `json:"group"` // index in Groups
+}
+
+// Lane is a server, a client or a leaf link.
 type Lane struct {
 	Name string `json:"name"`
 }
@@ -70,6 +85,8 @@ type Group struct {
 	// Name differs from that of every other group. Stream does not, if a stream is created again or in several accounts.
 	Name   string `json:"name"`
 	Stream string `json:"stream,omitempty"`
+
+	site int
 }
 
 // Events are all events in order, as trace.Record has them.

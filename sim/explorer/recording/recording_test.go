@@ -23,8 +23,12 @@ func TestRecordingLeavesTheRunAsItIs(t *testing.T) {
 		if recorded.Hash != plain.Hash {
 			t.Errorf("%d servers: hash %016x with a recorder, %016x without", nodes, recorded.Hash, plain.Hash)
 		}
-		if uint64(len(r.Events.At)) != plain.Events || r.Count != plain.Events {
-			t.Errorf("%d servers: %d of %d events are recorded", nodes, len(r.Events.At), plain.Events)
+		events := 0
+		for _, s := range simulations(r) {
+			events += len(s.Events.At)
+		}
+		if uint64(events) != plain.Events || r.Count != plain.Events {
+			t.Errorf("%d servers: %d of %d events are recorded", nodes, events, plain.Events)
 		}
 	}
 }
@@ -73,17 +77,16 @@ func TestEveryCrashOfAFaultIsShownWhenItHappens(t *testing.T) {
 			continue
 		}
 		r, result := Run(p, sim.Options{})
-		if slices.ContainsFunc(result.Trace.Records, func(r trace.Record) bool { return r.Code == trace.Site }) {
-			continue // the tally includes servers that are not shown
-		}
 		crashes := 0
-		for _, f := range r.Faults {
-			if !strings.HasPrefix(f.Text, "power cut") && !strings.HasPrefix(f.Text, "kill") {
-				continue
-			}
-			crashes += strings.Count(f.Text, "server ")
-			if record := result.Trace.Records[f.Event]; record.Code != trace.Crash || record.At != f.At {
-				t.Errorf("seed %d: %+v is shown at %+v", seed, f, record)
+		for _, s := range simulations(r) {
+			for _, f := range s.Faults {
+				if !strings.HasPrefix(f.Text, "power cut") && !strings.HasPrefix(f.Text, "kill") {
+					continue
+				}
+				crashes += 1 + strings.Count(f.Text, ", ")
+				if code, at := trace.Code(s.Events.Code[f.Event]), s.timeOf(f.Event); code != trace.Crash || at != f.At {
+					t.Errorf("seed %d: %+v is shown at the event %v at %d", seed, f, code, at)
+				}
 			}
 		}
 		if counted := result.Trace.Tally.Faults; crashes != counted[plan.FaultCrash]+counted[trace.Kill] {

@@ -20,11 +20,8 @@ const (
 	candidate // it knows no leader
 )
 
-// replicaKey names a replica.
-type replicaKey struct {
-	node  int
-	group ident.Group
-}
+// replicaKey names a replica by its lane and the index of its group.
+type replicaKey struct{ lane, group int }
 
 // known is the last recorded state of a replica.
 type known struct {
@@ -39,27 +36,31 @@ type known struct {
 const catalog = 1
 
 // group returns the index of a Raft group.
-func (r *Recorder) group(id ident.Group) int {
-	if i, known := r.groupOf[id]; known {
+func (s *site) group(id ident.Group) int {
+	if i, known := s.groupOf[id]; known {
 		return i
 	}
 	name := fmt.Sprintf("group %d", id)
 	if id == catalog {
 		name = "catalog"
 	}
-	r.groupOf[id] = len(r.groups)
-	r.groups = append(r.groups, Group{ID: id, Name: name})
-	return len(r.groups) - 1
+	s.groupOf[id] = len(s.groups)
+	s.groups = append(s.groups, Group{ID: id, Name: name, site: s.index})
+	return len(s.groups) - 1
 }
 
-// nameGroups names each group after its stream. Streams of the same name are numbered in the order of their creation.
+// nameGroups names each group after its stream. Streams of one site and name are numbered in the order of their creation.
 func (r *Recorder) nameGroups() {
-	namesakes := map[string][]ident.Group{}
+	type name struct {
+		site   int
+		stream string
+	}
+	namesakes := map[name][]ident.Group{}
 	for _, g := range r.groups {
-		namesakes[g.Stream] = append(namesakes[g.Stream], g.ID)
+		namesakes[name{g.site, g.Stream}] = append(namesakes[name{g.site, g.Stream}], g.ID)
 	}
 	for i, g := range r.groups {
-		switch ids := namesakes[g.Stream]; {
+		switch ids := namesakes[name{g.site, g.Stream}]; {
 		case g.Stream == "":
 		case len(ids) == 1:
 			r.groups[i].Name = g.Stream
@@ -67,21 +68,25 @@ func (r *Recorder) nameGroups() {
 			slices.Sort(ids)
 			r.groups[i].Name = fmt.Sprintf("%s (%d of %d)", g.Stream, slices.Index(ids, g.ID)+1, len(ids))
 		}
+		r.groups[i].Name = r.sites[g.site].located(r.groups[i].Name)
 	}
 }
 
 // Stepped implements watch.Watcher.
-func (r *Recorder) Stepped(node int, e *engine.Engine) {
-	r.steps = append(r.steps, mark{r.event(), node})
+func (s *site) Stepped(node int, e *engine.Engine) {
+	if s.full {
+		return
+	}
+	s.steps = append(s.steps, mark{s.event(), s.lane(node)})
 	e.EachReplica(func(group ident.Group, rep *replica.Replica) {
-		key := replicaKey{node, group}
-		k := r.replicas[key]
+		key := replicaKey{s.lane(node), s.group(group)}
+		k := s.replicas[key]
 		if k == nil {
 			k = &known{role: None}
-			r.replicas[key] = k
+			s.replicas[key] = k
 		}
-		r.state(k, key, rep)
-		r.log(k, key)
+		s.state(k, key, rep)
+		s.log(k, key, s.world.Invariants.Log(node, group))
 	})
 }
 
@@ -99,9 +104,9 @@ func (r *Recorder) state(k *known, key replicaKey, rep *replica.Replica) {
 		return
 	}
 	k.term, k.commit, k.applied, k.role = rep.Term(), rep.Commit(), applied, role
-	group := r.group(key.group)
+	group := key.group
 	s := &r.states
-	s.Event, s.Lane, s.Group = append(s.Event, r.event()), append(s.Lane, key.node), append(s.Group, group)
+	s.Event, s.Lane, s.Group = append(s.Event, r.event()), append(s.Lane, key.lane), append(s.Group, group)
 	s.Term, s.Role = append(s.Term, k.term), append(s.Role, role)
 	s.Commit, s.Applied = append(s.Commit, k.commit), append(s.Applied, applied)
 	s.Digest = append(s.Digest, r.texts.addf("%08x", uint32(rep.Machine().Digest()>>32)))
@@ -127,8 +132,7 @@ func consumersText(m *stream.Machine) string {
 }
 
 // log records what has changed at the end of a replica's log.
-func (r *Recorder) log(k *known, key replicaKey) {
-	log := r.world.Invariants.Log(key.node, key.group)
+func (r *Recorder) log(k *known, key replicaKey, log watch.Log) {
 	end := log.End()
 	synced := min(max(k.synced, log.Base), end)
 	for synced > log.Base && !log.Entry(synced).Synced {
@@ -153,7 +157,7 @@ func (r *Recorder) log(k *known, key replicaKey) {
 	k.terms = append(append(make([]uint64, 0, log.N), kept...), terms...)
 	k.base, k.synced = log.Base, synced
 	l := &r.logs
-	l.Event, l.Lane, l.Group = append(l.Event, r.event()), append(l.Lane, key.node), append(l.Group, r.group(key.group))
+	l.Event, l.Lane, l.Group = append(l.Event, r.event()), append(l.Lane, key.lane), append(l.Group, key.group)
 	l.Base, l.From, l.Synced = append(l.Base, log.Base), append(l.From, from), append(l.Synced, synced)
 	l.Terms, l.Texts = append(l.Terms, terms), append(l.Texts, texts)
 }

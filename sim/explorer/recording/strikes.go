@@ -15,13 +15,23 @@ type Fault struct {
 	End   int64  `json:"end"`
 	Event int    `json:"event"` // the event that shows its beginning
 	Text  string `json:"text"`
+	// Count is what the fault adds to the tally of the run: one for each server that it has struck, or one for a fault between servers.
+	// It is 0 for a server that was down, and for a silent leaf link.
+	Count int `json:"count"`
 }
 
-// strike is a call of Strikes.
+// strike is the beginning of a fault.
 type strike struct {
+	site        *site
 	fault       plan.Fault
 	node, event int
 	at          int64
+	count       int // 0 if the tally does not count it
+}
+
+// repeats reports whether two strikes are the same fault, at one time and site.
+func (s strike) repeats(other strike) bool {
+	return s.site == other.site && s.at == other.at && s.fault == other.fault
 }
 
 // injection is a call of Injects.
@@ -31,16 +41,24 @@ type injection struct {
 }
 
 // Injects implements watch.Watcher.
-func (r *Recorder) Injects(f *plan.Fault, ends bool) {
-	if r.trace.Events <= trace.RecordsMax {
-		r.injections[r.event()] = injection{*f, ends}
+func (s *site) Injects(f *plan.Fault, ends bool) {
+	if !s.full {
+		s.injections[s.event()] = injection{*f, ends}
 	}
 }
 
 // Strikes implements watch.Watcher.
-func (r *Recorder) Strikes(f *plan.Fault, node int) {
-	if r.trace.Events < trace.RecordsMax {
-		r.strikes = append(r.strikes, strike{*f, node, r.event(), r.trace.Time})
+func (s *site) Strikes(f *plan.Fault, node int) { s.strike(f, node, 1) }
+
+// Lurks implements watch.Watcher.
+func (s *site) Lurks(f *plan.Fault, node int) { s.strike(f, node, 0) }
+
+func (s *site) strike(f *plan.Fault, node, count int) {
+	if node != watch.Several {
+		node = s.lane(node)
+	}
+	if !s.full {
+		s.strikes = append(s.strikes, strike{s, *f, node, s.event(), s.world.Now(), count})
 	}
 }
 
@@ -52,7 +70,7 @@ func (b *builder) markInjections() {
 			if in.ends {
 				code = trace.FaultEnd
 			}
-			b.records[i] = trace.Record{At: b.records[i].At, Code: code, A: uint64(len(b.plan.Faults)), Text: b.Recorder.fault(b.plan, &in.fault)}
+			b.records[i] = trace.Record{At: b.records[i].At, Code: code, A: uint64(len(b.plan.Faults)), Text: b.places[i].site.fault(&in.fault)}
 		}
 	}
 }
@@ -60,15 +78,20 @@ func (b *builder) markInjections() {
 // faults returns the faults that have struck. Those that did the same to several servers at once become one.
 func (b *builder) faults() (all []Fault) {
 	for i, s := range b.strikes {
-		f := Fault{At: s.at, End: s.at + s.fault.DurMillis*1_000_000, Event: max(s.event, 0)}
+		f := Fault{At: s.at, End: s.at + s.fault.DurMillis*1_000_000, Event: max(s.event, 0), Count: s.count}
 		switch s.fault.Kind {
 		case plan.FaultCrash:
 			f.Event, f.End = b.outage(s)
 		case plan.FaultStop:
 			_, f.End = b.outage(s) // the server hands its streams over first
+		case leafSilence:
+			if s.fault.DurMillis == lasting {
+				f.End = b.out.End
+			}
 		}
 		named := s.node != watch.Several && s.fault.Kind != plan.FaultReset
-		if i > 0 && b.strikes[i-1].at == s.at && b.strikes[i-1].fault == s.fault && all[len(all)-1].End == f.End {
+		if i > 0 && b.strikes[i-1].repeats(s) && all[len(all)-1].End == f.End {
+			all[len(all)-1].Count += s.count
 			if named {
 				all[len(all)-1].Text += ", " + b.out.Lanes[s.node].Name
 			}
@@ -78,7 +101,7 @@ func (b *builder) faults() (all []Fault) {
 		if named {
 			f.Text = fmt.Sprintf("%s: %s", faultName(&s.fault), b.out.Lanes[s.node].Name)
 		} else {
-			f.Text = b.Recorder.fault(b.plan, &s.fault)
+			f.Text = s.site.fault(&s.fault)
 		}
 		all = append(all, f)
 	}
@@ -105,7 +128,7 @@ func (b *builder) faultsOfQuestion() (all []Fault) {
 	for i, r := range b.records {
 		switch r.Code {
 		case trace.Fault:
-			all = append(all, Fault{At: r.At, End: r.At, Event: i, Text: r.Text})
+			all = append(all, Fault{At: r.At, End: r.At, Event: i, Text: r.Text, Count: 1})
 		case trace.FaultEnd:
 			if begun := slices.IndexFunc(all, func(f Fault) bool { return f.End == f.At && f.Text == r.Text }); begun >= 0 {
 				all[begun].End = r.At

@@ -1,10 +1,11 @@
 // Mouse, keys and buttons.
 
 const KINDS = [["Entries", [KIND.entries, KIND.snapshot]], ["Acks", [KIND.ack]], ["Votes", [KIND.vote]], ["Heartbeats", [KIND.heartbeat]],
-  ["Clients", [KIND.request, KIND.answer]], ["Reads", [KIND.read]], ["Other", [KIND.routed, KIND.other]]];
+  ["Clients", [KIND.request, KIND.answer]], ["Leaf links", [KIND.leaf]], ["Reads", [KIND.read]], ["Other", [KIND.routed, KIND.other]]];
 
 function kindButtons(page) {
-  return KINDS.map(([name, kinds]) => make("button", { type: "button", "aria-pressed": String(!page.view.hidden.has(kinds[0])), onclick: event => {
+  const linked = page.run.messages.kind.includes(KIND.leaf);
+  return KINDS.filter(([, kinds]) => linked || kinds[0] !== KIND.leaf).map(([name, kinds]) => make("button", { type: "button", "aria-pressed": String(!page.view.hidden.has(kinds[0])), onclick: event => {
     const hide = !page.view.hidden.has(kinds[0]);
     kinds.forEach(kind => hide ? page.view.hidden.add(kind) : page.view.hidden.delete(kind));
     event.currentTarget.setAttribute("aria-pressed", String(!hide));
@@ -126,8 +127,9 @@ function keys(current) {
       page.view.only = false;
       page.go(-1, false);
     }
-    if (typing || event.ctrlKey || event.metaKey || event.altKey || event.target.closest("[role=tablist], dialog")) return;
-    const act = { ArrowRight: () => page.step(1), ArrowLeft: () => page.step(-1), "+": () => zoom(page, 0.5), "=": () => zoom(page, 0.5), "-": () => zoom(page, 2),
+    if (typing || event.ctrlKey || event.metaKey || event.altKey || event.target.closest("dialog")) return;
+    const move = direction => event.shiftKey ? page.leap(direction) : page.step(direction);
+    const act = { ArrowRight: () => move(1), ArrowLeft: () => move(-1), "+": () => zoom(page, 0.5), "=": () => zoom(page, 0.5), "-": () => zoom(page, 2),
       0: () => zoom(page, Infinity), v: () => page.jump(), "/": () => $("search").focus(), "?": () => $("legend").showModal(),
       " ": () => page.play(), Home: () => page.seek(0), End: () => page.seek(page.run.end) }[event.key];
     if (!act || event.key === " " && event.target.tagName === "BUTTON") return;
@@ -146,11 +148,14 @@ function buttons(current) {
   on("jump", page => page.jump());
   on("back", page => page.step(-1));
   on("next", page => page.step(1));
+  on("leap-back", page => page.leap(-1));
+  on("leap", page => page.leap(1));
   on("play", page => page.play());
   on("in", page => zoom(page, 0.5));
   on("out", page => zoom(page, 2));
   on("all", page => zoom(page, Infinity));
   on("help", () => $("legend").showModal());
+  $("simulation").addEventListener("change", event => showSimulation(current.page.raw, Number(event.target.value)));
   $("group").addEventListener("change", event => { current.page.view.group = Number(event.target.value); current.page.draw(); });
   $("search").addEventListener("input", event => { showTab(current.page, "events"); current.page.list.search(event.target.value); });
   $("search").addEventListener("keydown", event => { if (event.key === "Enter") current.page.step(event.shiftKey ? -1 : 1); });

@@ -281,7 +281,7 @@ class Diagram {
   message(i, x, strong = false) {
     const c = this.context, { view, colours } = this, m = view.run.messages;
     const y = view.lanes[m.from[i]].y, to = view.lanes[m.to[i]].y, lost = m.arrives[i] < 0;
-    const colour = m.kind[i] >= KIND.request ? colours.client : m.term[i] > 0 ? termColour(colours, m.term[i]) : colours.soft;
+    const colour = m.kind[i] === KIND.leaf ? colours.ok : m.kind[i] >= KIND.request ? colours.client : m.term[i] > 0 ? termColour(colours, m.term[i]) : colours.soft;
     const end = lost ? x + 12 : view.x(m.arrives[i]);
     const reach = lost ? 0.45 : 1, x2 = x + (end - x) * reach, y2 = y + (to - y) * reach;
     c.strokeStyle = c.fillStyle = strong ? colours.accent : colour;
@@ -411,7 +411,7 @@ class Diagram {
       c.fillStyle = colours.text;
       if (!lane.server) {
         c.fillStyle = colours.soft;
-        c.fillText(lane.name, 14, lane.y);
+        c.fillText(lane.name, 14, lane.y, LANE.label - 20);
         return;
       }
       c.font = "600 13px system-ui, sans-serif";

@@ -6,7 +6,7 @@ const SIGNS = [
   ["sign disk", "write to the disk, with its fsync"], ["sign fault", "injected fault"], ["sign wrong", "a promise is broken"], ["sign chain", "what led to the chosen event"],
   ["entry committed synced", "entry, committed and on disk"], ["entry open synced", "on disk, not committed"], ["entry open unsynced", "not on disk yet"], ["entry saved", "covered by a checkpoint"],
 ];
-const KEYS = [["← →", "previous or next event"], ["+ − 0", "zoom in, out, whole run"], ["V", "what went wrong"], ["/", "search; Enter goes to the next match"], ["space", "play"], ["Esc", "clear the selection"],
+const KEYS = [["← →", "previous or next event"], ["Shift ← →", "previous or next fault or change of leader"], ["+ − 0", "zoom in, out, whole run"], ["V", "what went wrong"], ["/", "search; Enter goes to the next match"], ["space", "play"], ["Esc", "clear the selection"],
   ["wheel", "zoom at the pointer; scroll sideways to move"]];
 
 function showLegend(box) {

@@ -21,7 +21,7 @@ class EventList {
     if (words.length) {
       this.found = [];
       for (let i = 0; i < run.at.length; i++) {
-        const line = `${run.laneName(run.lane[i])} ${run.eventText(i)}`.toLowerCase();
+        const line = run.searchText(i);
         if (words.every(word => line.includes(word))) this.found.push(i);
       }
     }

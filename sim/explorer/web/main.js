@@ -12,9 +12,10 @@ function titleOf({ seed, nodes, plant }) {
 const TELLING = 6; // causes that explain what went wrong without what happened before them
 
 class Page {
-  // before is the view of the run of which this one is a variant, if there is one.
-  constructor(raw, before) {
-    this.run = new Run(raw);
+  // simulation is an index in simulationsOf(raw). before is the view of the run of which this one is a variant, if there is one.
+  constructor(raw, simulation, before) {
+    Object.assign(this, { raw, simulation });
+    this.run = new Run(raw, simulationsOf(raw)[simulation]);
     this.view = new View(this.run);
     this.diagram = new Diagram($("lanes"), this.view);
     this.overview = new Overview($("overview"), this.view, this.diagram.colours);
@@ -23,13 +24,21 @@ class Page {
     this.view.hidden = before?.hidden ?? this.view.hidden;
     this.list.search($("search").value);
     this.tell();
-    this.fillGroups();
+    this.fillMenus();
     this.detail();
     this.resize();
     if (this.run.findings.some(f => f.at)) this.jump();
     else if (before) this.compare(before);
     else if (this.run.zero && this.run.calls.length) this.showClients();
-    else this.seek(this.run.end);
+    else this.go(firstEvent(this.run, this.view.group), false);
+  }
+
+  // resume shows a moment that keepMoment has kept.
+  resume({ group, from, to, time, event }) {
+    this.view.group = $("group").value = group;
+    this.view.look(from, to);
+    this.go(event, false);
+    this.view.time = time;
   }
 
   // showClients shows the time in which the clients of a user's plan work, without the set-up and the final checks.
@@ -45,9 +54,11 @@ class Page {
     this.seek(before.time);
   }
 
-  // firstGroup is the first stream, unless another has lost a message, or no client was harmed and a finding names another group.
+  // firstGroup is the liveliest group of a seed that passes. In other runs it is the first stream, unless another has lost a message, or no
+  // client was harmed and a finding names another group.
   firstGroup() {
     const { run } = this, text = run.findings.map(f => f.detail).join(" "), words = text.split(/[^\w$-]+/);
+    if (run.sites || !run.findings.length && !run.plan.runs_on && !run.zero) return liveliestGroup(run);
     if (run.harm?.group) return run.groups.findIndex(g => g.name === run.harm.group);
     const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || words.includes(g.stream));
     const stream = run.groups.findIndex(g => run.plan.streams?.length ? g.stream === run.plan.streams[0].name : g.id > 1);
@@ -56,9 +67,9 @@ class Page {
 
   // tell says in one sentence how the run went.
   tell() {
-    const { run } = this, f = run.findings[0];
-    let name = "All promises kept", text = `${run.count.toLocaleString("en")} events in ${clockText(run.end, 1)}, hash ${run.hash}`;
-    if (run.harm) [name, text] = [capital(run.harm.class), `${capital(run.harm.sentence)}.`];
+    const { run, raw } = this, f = raw.findings[0], took = simulationsOf(raw).reduce((sum, s) => sum + s.end, 0);
+    let name = "All promises kept", text = `${raw.count.toLocaleString("en")} events in ${clockText(took, 1)}, hash ${raw.hash}`;
+    if (raw.harm) [name, text] = [capital(raw.harm.class), `${capital(raw.harm.sentence)}.`];
     else if (f) [name, text] = [capital(f.class.replaceAll("-", " ")), f.meaning ?? f.text];
     $("verdict").className = f ? "verdict wrong" : "verdict";
     $("verdict").replaceChildren(make("b", {}, name), ` ${text}`);
@@ -66,7 +77,10 @@ class Page {
     $("jump").hidden = !run.findings.some(f => f.at);
   }
 
-  fillGroups() {
+  fillMenus() {
+    $("simulation").replaceChildren(...simulationsOf(this.raw).map((s, i) => make("option", { value: i }, simulationName(s))));
+    $("simulation").value = this.simulation;
+    $("simulation").parentElement.hidden = !this.raw.inner;
     $("group").replaceChildren(...this.run.groups.map((g, i) => make("option", { value: i }, g.name)));
     $("group").value = this.view.group;
   }
@@ -117,12 +131,25 @@ class Page {
 
   // step goes from the time that is shown to the next or the last event of a server, or of the search. A search wraps around.
   step(direction) {
-    const { run, view } = this, found = this.list.found;
-    // Several events can have the same time, so the chosen one decides, unless the time has moved away from it.
-    let i = run.at[view.event] === view.time ? view.event + direction : run.eventAt(view.time) + Number(direction > 0);
+    const { run } = this, found = this.list.found;
+    let i = this.neighbour(direction);
     if (found?.length) return this.go(found.at((direction > 0 ? firstFrom(found, i) : firstFrom(found, i + 1) - 1) % found.length));
     while (i >= 0 && i < run.at.length && !tells(run.code[i])) i += direction;
     if (i >= 0 && i < run.at.length) this.go(i);
+  }
+
+  // leap goes to the next or the last fault, or election in the group that is shown.
+  leap(direction) {
+    const points = this.run.turningPoints(this.view.group), from = this.neighbour(direction);
+    const point = direction > 0 ? points.find(event => event >= from) : points.findLast(event => event <= from);
+    if (point !== undefined) this.go(point);
+  }
+
+  // neighbour is the event after or before what is shown. Several events can have the same time, so the chosen one decides, unless the time
+  // has moved away from it.
+  neighbour(direction) {
+    const { run, view } = this;
+    return run.at[view.event] === view.time ? view.event + direction : run.eventAt(view.time) + Number(direction > 0);
   }
 
   // jump shows what went wrong: the last thing that happened before it was noticed.

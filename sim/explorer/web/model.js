@@ -3,7 +3,7 @@
 const CODE = { boot: 8, crash: 9, fault: 10, faultEnd: 11, call: 12, return: 13, unknown: 14, deliver: 15, log: 16, digest: 17, phase: 18,
   toNode: 1, toClient: 2, opened: 3, closed: 4, woke: 5, diskStart: 6, diskEnd: 7, toPeer: 19, fromPeer: 20, peerUp: 21, peerDown: 22, role: 23 };
 const ROLE = { follower: 0, leader: 1, candidate: 2 };
-const KIND = { entries: 0, ack: 1, vote: 2, heartbeat: 3, read: 4, snapshot: 5, routed: 6, other: 7, request: 8, answer: 9 };
+const KIND = { entries: 0, ack: 1, vote: 2, heartbeat: 3, read: 4, snapshot: 5, routed: 6, other: 7, request: 8, answer: 9, leaf: 10 };
 const MS = 1e6, SECOND = 1e9;
 
 // unpacked returns the bytes of a text that is gzip in base64, as a stream.
@@ -33,9 +33,10 @@ function firstFrom(list, x) {
   return lo;
 }
 
+// A Run is one simulation of a recording: its main world, or an inner simulation, which has sites.
 class Run {
-  constructor(raw) {
-    Object.assign(this, { plan: readPlan(raw.plan), hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
+  constructor(whole, raw) {
+    Object.assign(this, { plan: readPlan(whole.plan), hash: whole.hash, sites: raw.sites, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
       lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered,
       faults: raw.faults ?? [], opensAtFaults: raw.opensAtFaults, zero: raw.zero ?? 0 });
     // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
@@ -46,6 +47,7 @@ class Run {
     this.lane = Int16Array.from(e.lane || []);
     this.text = Int32Array.from(e.text || []);
     this.cause = Int32Array.from(e.cause || []);
+    this.elections = new Map(raw.elections?.map(({ event, group }) => [event, group])); // groups, by event
     const sent = sums(m.sent || []);
     this.messages = { sent, from: Int16Array.from(m.from || []), to: Int16Array.from(m.to || []),
       arrives: Float64Array.from(m.took || [], (took, i) => took < 0 ? -1 : sent[i] + took),
@@ -126,6 +128,15 @@ class Run {
   // eventAt is the newest event up to a time.
   eventAt(time) { return firstFrom(this.at, time + 0.5) - 1; }
 
+  // electionsOf returns the events in which a group got a leader.
+  electionsOf(group) { return [...this.elections.keys()].filter(event => this.elections.get(event) === group); }
+
+  // changesOfLeader returns those elections of a group in which one server took over from another.
+  changesOfLeader(group) { return this.electionsOf(group).filter((event, i, all) => i > 0 && this.lane[event] !== this.lane[all[i - 1]]); }
+
+  // turningPoints returns the events of all faults and of a group's elections, in order.
+  turningPoints(group) { return [...this.faults.map(f => f.event), ...this.electionsOf(group)].sort((a, b) => a - b); }
+
   runs(lane, time) { return (this.lives[lane] || []).some(life => life.from <= time && (time < life.to || life.end === undefined)); }
 
   state(lane, group, event) {
@@ -181,8 +192,15 @@ class Run {
   eventText(i) {
     const m = this.broughtBy.get(i);
     const text = this.texts[this.text[i]];
+    if (this.elections.has(i)) return `is elected and ${text}`;
     if (m === undefined || this.code[i] !== CODE.fromPeer) return text;
     return `${text}: ${this.texts[this.messages.text[m]]}${this.about(this.messages.group[m])}`;
+  }
+
+  // searchText is what the search sees of an event: its row in the list, and the words for its kind.
+  searchText(i) {
+    const kind = this.elections.has(i) ? "election leader" : { [CODE.fault]: "fault", [CODE.crash]: "crash" }[this.code[i]] ?? "";
+    return `${this.laneName(this.lane[i])} ${this.eventText(i)} ${kind}`.toLowerCase();
   }
 
   // termText marks a term that the recording has renumbered.

@@ -13,13 +13,14 @@ class Simulator {
   }
 
   stop() {
+    this.worker.onmessage = null; // its progress may still be under way
     this.worker.terminate();
     this.worker = null;
   }
 
   nextAnswer() {
     return new Promise(resolve => {
-      this.worker.onmessage = ({ data }) => resolve(data);
+      this.worker.onmessage = ({ data }) => data.events ? this.say(`Running … ${data.events.toLocaleString("en")} events`) : resolve(data);
       this.worker.onerror = event => {
         event.preventDefault();
         resolve({ error: event.message || "the simulator does not start", broken: true });

@@ -5,10 +5,19 @@ const current = { page: null };
 
 // showRun shows a recording. If the page has a run already, the new one is a variant of it.
 function showRun(raw) {
+  const { page } = current, moment = takeMoment(raw);
+  const comparable = page && simulationsOf(page.raw).length === simulationsOf(raw).length && !(raw.inner && raw.findings.length);
+  const simulation = moment?.simulation ?? (comparable ? page.simulation : firstSimulation(raw));
+  showSimulation(raw, simulation, simulation === page?.simulation ? page.view : undefined);
+  if (moment) current.page.resume(moment);
+}
+
+// showSimulation takes the arguments of a Page.
+function showSimulation(raw, simulation, before) {
   const tab = document.querySelector("[role=tab][aria-selected=true]")?.getAttribute("aria-controls") ?? "now";
   current.page?.stop();
   document.body.classList.remove("empty");
-  current.page = new Page(raw, current.page?.view);
+  current.page = new Page(raw, simulation, before);
   $("kinds").replaceChildren(...kindButtons(current.page));
   current.page.resize(); // the buttons may have taken a second line from the diagram
   showTab(current.page, tab);
@@ -30,6 +39,7 @@ function showProgress(text) { Object.assign($("verdict"), { className: "verdict"
   overviewMouse(current);
   keys(current);
   buttons(current);
+  addEventListener("pagehide", () => current.page && keepMoment(current.page));
   addEventListener("resize", () => current.page?.resize());
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => current.page?.recolour());
 

@@ -19,7 +19,8 @@ class View {
 
   // place gives servers and those clients a lane that do something. They share the height, if there is more than they need.
   place(available) {
-    const { run } = this, used = new Set(run.calls.map(c => c.lane)), clients = run.lanes.filter((_, i) => i >= run.servers && used.has(i)).length;
+    // The clients of sites have no calls, only messages.
+    const { run } = this, used = new Set(run.sites ? run.lanes.keys() : run.calls.map(c => c.lane)), clients = run.lanes.filter((_, i) => i >= run.servers && used.has(i)).length;
     this.faultRows = Math.min(run.faults.length, FAULT_ROWS_MAX);
     this.lanesTop = LANE.axis + (this.faultRows ? LANE.faultStrip + this.faultRows * LANE.fault : 0) + 4;
     let y = this.lanesTop;

@@ -1,5 +1,5 @@
 // The worker behind the page: the simulator itself, compiled to WebAssembly. It posts {} once it has loaded. From then on it answers each
-// {name, args} with {json} or {error}. After {error, broken} it is of no more use.
+// {name, args} with {json} or {error}, and posts {events} while a run is under way. After {error, broken} it is of no more use.
 
 importScripts("wasm_exec.js");
 

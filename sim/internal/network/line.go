@@ -79,6 +79,9 @@ func (ls *Lines) New(shape Shape) *Line { return &Line{lines: ls, shape: shape} 
 
 // Line is one direction of a link. The connections that cross it take turns, segment by segment.
 type Line struct {
+	// Reshaped, unless nil, is called after each Reshape.
+	Reshaped func()
+
 	lines   *Lines
 	shape   Shape
 	turns   []*Pipe // those with something to transmit
@@ -94,6 +97,9 @@ func (l *Line) Shape() Shape { return l.shape }
 func (l *Line) Reshape(shape Shape) {
 	l.shape = shape
 	l.start()
+	if l.Reshaped != nil {
+		l.Reshaped()
+	}
 }
 
 // Carried returns how many bytes the line has transmitted.

@@ -12,10 +12,15 @@ import (
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/sim/trace"
+	"weir/sim/world"
 )
 
-// answer runs a plan in JSON and returns its recording in JSON.
-func answer(data []byte) (recorded []byte, err error) {
+// progressEvery is the number of events between two reports of progress.
+const progressEvery = 2000
+
+// answer runs a plan in JSON and returns its recording in JSON. Meanwhile it tells progress how many events there have been.
+func answer(data []byte, progress func(events uint64)) (recorded []byte, err error) {
 	// A plan may come from an address that anybody has written, and the page needs the simulator afterwards.
 	defer func() {
 		if v := recover(); v != nil {
@@ -38,7 +43,13 @@ func answer(data []byte) (recorded []byte, err error) {
 		plants.Activate(&plant)
 		defer plants.Activate(nil)
 	}
-	r, _ := recording.Run(p, sim.Options{})
+	r, _ := recording.Run(p, sim.Options{Watch: func(_ *world.World, tr *trace.Trace) {
+		tr.Observe = func(trace.Code, uint64, uint64) {
+			if tr.Events%progressEvery == 0 {
+				progress(tr.Events)
+			}
+		}
+	}})
 	return r.Encode(), nil
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestAnswerIsTheRecordingOfThePlan(t *testing.T) {
 	p := plan.Generate(3, plan.Options{Nodes: 3, Swarm: true})
-	data, err := answer(p.Encode())
+	data, err := answer(p.Encode(), func(uint64) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func TestAnswerRefusesWhatCanNotBeRun(t *testing.T) {
 	p := plan.Generate(3, plan.Options{Nodes: 3, Swarm: true})
 	p.Plant = "no-such-fault"
 	for _, request := range [][]byte{[]byte("{"), []byte("{}"), p.Encode()} {
-		if _, err := answer(request); err == nil {
+		if _, err := answer(request, func(uint64) {}); err == nil {
 			t.Errorf("%.40s was run", request)
 		}
 	}

@@ -17,11 +17,14 @@ const gcPercent = 400
 // main gives the worker's script its functions, and waits for their calls.
 func main() {
 	debug.SetGCPercent(gcPercent)
-	export("runPlan", func(args []js.Value) ([]byte, error) { return answer([]byte(args[0].String())) })
+	export("runPlan", func(args []js.Value) ([]byte, error) { return answer([]byte(args[0].String()), postProgress) })
 	export("planOfSeed", func(args []js.Value) ([]byte, error) { return planOfSeed(args[0].String(), args[1].String()) })
 	export("seedOfLesson", func(args []js.Value) ([]byte, error) { return seedOfLesson(args[0].String()) })
 	select {}
 }
+
+// postProgress reaches the page although the worker is busy.
+func postProgress(events uint64) { js.Global().Call("postMessage", map[string]any{"events": events}) }
 
 // export defines a function of JavaScript that returns {json} or {error}.
 func export(name string, f func(args []js.Value) ([]byte, error)) {

@@ -11,7 +11,7 @@ import (
 func main() {
 	data, err := io.ReadAll(os.Stdin)
 	if err == nil {
-		data, err = answer(data)
+		data, err = answer(data, func(uint64) {})
 	}
 	if err == nil {
 		_, err = os.Stdout.Write(data)

@@ -46,9 +46,10 @@ func (r *reader) do(statements string, args ...string) string {
 
 func (r *reader) checkReload(t *testing.T) {
 	t.Helper()
-	before := r.do(`return shown()`)
+	const moment = `return shown() + " at " + $("clock").textContent`
+	before := r.do(`press("ArrowLeft"); await settled();` + moment)
 	r.open(r.do(`return location.hash`))
-	if after := r.do(`return shown()`); after != before {
+	if after := r.do(moment); after != before {
 		t.Errorf("the page showed %q, and shows %q after a reload", before, after)
 	}
 }
@@ -166,7 +167,8 @@ func checkRecordedSeed(r *reader, recorded string) {
 func checkControls(r *reader) {
 	r.do(`
 		const { page } = current, { view, run } = page;
-		expect("the time of a seed that passes", view.time, run.end);
+		expect("a seed that passes opens before its end", view.time < run.end, true);
+		press("End");
 		await click("Play");
 		expect("Play starts again", view.time < run.end && page.playing, true);
 		await click("Pause");
@@ -197,7 +199,10 @@ func checkTypedSeeds(t *testing.T, r *reader) {
 			await click("Change it");
 			type("[name=seed]", args[0]);
 			type("[name=servers]", args[1]);
+			const said = [];
+			new MutationObserver(changes => said.push(...changes.map(c => c.addedNodes[0]?.textContent))).observe($("verdict"), { childList: true });
 			await click("Run the seed");
+			expect("progress", said.includes("Running … 2,000 events"), current.page.raw.count >= 2000);
 			expect("a typed seed", shown(), new RegExp("^Seed " + args[0] + "( on 3 servers)?: " + args[2]));`, o.Replay, strconv.Itoa(o.Nodes), replayed(t, o))
 	}
 	r.checkReload(t)

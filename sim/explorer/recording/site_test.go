@@ -1,0 +1,93 @@
+package recording
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/sim"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sites"
+	"weir/sim/plan"
+	"weir/sim/trace"
+	"weir/sim/world"
+	"weir/spec/gate"
+	"weir/spec/soak"
+)
+
+// simulations returns the main world of a run and its inner simulations.
+func simulations(r *Recording) []*Recording { return append([]*Recording{r}, r.Inner...) }
+
+func TestRecordingHasWhatTheTallyCounts(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
+	// Beyond its share, the test goes on until it has seen faults in an inner simulation.
+	for seed, struckInside := uint64(1), false; seed <= soak.Cases(3, 50) || !struckInside; seed++ {
+		if seed > 50 {
+			t.Fatal("no inner simulation has a fault")
+		}
+		r, result := Run(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
+		faults, elections, events, counted := 0, 0, 0, 0
+		for _, s := range simulations(r) {
+			elections, events = elections+len(s.Elections), events+len(s.Events.At)
+			for _, f := range s.Faults {
+				faults += f.Count
+				struckInside = struckInside || s != r && f.Count > 0
+			}
+			t.Run(fmt.Sprint(seed, s.Sites), func(t *testing.T) { checkOrder(t, s) })
+		}
+		tally := result.Trace.Tally
+		for _, n := range tally.Faults {
+			counted += n
+		}
+		got := fmt.Sprintf("%d faults, %d elections and %d events", faults, elections, events)
+		if want := fmt.Sprintf("%d faults, %d elections and %d events", counted, tally.Elections, result.Events); got != want {
+			t.Errorf("seed %d: the recording has %s, want %s", seed, got, want)
+		}
+		t.Logf("seed %d: %s", seed, got)
+	}
+}
+
+func TestASilentLeafLinkIsShownForAsLongAsItIsSilent(t *testing.T) {
+	r, tr := New(), &trace.Trace{}
+	w := world.New(plan.Generate(1, plan.Options{}), tr)
+	r.Begin(w, tr)
+	pair := sites.Start(w, sites.Config{HubServers: 1, EdgeServers: 1})
+	began := int64(pair.Now())
+	for _, silent := range []bool{true, false, true} {
+		pair.Reshape(network.Shape{Silent: silent})
+		pair.Sleep(time.Second)
+	}
+
+	var got []string
+	for _, f := range r.inner[0].innerRecording().Faults {
+		got = append(got, fmt.Sprintf("%s from %v to %v", f.Text, time.Duration(f.At-began), time.Duration(f.End-began)))
+	}
+	if want := []string{"silent leaf link: edge-1 from 0s to 1s", "silent leaf link: edge-1 from 2s to 3s"}; !slices.Equal(got, want) {
+		t.Errorf("the faults are %q, want %q", got, want)
+	}
+}
+
+// checkOrder checks that time goes forward, and that messages and elections lie on the lanes of their events.
+func checkOrder(t *testing.T, r *Recording) {
+	e, m := &r.Events, &r.Messages
+	if slices.ContainsFunc(slices.Concat(e.At, m.Sent), func(since int64) bool { return since < 0 }) {
+		t.Error("time goes back")
+	}
+	if slices.Contains(e.Code, int(trace.Site)) {
+		t.Error("an event of a site is not described")
+	}
+	for i, effect := range m.Effect {
+		if kind := Kind(m.Kind[i]); effect != None && kind != FromServer && kind != FromClient && e.Lane[effect] != m.To[i] {
+			t.Fatalf("%v message %d goes to lane %d, and arrives on lane %d", kind, i, m.To[i], e.Lane[effect])
+		}
+	}
+	for _, election := range r.Elections {
+		lane, group := r.Lanes[e.Lane[election.Event]].Name, r.Groups[election.Group]
+		if len(r.Sites) > 0 && !strings.HasPrefix(lane, r.Sites[group.site]+"-") {
+			t.Fatalf("%s leads %s", lane, group.Name)
+		}
+	}
+}
