@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/servertest/bench"
+	"weir/cmd/internal/servertest/volume"
 	"weir/cmd/internal/terminal"
 )
 
@@ -36,6 +37,7 @@ const benchHelp = `Compare Weir with nats-server on your own disk, for example:
 
   weir bench --defaults-only --only publish-async,consume                        # two workloads on one server
   weir bench --defaults-only --only publish-async --replicas 3 --sync-delay 2ms  # three servers with slow disks
+  sudo weir bench --defaults-only --only window-500-4k --volume-latency 2ms --volume-bandwidth 125 --volume-iops 3000
 
 The command starts Weir and the reference server (nats-server, built from its Go module) in turn on fresh
 directories, drives both with the same client code, and prints a table with ratios. A ratio above 1
@@ -49,6 +51,16 @@ is the ratio of the two medians. The columns for syncs and for the lock include 
 In a measurement of one second, a server that does not sync may never write to the disk. The
 workloads sustained-4k and sustained-64k therefore run longer, but do not wait for unsynced data.
 
+--sync-delay slows only the syncs. To emulate a cloud volume, use any of the flags that begin with
+--volume. Each server, including the reference server, then gets a new volume of its own with ext4,
+which is removed after the measurement. The limits cover reads and writes together. An operation has
+at most 256 KiB, operations overlap, and an idle volume saves up its limits for at most 40 ms. A server
+that does not sync can exceed the limits until the page cache is full. The rows written-per-byte count
+all that reaches a volume, including the journal of ext4 and the writes that were not synced yet.
+Volumes need root, Linux 5.8 with FUSE and loop devices, and mkfs.ext4. Their data is kept in --dir,
+which must be faster than the volumes; /dev/shm is best if the data fits into memory. The emulation
+takes some processor time, and adds a fraction of a millisecond to the latency.
+
 The column "always" is the reference server with sync_interval: always, and "lazy" is Weir with
 unsafe_ack_before_sync: "2m", which is how the reference server syncs by default: both pairs give equal guarantees.
 The workloads are listed below the flags.`
@@ -57,7 +69,7 @@ The workloads are listed below the flags.`
 func printBenchHelp(c *cobra.Command, _ []string) {
 	out := c.OutOrStdout()
 	fmt.Fprintf(out, "%s\n\n%s", cmp.Or(c.Long, c.Short), c.UsageString())
-	if c.Name() == fleetName {
+	if c.Hidden {
 		return // a subcommand inherits this function
 	}
 
@@ -100,7 +112,10 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().StringVar(&f.binary, "weir", "", "measure this binary of Weir (default: the one that runs)")
 	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
-	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each fsync of all servers, as on a cloud volume: 2ms, for example (Linux only)")
+	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each fsync of all servers: 2ms, for example (Linux only)")
+	c.Flags().DurationVar(&f.Volume.Latency, "volume-latency", 0, "emulate volumes on which each read and write takes this long: 2ms, for example")
+	c.Flags().IntVar(&f.Volume.Bandwidth, "volume-bandwidth", 0, "emulate volumes that allow so many MB a second: 125, for example")
+	c.Flags().IntVar(&f.Volume.IOPS, "volume-iops", 0, "emulate volumes that allow so many operations a second: 3000, for example")
 	c.Flags().BoolVar(&f.TLS, "tls", false, "use TLS for clients and routes; leaves out memory-limit and the workloads of MQTT")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds for each workload and server (default: %d)", rounds))
 	c.Flags().BoolVar(&f.DefaultsOnly, "defaults-only", false, "leave out the columns \"always\" and \"lazy\", which take most of the time")
@@ -109,7 +124,7 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
 	c.SetHelpFunc(printBenchHelp)
-	c.AddCommand(fleetCommand(), floorCommand())
+	c.AddCommand(fleetCommand(), floorCommand(), volumeCommand())
 	return c
 }
 
@@ -141,6 +156,19 @@ func floorCommand() *cobra.Command {
 	}
 }
 
+// volumeName is the hidden command that serves an emulated volume.
+const volumeName = "volume"
+
+func volumeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    volumeName + " DIR",
+		Short:  "Serve the emulated volume that the parent process mounts",
+		Hidden: true,
+		Args:   cobra.ExactArgs(1),
+		RunE:   func(_ *cobra.Command, args []string) error { return volume.Serve(args[0]) },
+	}
+}
+
 func (f *benchFlags) run() error {
 	if f.Replicas != 1 && f.Replicas != bench.ReplicasOfClusters {
 		return fmt.Errorf("--replicas %d is not supported: it is 1 or %d", f.Replicas, bench.ReplicasOfClusters)
@@ -157,6 +185,7 @@ func (f *benchFlags) run() error {
 	f.Binary = cmp.Or(f.binary, self)
 	f.Fleet = []string{self, "bench", fleetName} // the binary of --weir may be too old to have this command
 	f.Floor = []string{self, "bench", floorName}
+	f.VolumeCommand = []string{self, "bench", volumeName}
 	f.Peer = f.peer != "none"
 	if f.Peer && f.peer != "reference" {
 		f.PeerBinary = f.peer

@@ -18,7 +18,7 @@ const (
 // driveAckSync16 lets 16 clients share one consumer. Each waits for the confirmation of every ack.
 func driveAckSync16(t *trial) (sample, error) {
 	const total = clients * ackFetches * ackBatch
-	created, err := t.consumer(total)
+	created, err := t.consumer(total, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -209,7 +209,7 @@ func driveGetBesideWriter(t *trial) (sample, error) {
 }
 
 func driveInfoBesideWriter(t *trial) (sample, error) {
-	consumer, err := t.consumer(0)
+	consumer, err := t.consumer(0, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/testbed"
+	"weir/cmd/internal/servertest/volume"
 )
 
 // Options says what to measure and how long.
@@ -40,6 +42,10 @@ type Options struct {
 	Dir string
 	// SyncDelay is added to each sync of every server, as on a slower disk.
 	SyncDelay time.Duration
+	// Volume, unless it is zero, gives every server an emulated volume with these limits. Dir then holds the images of the volumes.
+	Volume volume.Limits
+	// VolumeCommand is a command that calls volume.Serve with the one argument that is appended to it. Volume needs it.
+	VolumeCommand []string
 	// TLS encrypts the connections of clients, and the routes.
 	TLS bool
 	// Only limits the run to the works of these names. Empty means all.
@@ -139,6 +145,11 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 	if o.SyncDelay < 0 {
 		return nil, fmt.Errorf("sync delay: %v is negative", o.SyncDelay)
 	}
+	if o.onVolumes() {
+		if err := cmp.Or(o.Volume.Check(), volume.Available()); err != nil {
+			return nil, err
+		}
+	}
 	works, err := choose(o.Only, worksOf(o.Replicas))
 	if err == nil && o.TLS {
 		works, err = supportingTLS(works, len(o.Only) > 0)
@@ -151,7 +162,7 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 		return nil, fmt.Errorf("make a directory to measure in: %w", err)
 	}
 	defer os.RemoveAll(root)
-	if onMemory(root) {
+	if onMemory(root) && !o.onVolumes() {
 		fmt.Fprintf(o.Progress, "warning: %s is kept in memory, a sync costs nothing there; choose a disk with --dir\n", root)
 	}
 	servers, err := contenders(ctx, o)
@@ -230,7 +241,7 @@ type figure struct {
 	busiest float64 // the share of lock of the busiest server
 	syncs   float64 // of Weir's log per operation, if counted is set
 	counted bool
-	written float64 // bytes that all servers wrote to storage per operation
+	written float64 // bytes per operation that the server with the most writes wrote to storage
 }
 
 // quantity picks a number from a figure, and reports whether it was measured.

@@ -56,6 +56,12 @@ func TestBusiestServerIsThatOfTheMeasurement(t *testing.T) {
 	}
 }
 
+func TestWrittenBytesAreThoseOfTheServerWithTheMostWrites(t *testing.T) {
+	if most := (writeCounters{110, 40, 30}).mostSince(writeCounters{100, 10, 10}); most != 30 {
+		t.Errorf("servers that wrote 10, 30 and 20 bytes give %d", most)
+	}
+}
+
 func TestSeriesValue(t *testing.T) {
 	const metrics = "# HELP a 1\na{b=\"c d\"} 2.5e+06\nb{} 7\n"
 	if a, c := seriesValue(metrics, "a{"), seriesValue(metrics, "c{"); a != 2.5e6 || c != 0 {
@@ -119,7 +125,7 @@ func TestTableShowsAndExplainsOnlyWhatWasMeasured(t *testing.T) {
 		got = append(got, strings.Join(strings.Fields(withoutMeaning), " "))
 	}
 	want := []string{
-		"work unit weir reference ratio weir syncs", "written B/B 1.0 - - -", "publish op/s 600 300 2.00 0.5000",
+		"work unit weir reference ratio weir syncs", "written B/B 1.00 - - -", "publish op/s 600 300 2.00 0.5000",
 		"", "ratio", "reference", "B/B", "syncs",
 	}
 	if !slices.Equal(got, want) {

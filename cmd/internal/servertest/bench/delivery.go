@@ -19,7 +19,7 @@ const (
 
 // driveDelivery publishes at a steady rate to a waiting consumer, which acknowledges each message. On Weir's turn it then measures the floor.
 func driveDelivery(t *trial) (sample, error) {
-	consumer, err := t.consumer(0)
+	consumer, err := t.consumer(0, 0)
 	if err != nil {
 		return nil, err
 	}

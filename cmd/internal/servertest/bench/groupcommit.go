@@ -82,7 +82,7 @@ func (p syncPublish) drive(t *trial) (sample, error) {
 
 // drivePublishConsumed measures the publisher's rate. It fails unless the consumer acknowledges as many messages as were published.
 func drivePublishConsumed(t *trial) (sample, error) {
-	consumer, err := t.consumer(0)
+	consumer, err := t.consumer(0, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -25,12 +25,27 @@ func cpuTime(pid int) time.Duration {
 	return time.Duration(readProc(pid, procfs.Proc.Stat).CPUTime() * float64(time.Second))
 }
 
-// writtenBytes returns how much the servers have written to storage.
-func (t *trial) writtenBytes() (sum float64) {
-	for _, n := range t.nodes {
-		sum += float64(readProc(n.Pid(), procfs.Proc.IO).WriteBytes)
+// writeCounters count the bytes that each server of a trial has written to storage.
+type writeCounters [ReplicasOfClusters]int64
+
+// mostSince returns the most bytes that one server has written since earlier counters. That server is the first to saturate its disk.
+func (c writeCounters) mostSince(before writeCounters) (most int64) {
+	for i := range c {
+		most = max(most, c[i]-before[i])
 	}
-	return sum
+	return most
+}
+
+// writeCounters asks the volumes if there are any, because only they also count what the file system adds.
+func (t *trial) writeCounters() (c writeCounters, err error) {
+	for i, n := range t.nodes {
+		if !t.onVolumes() {
+			c[i] = int64(readProc(n.Pid(), procfs.Proc.IO).WriteBytes)
+		} else if c[i], err = t.volumes[i].Written(); err != nil {
+			return c, err
+		}
+	}
+	return c, nil
 }
 
 // peakBytes returns the most memory that any of the servers has had resident.

@@ -46,13 +46,14 @@ func publishCopies(js jetstream.JetStream, n int, payload []byte) error {
 	return w.drain()
 }
 
-func (t *trial) consumer(n int) (jetstream.Consumer, error) {
+// consumer makes a consumer with a backlog of n messages. A maxAckPending of 0 is the default of the server.
+func (t *trial) consumer(n, maxAckPending int) (jetstream.Consumer, error) {
 	js, err := t.loaded(n)
 	if err != nil {
 		return nil, err
 	}
 	return js.CreateConsumer(t.ctx, streamName, jetstream.ConsumerConfig{
-		Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy,
+		Durable: "bench", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: maxAckPending,
 	})
 }
 
@@ -64,14 +65,14 @@ func acknowledge(ctx context.Context, m jetstream.Msg, last bool) error {
 	return m.Ack()
 }
 
-func driveConsume(t *trial) (sample, error) { return t.consumeWith() }
+func driveConsume(t *trial) (sample, error) { return t.consumeWith(0) }
 
 func driveConsumeMaxBytes(t *trial) (sample, error) {
-	return t.consumeWith(jetstream.PullMaxBytes(1 << 20))
+	return t.consumeWith(0, jetstream.PullMaxBytes(1<<20))
 }
 
-func (t *trial) consumeWith(options ...jetstream.PullMessagesOpt) (sample, error) {
-	consumer, err := t.consumer(consumed)
+func (t *trial) consumeWith(maxAckPending int, options ...jetstream.PullMessagesOpt) (sample, error) {
+	consumer, err := t.consumer(consumed, maxAckPending)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func consumeAll(ctx context.Context, consumer jetstream.Consumer, count int, opt
 }
 
 func driveFetch(t *trial) (sample, error) {
-	consumer, err := t.consumer(consumed)
+	consumer, err := t.consumer(consumed, 0)
 	if err != nil {
 		return nil, err
 	}

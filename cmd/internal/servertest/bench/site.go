@@ -134,6 +134,9 @@ func (t *trial) startLeaf() (*testbed.Server, error) {
 
 	leaf := cluster.Servers[0]
 	t.nodes = append(t.nodes, leaf)
+	if err := t.volumes.mountFor(&t.Options, cluster.Servers); err != nil {
+		return nil, err
+	}
 	context.AfterFunc(t.ctx, cluster.KillAll)
 	if err := leaf.Configure(leaf.MQTTBlock()); err != nil {
 		return nil, err

@@ -11,16 +11,28 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// spreadWorks spread their messages evenly over busyStreams streams. Few messages then share a Raft entry, which costs a server far more
-// than the same load on one stream.
+// spreadWorks spread their messages evenly over busyStreams streams. With a small window, few messages then share a Raft entry, which costs a
+// server far more than the same load on one stream. A saturated server has larger entries, so only the works that saturate it show its ceiling.
 var spreadWorks = []work{
 	{
 		name: "publish-100-streams", about: "asynchronous publish over 100 streams, 500 in flight, 128 B",
-		drive: spreadPublish{clients: 1, bytes: payloadSize}.drive,
+		drive: spreadPublish{streams: busyStreams, clients: 1, window: inFlight, bytes: payloadSize}.drive,
 	},
 	{
 		name: "publish-100-streams-4k", about: "asynchronous publish of 4096 B over 100 streams, 2 clients with 500 in flight each; bytes written",
-		drive: spreadPublish{clients: largeClients, bytes: large4K.bytes, writtenRow: "written-per-byte-100-streams-4k"}.drive,
+		drive: spreadPublish{
+			streams: busyStreams, clients: largeClients, window: inFlight, bytes: large4K.bytes, writtenRow: "written-per-byte-100-streams-4k",
+		}.drive,
+	},
+	{
+		name: "saturate-100-streams", about: "asynchronous publish over 100 streams, 16 clients with 2,000 in flight each, 128 B",
+		drive: spreadPublish{streams: busyStreams, clients: clients, window: 2000, bytes: payloadSize}.drive,
+	},
+	{
+		name: "saturate-100-streams-4k", about: "asynchronous publish of 4096 B over 100 streams, 16 clients with 500 in flight each; bytes written",
+		drive: spreadPublish{
+			streams: busyStreams, clients: clients, window: inFlight, bytes: large4K.bytes, writtenRow: "written-per-byte-saturate-4k",
+		}.drive,
 	},
 	{name: "consume-100-streams", about: "a pull consumer on each of 100 streams, each message acked", drive: driveSpreadConsume},
 }
@@ -31,15 +43,15 @@ const (
 	storedPerConsumed = 5
 )
 
-// makeBusyStreams makes busyStreams streams and returns their names, which are their subjects too.
-func (t *trial) makeBusyStreams() ([]string, error) {
+// makeBusyStreams makes so many streams and returns their names, which are their subjects too.
+func (t *trial) makeBusyStreams(count int) ([]string, error) {
 	js, err := t.jetStream()
 	if err != nil {
 		return nil, err
 	}
 
 	// In a cluster of the reference server each new stream waits for an election, so several are made at a time.
-	names := make([]string, busyStreams)
+	names := make([]string, count)
 	errs := make([]error, clients)
 	var wait sync.WaitGroup
 	for maker := range clients {
@@ -56,7 +68,7 @@ func (t *trial) makeBusyStreams() ([]string, error) {
 	}
 
 	for _, name := range names {
-		if _, err := t.leader(js, name); err != nil {
+		if err := t.awaitReplicas(js, name); err != nil {
 			return nil, err
 		}
 	}
@@ -80,16 +92,18 @@ func (t *trial) makeUsedStream(js jetstream.JetStream, name string) error {
 
 // spreadPublish has each client publish to one stream after the other.
 type spreadPublish struct {
-	clients, bytes int
-	writtenRow     string // names the row of the bytes written for each byte of payload; empty: there is none
+	streams, clients int
+	window           int // messages that each client has in flight
+	bytes            int
+	writtenRow       string // names the row of the bytes written for each byte of payload; empty: there is none
 }
 
 func (p spreadPublish) drive(t *trial) (sample, error) {
-	names, err := t.makeBusyStreams()
+	names, err := t.makeBusyStreams(p.streams)
 	if err != nil {
 		return nil, err
 	}
-	windows, err := t.windows(p.clients, inFlight, randomBytes(p.bytes))
+	windows, err := t.windows(p.clients, p.window, randomBytes(p.bytes))
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +116,7 @@ func (p spreadPublish) drive(t *trial) (sample, error) {
 }
 
 func driveSpreadConsume(t *trial) (sample, error) {
-	names, err := t.makeBusyStreams()
+	names, err := t.makeBusyStreams(busyStreams)
 	if err != nil {
 		return nil, err
 	}

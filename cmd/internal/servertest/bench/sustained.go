@@ -32,9 +32,10 @@ func (l largeWork) sustainedWork() work {
 
 func (l largeWork) driveSustained(t *trial) (sample, error) {
 	// A fast server could fill a small disk in this time. On a file system that reports no size, the stream gets no limit.
-	free, err := osfs.FreeBytes(t.dir)
+	dir := t.nodes[0].DataDir()
+	free, err := osfs.FreeBytes(dir)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
-		return nil, fmt.Errorf("find the free space of %s: %w", t.dir, err)
+		return nil, fmt.Errorf("find the free space of %s: %w", dir, err)
 	}
 	if err := t.streamWith(jetstream.StreamConfig{MaxBytes: free / freePerSustained / int64(t.Replicas)}); err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func (l largeWork) driveSustained(t *trial) (sample, error) {
 	}
 	return append(s,
 		figure{work: t.work + "-longest-pause", unit: "ms", value: longest.Seconds() * 1e3},
-		figure{work: "written-per-byte-" + t.work, unit: "B/B", value: t.writtenPerByte(s, l.bytes)}), nil
+		figure{work: "written-per-byte-" + t.work, unit: "B/B", value: writtenPerByte(s, l.bytes)}), nil
 }
 
 // pauseMeter finds the longest time between two events. It is safe for concurrent use.

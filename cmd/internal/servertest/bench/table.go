@@ -42,7 +42,7 @@ var legend = []struct{ term, meaning string }{
 	{"reference", "the other server with its defaults; nats-server then acknowledges without waiting for a sync, unlike Weir"},
 	{"always", "the reference server with sync_interval: always, so that both servers sync before they acknowledge"},
 	{"lazy", "Weir with unsafe_ack_before_sync, so that neither server waits for a sync"},
-	{"B/B", "bytes that a server writes per byte of payload; for memory, its peak per byte in flight"},
+	{"B/B", "bytes that the server with the most writes has written per byte of payload; for memory, its peak per byte in flight"},
 	{"CPU us", "microseconds of processor time per operation, summed over the servers"},
 	{"syncs", "fsyncs of the write-ahead log per operation, summed over the servers"},
 	{"lock us", "microseconds per operation under the lock of Weir's engine, summed over the servers"},
@@ -131,6 +131,9 @@ func fraction(v *float64) string {
 
 // format prints a figure with the digits that a noisy machine can justify.
 func format(v float64) string {
+	if v < 10 {
+		return strconv.FormatFloat(v, 'f', 2, 64)
+	}
 	if v < 100 {
 		return strconv.FormatFloat(v, 'f', 1, 64)
 	}

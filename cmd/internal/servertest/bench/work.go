@@ -172,9 +172,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks, siteWorks)
+		return slices.Concat(works, windowWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks, siteWorks)
 	}
-	return slices.Concat(clusterWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
+	return slices.Concat(clusterWorks, windowWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
