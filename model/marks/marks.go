@@ -76,14 +76,6 @@ func (l *List) Advance(p Position) {
 	l.sum += p.hash()
 }
 
-// Latest returns the mark that has advanced last, or zero.
-func (l *List) Latest() Position {
-	if len(l.marks) == 0 {
-		return Position{}
-	}
-	return l.marks[0]
-}
-
 // Len returns the number of marks.
 func (l *List) Len() int { return len(l.marks) }
 

@@ -190,7 +190,7 @@ func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	if got, want := f.drainLeaf(shopConn), []string{"changed", "removed"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross, want %q", got, want)
 	}
-	f.do(Op{Kind: SelectLeaf, Conn: shopConn, Leaf: &LeafArgs{Whole: true, Missing: 2}})
+	f.do(Op{Kind: SelectLeaf, Conn: shopConn, Leaf: &LeafArgs{Whole: true, Received: &marks.List{}}})
 	if got, want := f.drainLeaf(shopConn), []string{"same", "changed", "removed"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross to a far end that has lost values, want %q", got, want)
 	}
@@ -227,6 +227,63 @@ func TestAHubPreparesNoQueueBeforeThePrimaryTakesIt(t *testing.T) {
 	}
 	if f.do(openOp(shopConn)); f.do(prepare) != Done {
 		t.Error("the queue is not found")
+	}
+}
+
+func marksAt(positions ...marks.Position) *marks.List {
+	var l marks.List
+	for _, p := range positions {
+		l.Advance(p)
+	}
+	return &l
+}
+
+// crossValue links a hub, which acknowledges a retained value of the topic t. It returns the position of that value.
+func (f *fixture) crossValue() marks.Position {
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn), retainOp("t", "1"))
+	s := f.Gateway(1).Session(hubConn)
+	at := f.CrossingOf(s, &s.Offered(0)[0], []byte("t")).At
+	f.drainLeaf(hubConn)
+	return at
+}
+
+func TestValuesCrossAgainOnlyToAFarEndThatHasLostThem(t *testing.T) {
+	value := newFixture().crossValue()
+	otherRun := marks.Position{Run: value.Run + 1, Number: value.Number + 50}
+	for name, test := range map[string]struct {
+		received *marks.List
+		want     []string
+	}{
+		"it has the value":          {received: marksAt(value)},
+		"it has a later run too":    {received: marksAt(value, otherRun)},
+		"it has reported its marks": {},
+		"it was replaced":           {received: marksAt(), want: []string{"t"}},
+		// This system was restored, and has numbered its messages anew. The backup of the hub has only the earlier, higher numbers.
+		"both ends have been restored": {received: marksAt(otherRun), want: []string{"t"}},
+	} {
+		f := newFixture()
+		f.crossValue()
+		report := selectOp(hubConn)
+		report.Leaf.Received = test.received
+		f.do(awayOp(hubConn), openOp(hubConn), report)
+		if got := f.drainLeaf(hubConn); !slices.Equal(got, test.want) {
+			t.Errorf("%s: %q cross, want %q", name, got, test.want)
+		}
+	}
+}
+
+// A restored hub takes a message, but the connection ends before the hub's marks arrive. Its next marks no longer show the loss.
+func TestValuesCrossAgainAfterAConnectionWithoutMarks(t *testing.T) {
+	f := newFixture()
+	value := f.crossValue()
+	f.do(awayOp(hubConn), openOp(hubConn), publishOp(deviceConn, "reading", 1, 1), awayOp(hubConn))
+	f.reload(t)
+
+	report := selectOp(hubConn)
+	report.Leaf.Received = marksAt(marks.Position{Run: value.Run, Number: value.Number + 1})
+	f.do(openOp(hubConn), report)
+	if got, want := f.drainLeaf(hubConn), []string{"t"}; !slices.Equal(got, want) {
+		t.Errorf("%q cross, want %q", got, want)
 	}
 }
 
@@ -329,7 +386,8 @@ func drawLeafOp(t *rapid.T) Op {
 	case 3:
 		pattern := rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern")
 		op := selectOp(conn, Interest{Pattern: pattern, Want: Want(rapid.IntRange(0, 7).Draw(t, "want"))})
-		op.Leaf.Whole, op.Leaf.Missing = rapid.Bool().Draw(t, "whole"), rapid.Uint64Range(0, 2).Draw(t, "missing")
+		op.Leaf.Whole = rapid.Bool().Draw(t, "whole")
+		op.Leaf.Received = rapid.SampledFrom([]*marks.List{nil, {}, marksAt(marks.Position{Run: 1, Number: 2})}).Draw(t, "received")
 		return op
 	case 4:
 		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: rapid.Uint64Range(0, 9).Draw(t, "through"), Forbidden: rapid.Uint64Range(0, 1).Draw(t, "forbidden")}}

@@ -18,6 +18,30 @@ import (
 	_ "weir/spec/testseed"
 )
 
+func marksAt(number uint64) *marks.List {
+	var l marks.List
+	l.Advance(marks.Position{Run: 7, Number: number})
+	return &l
+}
+
+func TestMarksAreSubmittedUntilTheyAreRecorded(t *testing.T) {
+	var s Selection
+	for _, f := range []Frame{{Whole: true, Received: marksAt(9)}, {Whole: true, Received: marksAt(2)}, {}} {
+		if err := s.Apply(&f); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.Recorded(&mqtt.LeafArgs{})
+	s.Recorded(&mqtt.LeafArgs{Received: marksAt(9)})
+	if got := s.Args(nil).Received; got == nil || got.Sum() != marksAt(2).Sum() {
+		t.Errorf("the marks %v are submitted, want those of the restored end", got)
+	}
+	s.Recorded(&mqtt.LeafArgs{Received: marksAt(2)})
+	if got := s.Args(nil).Received; got != nil {
+		t.Errorf("the marks %v are submitted again", got)
+	}
+}
+
 func TestFramesSurviveAnyCuts(t *testing.T) {
 	numbered := func(run, number uint64) Item {
 		at := marks.Position{Run: run, Number: number}
@@ -29,7 +53,9 @@ func TestFramesSurviveAnyCuts(t *testing.T) {
 	retained.Retain, retained.Version = true, mqtt.Version{Stamp: 1 << 60, Checksum: 9}
 	frames := []Frame{
 		{Kind: Greeting, Hello: Hello{Readiness: Unable, Why: strings.Repeat("x", whyBytesMax), System: 1 << 63, Carries: true}},
-		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Whole: true, Missing: 4},
+		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Whole: true, Received: marksAt(4)},
+		{Kind: Wanted, Received: &marks.List{}},
+		{Kind: Wanted},
 		{Kind: Message, Item: numbered(5, 1)},
 		{Kind: Message, Item: Item{Message: mqtt.Message{Subject: []byte("plain")}, Unshared: true}},
 		{Kind: Message, Item: numbered(5, 2)},
@@ -56,7 +82,7 @@ func TestFramesSurviveAnyCuts(t *testing.T) {
 				got = append(got, f)
 			}
 		}
-		if diff := cmp.Diff(frames, got, cmp.AllowUnexported(Item{}), cmpopts.EquateEmpty()); diff != "" {
+		if diff := cmp.Diff(frames, got, cmp.AllowUnexported(Item{}, marks.List{}), cmpopts.EquateEmpty()); diff != "" {
 			t.Fatalf("pieces of %d bytes: %s", size, diff)
 		}
 	}

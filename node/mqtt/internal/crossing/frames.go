@@ -30,7 +30,7 @@ type Kind uint8
 const (
 	// Greeting is the first frame, and is sent again whenever it changes: Hello.
 	Greeting Kind = iota + 1
-	// Wanted says what its sender wants: Interests, Whole, Missing.
+	// Wanted says what its sender wants: Interests, Whole, Received.
 	Wanted
 	// Message carries a message: Item. One without a subject only takes up its number.
 	Message
@@ -77,10 +77,10 @@ type Frame struct {
 	Hello     Hello
 	Interests []mqtt.Interest
 	Whole     bool
-	// Missing is as in mqtt.LeafArgs.
-	Missing uint64
-	Item    Item
-	Through marks.Position
+	// Received is as in mqtt.LeafArgs.
+	Received *marks.List
+	Item     Item
+	Through  marks.Position
 	// Forbidden is as in mqtt.LeafArgs.
 	Forbidden uint64
 }
@@ -115,7 +115,7 @@ func (w *Writer) Add(f *Frame) {
 		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.Everything), h.Carries)
 		w.head = fields.AppendBool(w.head, h.Elsewhere)
 	case Wanted:
-		w.head = binary.AppendUvarint(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Whole), f.Missing)
+		w.head = mqtt.AppendReceived(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Whole), f.Received)
 	case Message:
 		w.addItem(&f.Item)
 		payload = f.Item.Payload
@@ -192,7 +192,7 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 			body.Fail()
 		}
 	case Wanted:
-		f.Interests, f.Whole, f.Missing = mqtt.ReadInterests(&body), body.Bool(), body.Uvarint()
+		f.Interests, f.Whole, f.Received = mqtt.ReadInterests(&body), body.Bool(), mqtt.ReadReceived(&body)
 	case Message:
 		r.readItem(&body, &f.Item)
 	case Ack:
