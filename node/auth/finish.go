@@ -94,7 +94,7 @@ func (p *Permissions) besideCallout(isService, delegated bool) *Permissions {
 
 	// Implied rules do not change the checksum that MQTT sessions have stored.
 	made.hidesLogins = true
-	made.subscribeDeny = append(made.subscribeDeny, rule{pattern: CalloutSubject, implied: true}, rule{pattern: calloutReplies, implied: true})
+	made.denySubscribing(rule{pattern: CalloutSubject, implied: true}, rule{pattern: calloutReplies, implied: true})
 	return made
 }
 

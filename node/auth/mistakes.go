@@ -89,7 +89,7 @@ func distinctInboxes(users []User) (inboxes []inbox) {
 // shared data only if no other entry could be the inbox.
 func (p *Permissions) inboxPatterns() []string {
 	var named, possible []string
-	for _, r := range p.subscribeAllow {
+	for _, r := range p.subscribeAllow.entries {
 		switch {
 		case strings.HasPrefix(r.pattern, "_INBOX"):
 			named = append(named, r.pattern)

@@ -39,15 +39,6 @@ type PermissionsConfig struct {
 	CheckReads bool
 }
 
-// rule is one entry.
-type rule struct {
-	pattern string
-	// queue is a literal or a pattern; empty when the entry names no group.
-	queue string
-	// implied is set if it follows from another rule, and is not configured.
-	implied bool
-}
-
 // The server repeats the births of Sparkplug B, which are among sparkplugSubjects, with certificatePrefix before their subjects.
 const (
 	sparkplugSubjects = "spBv1//0.>"
@@ -57,11 +48,16 @@ const (
 // Permissions are a client's compiled publish and subscribe rules. They are immutable.
 type Permissions struct {
 	config                        PermissionsConfig
-	publishAllow, publishDeny     []rule
-	subscribeAllow, subscribeDeny []rule
+	publishAllow, publishDeny     ruleList
+	subscribeAllow, subscribeDeny ruleList
 	publishesAll, subscribesAll   bool
 	reads                         *readrules.Rules
 	stored                        storedReads
+	// ordinaryDeny has the entries of subscribeDeny that do not begin with "$".
+	ordinaryDeny ruleList
+	// checksum and digest are computed once, because an MQTT session stores them with each subscription.
+	checksum uint32
+	digest   uint64
 	// hidesLogins is set in the account of a callout service, for everybody but that service.
 	hidesLogins bool
 }
@@ -72,29 +68,40 @@ func NewPermissions(config PermissionsConfig) (*Permissions, error) {
 	for _, list := range []struct {
 		entries []string
 		queues  bool
-		rules   *[]rule
+		add     func(...rule)
 	}{
-		{config.Publish.Allow, false, &p.publishAllow}, {config.Publish.Deny, false, &p.publishDeny},
-		{config.Subscribe.Allow, true, &p.subscribeAllow}, {config.Subscribe.Deny, true, &p.subscribeDeny},
+		{config.Publish.Allow, false, p.publishAllow.add}, {config.Publish.Deny, false, p.publishDeny.add},
+		{config.Subscribe.Allow, true, p.subscribeAllow.add}, {config.Subscribe.Deny, true, p.denySubscribing},
 	} {
 		for _, entry := range list.entries {
 			r, err := parseRule(entry, list.queues)
 			if err != nil {
 				return nil, err
 			}
-			*list.rules = append(*list.rules, r)
+			list.add(r)
 		}
 	}
-	p.stored = newStoredReads(p.publishAllow, p.subscribeAllow, p.subscribeDeny)
-	p.subscribeDeny = append(p.subscribeDeny, deniedCertificates(p.subscribeDeny)...)
-	p.publishesAll = len(p.publishAllow) == 0 && config.Responses == nil
-	p.subscribesAll = len(p.subscribeAllow) == 0
-	if config.CheckReads || slices.Contains(p.subscribeDeny, rule{pattern: UncheckedReads}) {
+	p.sumSubscribeRules()
+	p.stored = newStoredReads(p.publishAllow.entries, p.subscribeAllow.entries, p.subscribeDeny.entries)
+	p.publishesAll = len(p.publishAllow.entries) == 0 && config.Responses == nil
+	p.subscribesAll = len(p.subscribeAllow.entries) == 0
+	p.denySubscribing(deniedCertificates(p.subscribeDeny.entries)...)
+	if config.CheckReads || slices.Contains(p.subscribeDeny.entries, rule{pattern: UncheckedReads}) {
 		if err := p.checkReads(); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
+}
+
+// denySubscribing adds entries to subscribeDeny.
+func (p *Permissions) denySubscribing(entries ...rule) {
+	p.subscribeDeny.add(entries...)
+	for _, r := range entries {
+		if r.pattern[0] != '$' {
+			p.ordinaryDeny.add(r)
+		}
+	}
 }
 
 // deniedCertificates returns the rules that keep a client from reading in a certificate the birth that it is denied.
@@ -127,23 +134,12 @@ func (p *Permissions) Responses() *Responses { return p.config.Responses }
 // MayPublish reports whether a message may be published to the subject. A reply that Responses allow may be published
 // even so.
 func (p *Permissions) MayPublish(to []byte) bool {
-	if p.Denies(to) {
-		return false
-	}
-	if p.publishesAll {
-		return true
-	}
-	for i := range p.publishAllow {
-		if subject.Matches(to, p.publishAllow[i].pattern) {
-			return true
-		}
-	}
-	return false
+	return !p.Denies(to) && (p.publishesAll || p.publishAllow.matches(to))
 }
 
 // Denies reports whether a publish deny rule matches the subject.
 func (p *Permissions) Denies(to []byte) bool {
-	return p.HidesLogin(to) || slices.ContainsFunc(p.publishDeny, func(r rule) bool { return subject.Matches(to, r.pattern) })
+	return p.HidesLogin(to) || p.publishDeny.matches(to)
 }
 
 // MayPublishAll reports whether messages may be published to every subject that matches the pattern.
@@ -151,99 +147,58 @@ func (p *Permissions) MayPublishAll(pattern []byte) bool {
 	if !subject.HasWildcard(pattern) {
 		return p.MayPublish(pattern)
 	}
-	if slices.ContainsFunc(p.publishDeny, func(r rule) bool { return subject.Overlaps(pattern, r.pattern) }) {
+	if p.publishDeny.search(overlapping, pattern, nil).any() {
 		return false
 	}
-	return p.publishesAll || slices.ContainsFunc(p.publishAllow, func(r rule) bool { return subject.Subset(pattern, r.pattern) })
+	return p.publishesAll || p.publishAllow.search(covering, pattern, nil).any()
 }
 
 // MaySubscribe reports whether the pattern may be subscribed to, in the queue group when queue is not empty. An allowed
 // entry has to cover the whole pattern. Once entries for this pattern name groups, they decide about groups.
 func (p *Permissions) MaySubscribe(pattern, queue []byte) bool {
-	plain, named, group := cover(p.subscribeAllow, pattern, queue)
-	allowed := plain || p.subscribesAll
-	if len(queue) > 0 && named {
-		allowed = group
+	found := p.subscribeAllow.search(covering, pattern, queue)
+	allowed := found.plain || p.subscribesAll
+	if len(queue) > 0 && found.named {
+		allowed = found.group
 	}
-	if !allowed {
-		return false
-	}
-	plain, _, group = cover(p.subscribeDeny, pattern, queue)
-	return !plain && !(len(queue) > 0 && group)
+	return allowed && !p.subscribeDeny.search(covering, pattern, queue).bindGroup()
 }
 
 // AllowsGroupsByName reports whether an allow entry names a queue group, and so closes its subjects to other groups.
 func (p *Permissions) AllowsGroupsByName() bool {
-	return slices.ContainsFunc(p.subscribeAllow, func(r rule) bool { return r.queue != "" })
-}
-
-// cover looks for rules whose pattern covers the whole given pattern: one without a group (plain), any that name a
-// group (named), one whose group is the given one (group).
-func cover(rules []rule, pattern, queue []byte) (plain, named, group bool) {
-	for i := range rules {
-		r := &rules[i]
-		if !subject.Subset(pattern, r.pattern) {
-			continue
-		}
-		if r.queue == "" {
-			plain = true
-			continue
-		}
-		named = true
-		group = group || queueMatches(queue, r.queue)
-	}
-	return plain, named, group
-}
-
-// queueMatches reports whether a queue group matches the one that a rule names. Group names may themselves look like patterns.
-func queueMatches(queue []byte, named string) bool {
-	return string(queue) == named || (subject.Valid(named) && subject.Matches(queue, named))
+	return slices.ContainsFunc(p.subscribeAllow.entries, func(r rule) bool { return r.queue != "" })
 }
 
 // Filters reports whether deliveries to a subscription with this pattern have to be checked by MayDeliver one by one.
 func (p *Permissions) Filters(pattern []byte) bool {
-	for i := range p.subscribeDeny {
-		if subject.Overlaps(pattern, p.subscribeDeny[i].pattern) {
-			return true
-		}
-	}
-	return false
+	return p.subscribeDeny.search(overlapping, pattern, nil).any()
 }
 
 // FiltersOrdinary is Filters for the subjects that do not begin with "$".
 func (p *Permissions) FiltersOrdinary(pattern string) bool {
-	return slices.ContainsFunc(p.subscribeDeny, func(r rule) bool { return r.pattern[0] != '$' && subject.Overlaps(pattern, r.pattern) })
+	return p.ordinaryDeny.search(overlapping, []byte(pattern), nil).any()
 }
 
 // MayDeliver reports whether a message with this subject may be delivered to a subscription that was allowed.
 func (p *Permissions) MayDeliver(to []byte, queue string) bool {
-	for i := range p.subscribeDeny {
-		r := &p.subscribeDeny[i]
-		if !subject.Matches(to, r.pattern) {
-			continue
-		}
-		if r.queue == "" || (queue != "" && queueMatches([]byte(queue), r.queue)) {
-			return false
-		}
-	}
-	return true
+	return !p.subscribeDeny.search(matching, to, []byte(queue)).bindGroup()
 }
 
 // MayPublishAny reports whether publishing may be allowed for some subject that matches the pattern. It errs on the side of true.
 func (p *Permissions) MayPublishAny(pattern string) bool {
-	return p.config.Responses != nil || allowsAny(p.publishAllow, p.publishDeny, pattern)
+	return p.config.Responses != nil || allowsAny(&p.publishAllow, &p.publishDeny, []byte(pattern))
 }
 
 // MaySubscribeAny reports whether receiving may be allowed for some subject that matches the pattern. It errs on the side of true.
 func (p *Permissions) MaySubscribeAny(pattern string) bool {
-	return allowsAny(p.subscribeAllow, p.subscribeDeny, pattern)
+	return allowsAny(&p.subscribeAllow, &p.subscribeDeny, []byte(pattern))
 }
 
-func allowsAny(allow, deny []rule, pattern string) bool {
-	if slices.ContainsFunc(deny, func(r rule) bool { return r.queue == "" && subject.Subset(pattern, r.pattern) }) {
+func allowsAny(allow, deny *ruleList, pattern []byte) bool {
+	if deny.search(covering, pattern, nil).plain {
 		return false
 	}
-	return len(allow) == 0 || slices.ContainsFunc(allow, func(r rule) bool { return subject.Overlaps(pattern, r.pattern) })
+	return len(allow.entries) == 0 || allow.search(overlapping, pattern, nil).any()
 }
 
 // SameRules reports whether p and o allow and deny the same entries. Either may be nil.
@@ -254,20 +209,26 @@ func (p *Permissions) SameRules(o *Permissions) bool {
 	if (p.reads == nil) != (o.reads == nil) {
 		return false
 	}
-	return slices.Equal(p.publishAllow, o.publishAllow) && slices.Equal(p.publishDeny, o.publishDeny) && p.publishesAll == o.publishesAll &&
-		slices.Equal(p.subscribeAllow, o.subscribeAllow) && slices.Equal(p.subscribeDeny, o.subscribeDeny)
+	same := func(a, b ruleList) bool { return slices.Equal(a.entries, b.entries) }
+	return same(p.publishAllow, o.publishAllow) && same(p.publishDeny, o.publishDeny) && p.publishesAll == o.publishesAll &&
+		same(p.subscribeAllow, o.subscribeAllow) && same(p.subscribeDeny, o.subscribeDeny)
 }
 
 // SubscribeChecksum identifies the rules for subscribing, in any order; it is 0 without any. MQTT sessions store it, so it must never change.
-func (p *Permissions) SubscribeChecksum() (sum uint32) {
-	p.eachSubscribeRule(func(rule []byte) { sum += crc32.ChecksumIEEE(rule) })
-	return sum
+// p may be nil.
+func (p *Permissions) SubscribeChecksum() uint32 {
+	if p == nil {
+		return 0
+	}
+	return p.checksum
 }
 
 // SubscribeDigest is like SubscribeChecksum, but made of a cryptographic hash.
-func (p *Permissions) SubscribeDigest() (sum uint64) {
-	p.eachSubscribeRule(func(rule []byte) { sum += Digest(rule) })
-	return sum
+func (p *Permissions) SubscribeDigest() uint64 {
+	if p == nil {
+		return 0
+	}
+	return p.digest
 }
 
 // Digest returns the first 64 bits of the SHA-256 hash of a text.
@@ -276,18 +237,16 @@ func Digest(text []byte) uint64 {
 	return binary.BigEndian.Uint64(hash[:])
 }
 
-// eachSubscribeRule passes the text of each rule for subscribing that the configuration has. p may be nil.
-func (p *Permissions) eachSubscribeRule(take func(rule []byte)) {
-	if p == nil {
-		return
-	}
-
-	for _, r := range p.subscribeAllow {
-		take([]byte("allow " + r.pattern + " " + r.queue))
-	}
-	for _, r := range p.subscribeDeny {
-		if !r.implied {
-			take([]byte("deny " + r.pattern + " " + r.queue))
+// sumSubscribeRules sets checksum and digest. It must run before any implied rule is added, because only the configured ones count.
+func (p *Permissions) sumSubscribeRules() {
+	var text []byte
+	add := func(verdict string, entries []rule) {
+		for _, r := range entries {
+			text = fmt.Appendf(text[:0], "%s %s %s", verdict, r.pattern, r.queue)
+			p.checksum += crc32.ChecksumIEEE(text)
+			p.digest += Digest(text)
 		}
 	}
+	add("allow", p.subscribeAllow.entries)
+	add("deny", p.subscribeDeny.entries)
 }

@@ -30,7 +30,7 @@ func (p *Permissions) Reads() *readrules.Rules {
 // checkReads derives the rules for reading from the rules for subscribing, and denies subscriptions to serverTraffic.
 func (p *Permissions) checkReads() error {
 	var allow, deny []string
-	for _, r := range p.subscribeAllow {
+	for _, r := range p.subscribeAllow.entries {
 		if coversAllInboxes(r.pattern) {
 			return fmt.Errorf("%w: a subscription to %q would receive what other users read; allow an inbox prefix of this user's own "+
 				`instead, such as "_INBOX_alice.>", and set that prefix in its client (--inbox-prefix)`, ErrCheckReads, r.pattern)
@@ -43,7 +43,7 @@ func (p *Permissions) checkReads() error {
 	if len(allow) == 0 {
 		return fmt.Errorf("%w: list the subjects that the user may subscribe to, including an inbox prefix of its own", ErrCheckReads)
 	}
-	for _, r := range p.subscribeDeny {
+	for _, r := range p.subscribeDeny.entries {
 		if r.pattern != UncheckedReads {
 			deny = append(deny, r.pattern)
 		}
@@ -57,7 +57,7 @@ func (p *Permissions) checkReads() error {
 	for _, pattern := range serverTraffic {
 		// Each deny rule costs time at every delivery, so there is none for subjects that are not allowed anyway.
 		if p.MaySubscribeAny(pattern) {
-			p.subscribeDeny = append(p.subscribeDeny, rule{pattern: pattern, implied: true})
+			p.denySubscribing(rule{pattern: pattern, implied: true})
 		}
 	}
 	return nil
