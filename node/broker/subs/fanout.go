@@ -43,6 +43,8 @@ type Fanout struct {
 	then []func()
 	// matched is set once the subscriptions have been listed. crossed is set if Cross has served those of the server itself.
 	matched, crossed bool
+	// waits counts the slices that it has spent on sorting its matches into the cache.
+	waits int
 	// remainders are the unfinished parts of the message in other tables, in order.
 	remainders []*Fanout
 
@@ -53,8 +55,10 @@ type Fanout struct {
 	salt   uint64
 	// sorted holds the members that have been taken from the first part.
 	sorted *Result
-	// cached holds the groups of a cached result that have yet to be served. They must not be modified.
+	// cached holds the groups of a cached result that have yet to be served. They must not be modified. Until the last one has been served,
+	// source is that result, and counts this Fanout among its readers.
 	cached []Group
+	source *Result
 	// large holds groups with too many members for one slice, without those that have refused the message.
 	large []Group
 	// remotes are the plain interests of other servers. linked are the chosen members behind their links, which must travel in the same
@@ -100,18 +104,33 @@ func (r *router) keep(to []byte, m *Message) *Fanout {
 }
 
 // match lists the subscriptions. It only copies pointers: looking at the subscriptions costs far more, and is left to the slices. It reports
-// whether the matches were cached, so that not even the members of groups had to be listed.
+// whether the matches were cached, so that not even the members of groups had to be listed. While the cache sorts the matches, it leaves
+// matched unset, and has to be called again in the next slice.
 func (f *Fanout) match() (cached bool) {
 	r := f.router
+	found, _ := r.index.subs.Find(f.message.To, math.MaxInt)
+	var result *Result
+	if found.Len() > cachedResultMax {
+		var sorting bool
+		result, sorting = r.index.largeResult(f.message.To, found)
+		// Sorting the matches for this message alone would cost more than finishing the result. The bound is for a result that keeps being
+		// forgotten before it is complete.
+		if sorting && f.waits*GroupsMax < found.Len() {
+			f.waits++
+			return false
+		}
+	}
+
 	f.matched = true
 	f.sorted = &Result{spans: f.message.isDelivery()}
-	found, _ := r.index.subs.Find(f.message.To, math.MaxInt)
-	if found.Len() > cachedResultMax {
-		// Merging the cached groups of several accounts could take too long for one slice.
-		if result := r.index.largeResult(found); result != nil && !(result.marked && f.sorted.spans) {
-			f.left, f.cached = slices.Concat(result.Plain, result.Remotes), result.Groups
-			return true
+	// Merging the cached groups of several accounts could take too long for one slice.
+	if result != nil && !(result.marked && f.sorted.spans) {
+		f.left, f.cached = slices.Concat(result.Plain, result.Remotes), result.Groups
+		if len(f.cached) > 0 {
+			f.source = result
+			result.readers++
 		}
+		return true
 	}
 	f.left = r.index.subs.AppendFound(nil, found, math.MaxInt)
 	f.queued = make([][]*Sub, len(f.left)/groupsPerPart+1)
@@ -124,6 +143,9 @@ func (f *Fanout) Continue() (more bool) {
 	switch {
 	case !f.matched:
 		f.match()
+		if !f.matched {
+			return true
+		}
 		f.continueHere()
 	case f.unfinishedHere():
 		f.continueHere()
@@ -233,6 +255,10 @@ func (f *Fanout) continueCached() int {
 		f.beginLarge(&g)
 	case len(g.Members)+len(g.Links)+len(g.Remotes) > 0:
 		f.deliverToGroup(&g)
+	}
+	if len(f.cached) == 0 {
+		f.source.readers--
+		f.source = nil
 	}
 	return 1 + int(f.router.work-before)
 }

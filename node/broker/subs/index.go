@@ -64,6 +64,7 @@ func (x *index) add(s *Sub) {
 	x.copiesWanted += one(s.AsksForCopies() && s.Pattern == CopiesWanted)
 	x.stats.Inserts++
 	x.invalidate(s.Pattern)
+	x.follow(s, (*largeEntry).join)
 }
 
 func (x *index) drop(s *Sub) {
@@ -79,9 +80,10 @@ func (x *index) drop(s *Sub) {
 		x.large.entries = nil // none of them can be current, and they would keep the subscriptions in memory
 	}
 	x.invalidate(s.Pattern)
+	x.follow(s, (*largeEntry).leave)
 }
 
-// invalidate drops the results that a pattern affects, here and in every Finder.
+// invalidate drops the ordinary results that a pattern affects, here and in every Finder.
 func (x *index) invalidate(pattern string) {
 	x.cache.invalidate(pattern)
 	x.changes.note(pattern)
@@ -121,7 +123,7 @@ func (x *index) lookup(to []byte, limit int) *Result {
 		if scope.Partial {
 			return nil
 		}
-		if result := x.largeResult(found); result != nil {
+		if result, _ := x.largeResult(to, found); result != nil {
 			// Cross has to know what a result will cost before it is delivered, because its receivers may cross to further tables.
 			x.searched += uint64(len(result.Plain) + len(result.Groups) + len(result.Remotes))
 			return result

@@ -2,6 +2,9 @@ package subs
 
 import (
 	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
 	"runtime"
 	"testing"
 )
@@ -47,29 +50,193 @@ func TestLargeQueueGroupCostsOneDelivery(t *testing.T) {
 	}
 }
 
-func TestGroupThatKeepsChangingIsNotCached(t *testing.T) {
-	table, _, l := pacedTable()
-	join := func() { table.Subscribe(&Sub{Conn: 1, Receiver: l, Pattern: "a", Queue: "q"}) }
-	for range 2 * cachedResultMax {
-		join()
+// workers is a receiver whose subscriptions end after one message if they have a Max.
+type workers struct {
+	table      *Table
+	deliveries int
+}
+
+func (w *workers) Deliver(s *Sub, _ *Message) bool {
+	w.deliveries++
+	if s.Max > 0 {
+		w.table.Unsubscribe(s)
 	}
-	for range 2 * largeSlots {
-		join()
-		for range 3 {
+	return true
+}
+
+func TestChangeOfALargeGroupCostsTheSameAtAnySize(t *testing.T) {
+	const rounds, workMax = 200, 100
+	for _, members := range []int{2 * cachedResultMax, 3 * GroupsMax} {
+		table, _, _ := pacedTable()
+		w := &workers{table: table}
+		join := func(queue string, most uint64) *Sub {
+			s := &Sub{Conn: 1, Receiver: w, Pattern: "a", Queue: queue, Max: most}
+			table.Subscribe(s)
+			return s
+		}
+		var group []*Sub
+		for range members {
+			group = append(group, join("q", 0))
+		}
+		replaceMember := func(i int) {
+			table.Unsubscribe(group[i])
+			group[i] = join("q", 0)
+		}
+		for i := range asksBeforeCaching + 1 { // the group is cached although it never rests
+			replaceMember(i)
 			routeAll(table, "a", true)
 		}
-	}
-	for i, e := range table.index.large.entries {
-		if e.result != nil {
-			t.Errorf("entry %d holds a result that was asked for only three times", i)
+
+		var visitor *Sub
+		visit := func(queue string) func(int) {
+			return func(i int) {
+				if i%2 == 0 {
+					visitor = join(queue, 0)
+				} else {
+					table.Unsubscribe(visitor)
+				}
+			}
 		}
-	}
-	if l.deliveries != 3*2*largeSlots {
-		t.Errorf("%d deliveries for %d messages", l.deliveries, 3*2*largeSlots)
+		for _, c := range []struct {
+			name       string
+			change     func(round int)
+			deliveries int
+		}{
+			{name: "a member is replaced", change: replaceMember, deliveries: rounds},
+			{name: "a plain subscription comes and goes", change: visit(""), deliveries: rounds + rounds/2},
+			{name: "another group comes and goes", change: visit("r"), deliveries: rounds + rounds/2},
+			{name: "a subscription ends during a delivery", change: func(int) { join("r", 1) }, deliveries: 2 * rounds},
+		} {
+			before := table.Work()
+			w.deliveries = 0
+			for i := range rounds {
+				c.change(i)
+				routeAll(table, "a", i%3 == 0)
+			}
+			if work := (table.Work() - before) / rounds; work > workMax || w.deliveries != c.deliveries {
+				t.Errorf("%d members, %s: a round takes %d units of work; %d deliveries, want %d", members, c.name, work, w.deliveries, c.deliveries)
+			}
+		}
 	}
 }
 
-// A group may change right after it has been cached, so caching must cost little.
+func TestFirstMessagesSortALargeGroupOnce(t *testing.T) {
+	const members, messages = 5 * GroupsMax, 10
+	table, _, l := pacedTable()
+	for range members {
+		table.Subscribe(&Sub{Conn: 1, Receiver: l, Pattern: "a", Queue: "q"})
+	}
+
+	before := table.Work()
+	for i := range messages {
+		routeAll(table, "a", i%2 == 0)
+	}
+	if work := int(table.Work() - before); work > members*3/2 || l.deliveries != messages {
+		t.Errorf("%d messages to %d members take %d units of work, and make %d deliveries", messages, members, work, l.deliveries)
+	}
+}
+
+// places says in which list of a result each subscription is. It fails the test for an empty group, or a subscription that is listed twice.
+func places(t *testing.T, r *Result) map[*Sub]string {
+	all := map[*Sub]string{}
+	note := func(place string, list []*Sub) {
+		for _, s := range list {
+			if all[s] != "" {
+				t.Fatalf("a subscription is in %s and in %s", all[s], place)
+			}
+			all[s] = place
+		}
+	}
+	note("Plain", r.Plain)
+	note("Remotes", r.Remotes)
+	for _, g := range r.Groups {
+		if len(g.Members)+len(g.Links)+len(g.Remotes) == 0 {
+			t.Fatalf("the group %q is empty", g.Name)
+		}
+		note("Members of "+g.Name, g.Members)
+		note("Links of "+g.Name, g.Links)
+		note("Remotes of "+g.Name, g.Remotes)
+	}
+	return all
+}
+
+func TestLargeResultEqualsTheMatchesAfterAnyChanges(t *testing.T) {
+	for _, members := range []int{cachedResultMax + 100, 2*GroupsMax + 1} {
+		random := rand.New(rand.NewPCG(uint64(members), 0))
+		draw := func(choices ...string) string { return choices[random.IntN(len(choices))] }
+		table, w := meshedCluster(2, 1).servers[0].table, &workers{}
+		var all []*Sub
+		for range members {
+			all = append(all, &Sub{Conn: 1, Receiver: w, Pattern: "a.*", Queue: "q"})
+			table.Subscribe(all[len(all)-1])
+		}
+		for range 12 {
+			all = append(all, &Sub{Conn: 1, Receiver: w, Pattern: draw("a.*", "a.1", ">"), Queue: draw("", "q", "r", "s"), Link: random.IntN(4) == 0})
+		}
+
+		compared := 0
+		for range 150 {
+			table.index.depth = random.IntN(8) / 7 // sometimes the changes happen during a delivery
+			for range random.IntN(6) {
+				pool := all
+				if random.IntN(2) == 0 {
+					pool = all[members:]
+				}
+				switch s := pool[random.IntN(len(pool))]; {
+				case random.IntN(5) == 0:
+					table.SetInterest(2, &Interest{Pattern: "a.*", Queue: draw("", "q", "r"), Count: random.Uint64N(2)})
+				case s.Active():
+					table.Unsubscribe(s)
+				case table.index.depth == 0:
+					table.Subscribe(s)
+				}
+			}
+			table.index.depth *= random.IntN(2)
+
+			to := []byte(draw("a.1", "a.2"))
+			found, _ := table.subs.Find(to, math.MaxInt)
+			got, _ := table.largeResult(to, found)
+			if got == nil {
+				continue
+			}
+			compared++
+			var want Result
+			want.set(table.AppendMatches(nil, to))
+			if !maps.Equal(places(t, got), places(t, &want)) || len(got.Peers) != len(want.Peers) {
+				t.Fatalf("%d members: the cached result differs from the matches", members)
+			}
+		}
+		if compared < 50 {
+			t.Errorf("%d members: only %d lookups had a cached result", members, compared)
+		}
+	}
+}
+
+func TestResultThatAFanoutStillReadsDoesNotChange(t *testing.T) {
+	table, _, l := pacedTable()
+	l.subscribe(table, 2*GroupsMax-2, "a", "q")
+	for range 4 {
+		routeAll(table, "a", true)
+	}
+
+	l.deliveries = 0
+	_, rest := table.RouteInParts([]byte("a"), &Message{})
+	if rest == nil || rest.source == nil {
+		t.Fatal("the message is not being handed out from a cached result")
+	}
+	before := places(t, rest.source)
+	table.Unsubscribe(rest.cached[0].Members[0])
+	table.Subscribe(&Sub{Conn: 1, Receiver: l, Pattern: "a", Queue: rest.cached[0].Name})
+	if !maps.Equal(places(t, rest.source), before) {
+		t.Error("the result has changed")
+	}
+	for rest.Continue() {
+	}
+	if l.deliveries != GroupsMax-1 {
+		t.Errorf("%d of %d groups get the message", l.deliveries, GroupsMax-1)
+	}
+}
+
 func TestCachingAGroupAllocatesItsMembersOnce(t *testing.T) {
 	const members, rounds, pointerBytes = 3000, 20, 8
 	table, _, l := pacedTable()
