@@ -90,6 +90,20 @@ func (e *Estimator) Costly(kind command.Kind, to, hdr []byte) bool {
 	return e.large() && (e.slowRollup(to, hdr) != "" || e.ScanLength(to, hdr) > 0)
 }
 
+// PurgeWork estimates the work of a purge with a filter, up to a slice. Object stores purge one small subject for each put, rename and delete.
+func (e *Estimator) PurgeWork(filter string) cost.Work {
+	if subject.HasWildcard(filter) {
+		return cost.Slice
+	}
+
+	work := cost.Request
+	if id := e.index.Subjects.Find([]byte(filter)); id != index.NoSubject {
+		seqs, each := e.index.Subjects.Seqs(id), cost.RemoveMessage+e.consumers.RemovalLoad(command.DeleteMsg)
+		work += cost.Of(min(seqs.Len(), cost.SliceVisits), each) + cost.Of(seqs.SearchCost(), cost.Visit)
+	}
+	return min(work, cost.Slice)
+}
+
 // large reports whether removing all messages can take more than a slice.
 func (e *Estimator) large() bool { return e.exceedsSlice(e.index.Len()) }
 

@@ -32,6 +32,8 @@ type Stream interface {
 	BeginCensus(filter string, offset, limit int) *stream.Census
 	// Preparer does long work on the stream in slices.
 	Preparer() *stream.Preparer
+	// Estimator tells what commands will cost.
+	Estimator() *stream.Estimator
 	// SourcePositions returns how far each source has been copied, as an archive records it.
 	SourcePositions() (seqs map[string]uint64, times map[string]int64)
 	// SourceHistories returns which messages each source has taken, as an archive records it.
