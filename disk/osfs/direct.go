@@ -44,10 +44,11 @@ func (p *bufferPool) put(buffer []byte) {
 }
 
 // WriteUncached implements vfs.Uncached.
-func (o *osFile) WriteUncached() {
+func (o *osFile) WriteUncached() bool {
 	if o.direct == nil {
 		o.direct = openDirect(o.f.Name())
 	}
+	return o.direct != nil
 }
 
 // WriteAt implements vfs.File.

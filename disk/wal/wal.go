@@ -144,6 +144,8 @@ type Options struct {
 	Patient bool
 	// Seed is the source of the segments' secrets: random bytes that no client knows, unique to each start.
 	Seed record.Seed
+	// Beside, if not nil, writes the zeros of the next segment while an append is synced.
+	Beside Runner
 	// Buggify is nil, except in simulations.
 	Buggify *buggify.Local
 }

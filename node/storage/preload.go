@@ -8,13 +8,6 @@ import (
 	"weir/spec/ident"
 )
 
-// Runner does work on another processor. A *sync.WaitGroup is one.
-type Runner interface {
-	// Go starts the work, and Wait returns once it has ended.
-	Go(work func())
-	Wait()
-}
-
 // preloaded is the checkpoint of a group, read while the log was being recovered.
 type preloaded struct {
 	store *checkpoint.Store

@@ -37,6 +37,7 @@ const (
 // openLog opens the log, with the space of its reserve if it takes that.
 func (s *Storage) openLog(options wal.Options) (*wal.Log, wal.Recovered, error) {
 	options.ReserveBytes = cmp.Or(options.ReserveBytes, segmentReserveFactor*s.options.LogReserveBytes)
+	options.Beside = s.options.Beside
 	dir := path.Join(s.dir, logDir)
 	log, found, err := wal.Open(s.logFS, dir, options)
 	if errors.Is(err, vfs.ErrNoSpace) && s.plainFS.Remove(path.Join(s.dir, logReserveFile)) == nil {
