@@ -103,6 +103,7 @@ func New(env Env, config Config) (*Node, error) {
 	if config.Engine.JetStream.Enabled {
 		config.fitVolume()
 		config.fitMemory()
+		config.Storage.BlockBytes = config.Engine.JetStream.BlockBytes
 		if config.Storage.NewServer == 0 {
 			config.Storage.NewServer = config.Engine.Server
 		}

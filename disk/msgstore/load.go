@@ -1,8 +1,10 @@
 package msgstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"weir/disk/vfs"
 )
@@ -23,6 +25,25 @@ type BlockInfo struct {
 // or too damaged to use. Other damage shows when a message is read or scrubbed.
 func (f *Files) Load(states []BlockState) ([]BlockInfo, error) {
 	return f.loadEach(states, f.load)
+}
+
+// LoadOwn is like Load, for a checkpoint that this replica has made, whose states therefore have the secrets of its files. Of a short block
+// it checks only that the directory lists it, so that a start takes no longer for a stream that has many. blockBytes is as in IndexOptions.
+func (f *Files) LoadOwn(states []BlockState, blockBytes int) ([]BlockInfo, error) {
+	blockBytes = cmp.Or(blockBytes, BlockBytesDefault)
+	var listed []BlockID
+	if slices.ContainsFunc(states, func(s BlockState) bool { return s.short(blockBytes) }) {
+		var err error
+		if listed, err = f.List(); err != nil {
+			return nil, err
+		}
+	}
+	return f.loadEach(states, func(s *BlockState) (BlockInfo, error) {
+		if _, exists := slices.BinarySearch(listed, s.ID); exists && s.short(blockBytes) {
+			return f.loaded(s, formOf(s.secret, f.group, s.ID), table{}), nil
+		}
+		return f.load(s)
+	})
 }
 
 // LoadForRepair is like Load, but also accepts a block in which the messages cannot be found, if its state says which they are. That block
@@ -60,12 +81,17 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 	if err != nil {
 		return BlockInfo{}, err
 	}
+	return f.loaded(s, form, found), nil
+}
+
+// loaded records a block that has been found.
+func (f *Files) loaded(s *BlockState, form *form, found table) BlockInfo {
 	f.forms[s.ID] = form
 	f.durable[s.ID] = s.Sealed
 	if s.Packed && s.erased > 0 || s.tainted {
 		f.doomed[s.ID] = true
 	}
-	return newBlockInfo(s, form, found), nil
+	return newBlockInfo(s, form, found)
 }
 
 func (f *Files) loadDamaged(s *BlockState) (BlockInfo, error) {

@@ -153,7 +153,13 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	var blockDamage error
 	if err == nil {
 		g.Checkpoint = state
-		err = loadBlocks(files.blocks.Load, &g)
+		load := files.blocks.Load
+		if !fromSnapshot {
+			load = func(states []msgstore.BlockState) ([]msgstore.BlockInfo, error) {
+				return files.blocks.LoadOwn(states, s.options.BlockBytes)
+			}
+		}
+		err = loadBlocks(load, &g)
 		if errors.Is(err, msgstore.ErrCorrupt) {
 			// If only the messages in some blocks are damaged, the replica can run and fetch those messages from other replicas.
 			repairErr := loadBlocks(files.blocks.LoadForRepair, &g)
