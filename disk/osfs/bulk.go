@@ -3,6 +3,8 @@ package osfs
 import (
 	"errors"
 	"iter"
+
+	"weir/disk/vfs"
 )
 
 // chunksQueuedMax bounds the filled staging buffers of one bulk write that wait for the device.
@@ -24,13 +26,27 @@ func (o *osFile) WriteBulk(parts iter.Seq[[]byte], off, size int64) error {
 	var err error
 	for c := range chunks {
 		if err == nil {
-			_, err = o.writeStaged(c.data, c.off)
+			err = o.writeChunk(c, off == 0)
 		}
 		staging.put(c.data)
 	}
 	if temporary {
 		err = errors.Join(err, o.closeDirect())
 	}
+	return err
+}
+
+// writeChunk writes a chunk. A whole file is synced next, so its last partial page goes to the device together with the other pages.
+func (o *osFile) writeChunk(c chunk, wholeFile bool) error {
+	if aligned := len(c.data) / directUnit * directUnit; wholeFile && o.direct != nil && aligned < len(c.data) {
+		at := c.off + int64(aligned)
+		if _, err := o.writeStaged(c.data[aligned:], at); err != nil {
+			return err
+		}
+		vfs.StartWriteback(o, at, directUnit)
+		c.data = c.data[:aligned]
+	}
+	_, err := o.writeStaged(c.data, c.off)
 	return err
 }
 

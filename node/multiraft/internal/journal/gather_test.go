@@ -48,7 +48,8 @@ func persistLargeMessage(t *testing.T, j *Journal, machine replica.Machine, back
 		t.Fatal(err)
 	}
 	group := draftingGroup{msgstore.NewIndex(msgstore.IndexOptions{Group: 2})}
-	w := j.NewWriter(r, group, nil, smallestDraft)
+	j.drafting.usualBytes = smallestDraft
+	w := j.NewWriter(r, group, nil)
 	w.Persist(wal.Write{Group: 2, Entries: entries[1:]})
 	return w
 }
@@ -147,7 +148,8 @@ func TestReplicasGetNoDraftsWhileSlowSyncsLimitTheDisk(t *testing.T) {
 			j.Persisted(&event.Completion{Kind: event.Persist, Ticket: out.Storage[0].Ticket})
 		}
 
-		persistLargeMessage(t, j, emptyStream(), 0).anyDisk = c.anyDisk
+		j.drafting.anyDisk = c.anyDisk
+		persistLargeMessage(t, j, emptyStream(), 0)
 		var out event.Outputs
 		j.Flush(&out, false)
 		if got := len(out.Storage[0].Drafts) > 0; got != c.wantDraft {

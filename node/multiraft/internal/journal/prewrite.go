@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -34,8 +35,12 @@ const (
 
 // drafting is what the server has learnt since its start about whether its disk suits drafts.
 type drafting struct {
+	usualBytes int // size of the smallest draft on a disk with ample bandwidth
+	bandwidth  bandwidth
+
 	syncNanos  int64 // duration of the fastest append; 0 before the first
 	syncBound  bool  // slow syncs, rather than bandwidth, have limited the latest large append
+	anyDisk    bool  // slow syncs do not prevent drafts
 	stopped    bool  // see msgstore.ErrDraftSync
 	quietUntil int64 // monotonic time until which no skipped draft is logged
 }
@@ -51,6 +56,35 @@ func (d *drafting) noteAppend(bytes int, nanos int64) {
 	}
 }
 
+// SetDraftBytes replaces PrewriteBytesDefault, unless bytes is 0. Simulations and tests choose another size in order to get drafts, so such
+// a size holds however slow the syncs are.
+func (j *Journal) SetDraftBytes(bytes int) {
+	j.drafting.usualBytes, j.drafting.anyDisk = cmp.Or(bytes, PrewriteBytesDefault), bytes != 0
+}
+
+// noteDraftCosts learns from an append that has just completed.
+func (j *Journal) noteDraftCosts(p *persisting) {
+	d, now := &j.drafting, j.step.Mono
+	d.noteAppend(p.bytes, now-p.began)
+	if !p.drafted && p.bytes > d.usualBytes/smallDraftShare {
+		d.bandwidth.noteAppend(p.bytes, max(p.began, j.endedAt), now, d.syncNanos)
+	}
+
+	if j.draftBytes() < d.usualBytes {
+		j.load.SetBulkBytes(d.usualBytes)
+	} else {
+		j.load.SetBulkBytes(0)
+	}
+}
+
+// draftBytes returns the size from which an append gets a draft now.
+func (j *Journal) draftBytes() int {
+	return j.drafting.bandwidth.draftBytes(j.drafting.usualBytes, j.step.Mono)
+}
+
+// messagesWithin returns of how many messages a draft may consist, if their entries have the given size.
+func (d *drafting) messagesWithin(bytes int) int { return bytes / max(d.usualBytes/messagesMax, 1) }
+
 // DraftFailed tells the operator of an error of the drafts. After a failed sync, the journal plans no further drafts.
 func (j *Journal) DraftFailed(err error) {
 	switch d := &j.drafting; {
@@ -64,16 +98,16 @@ func (j *Journal) DraftFailed(err error) {
 	}
 }
 
-// planPrewrite returns a draft for entries that r is about to append, or nil. bytesMin is the size from which that pays.
+// planPrewrite returns a draft for entries that r is about to append, or nil.
 //
 // It serves streams with one replica, whose backlog comes as one write. gather.go serves the others.
-func planPrewrite(r *replica.Replica, index *msgstore.Index, entries []wal.Entry, bytesMin int) *msgstore.Draft {
-	bytes := dataBytes(entries)
+func (j *Journal) planPrewrite(r *replica.Replica, index *msgstore.Index, entries []wal.Entry) *msgstore.Draft {
+	bytes, bytesMin := dataBytes(entries), j.draftBytes()
 	s, isStream := r.Machine().(*stream.Machine)
 	if bytes < bytesMin || !isStream || len(r.Members()) != 1 || !r.Serving() {
 		return nil
 	}
-	messages := published(entries, bytes/bytesMin*messagesMax)
+	messages := published(entries, j.drafting.messagesWithin(bytes))
 	// Assume that every proposed message is stored. These are the newest ones.
 	seq := s.State().LastSeq + uint64(r.Proposals.ProposedMessages()-len(messages))
 	return draftAfter(seq, messages, index, bytesMin)
