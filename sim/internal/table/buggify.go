@@ -13,6 +13,7 @@ import (
 var BuggifySites = []string{
 	// The log, message blocks and checkpoint files.
 	"end-segment",        // the log begins a new segment early
+	"fill-beside",        // the log writes zeros to its next segment beside an append
 	"relocate-log",       // the log copies the entries out of its older segments
 	"seal-block",         // a block is sealed before it is full
 	"rewrite-block",      // a block is copied although it wastes no space
