@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/simulate"
-	"weir/cmd/internal/simulate/campaign"
 	"weir/node/host/sysinfo"
 )
 
@@ -38,9 +37,8 @@ const seedsOfPlan = 100
 
 // insteadOfFlagWithPlan says what replaces a flag that --plan excludes.
 var insteadOfFlagWithPlan = map[string]string{
-	"nodes":    "set `servers` in the plan instead",
-	"duration": "set `duration` in the plan instead",
-	"replay":   "choose a run of the plan with --seed",
+	"nodes":  "set `servers` in the plan instead",
+	"replay": "choose a run of the plan with --seed",
 }
 
 // suggestSimFlag refuses all arguments, and names the flag that takes a file or a seed.
@@ -96,9 +94,6 @@ func simCommand() *cobra.Command {
 				o.Replay = strconv.FormatUint(seed, 10)
 			}
 			defer runtime.KeepAlive(tuneForSimulation())
-			if o.Campaign != "" && !c.Flags().Changed("seeds") {
-				o.Seeds = 0
-			}
 			if o.Plan != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = seedsOfPlan
 			}
@@ -141,31 +136,20 @@ func simCommand() *cobra.Command {
 	addSearchFlags(c, o)
 	c.MarkFlagsMutuallyExclusive("seed", "seeds")
 	c.MarkFlagsMutuallyExclusive("seed", "from")
-	for _, other := range []string{"nodes", "profile", "scenario", "buggify", "swarm", "replay", "duration", "campaign", "exhaust", "list-scenarios"} {
+	for _, other := range []string{"nodes", "profile", "scenario", "buggify", "swarm", "replay", "exhaust", "list-scenarios"} {
 		c.MarkFlagsMutuallyExclusive("plan", other)
 	}
 	hideMaintainerFlags(c, "", "hash", "panic", "renew", "site", "states", "swarm", "twice")
 	return c
 }
 
-// addSearchFlags adds the flags of campaigns, exhaustive search and shrinking, and the hidden command that campaigns start.
+// addSearchFlags adds the flags of exhaustive search and shrinking.
 func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags := c.Flags()
-	flags.StringVar(&o.Campaign, "campaign", "", "run or resume a coverage-guided campaign in this `directory`, which gets a report.html")
-	flags.DurationVar(&o.Duration, "duration", 0, "with --campaign: stop after this time (default: at Ctrl-C, or after --seeds runs)")
 	flags.StringVar(&o.Exhaust, "exhaust", "", "model-check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
 	flags.BoolVar(&o.Shrink, "shrink", false, "with --seed, --replay or --plant: shrink the failing run and print it; with --plant known: print the size of every shrunk run")
 	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: record in the file of each planted bug which checker caught it")
-	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "seed", "renew")
-	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "shrink", "renew")
-	c.AddCommand(&cobra.Command{
-		Use:    simulate.WorkerCommand,
-		Short:  "Run the plans of a campaign from the standard input",
-		Hidden: true,
-		RunE: func(*cobra.Command, []string) error {
-			defer runtime.KeepAlive(tuneForSimulation())
-			return campaign.Serve(os.Stdin, os.Stdout)
-		},
-	})
+	c.MarkFlagsMutuallyExclusive("exhaust", "replay", "seed", "renew")
+	c.MarkFlagsMutuallyExclusive("exhaust", "shrink", "renew")
 }

@@ -26,9 +26,9 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 		fmt.Fprintln(stdout, "the run is not shrunk, because the expectations apply only to the whole plan")
 		return
 	}
-	fmt.Fprintf(stdout, "shrinking seed %d, which takes up to %d runs\n", out.seed, ShrinkRuns)
+	fmt.Fprintf(stdout, "shrinking seed %d, which takes up to %d runs\n", out.seed, shrinkRuns)
 	class := out.result.Class()
-	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, classOf)
+	small, runs := shrink.Shrink(out.result.Plan, class, shrinkRuns, classOf)
 	recorded, result := recording.Run(small, sim.Options{})
 
 	base, err := save(o.Dir, fmt.Sprintf("%s-%d", class, out.seed), recorded, result)

@@ -77,17 +77,14 @@ type Options struct {
 	// Exhaust is the scope of an exhaustive search, or "all"; "" is no search. StatesMax bounds it.
 	Exhaust   string
 	StatesMax int
-	// Campaign is the directory of a campaign to run or resume; "" is none. It ends after Duration or Seeds runs, where these are not 0.
-	Campaign string
-	Duration time.Duration
 	// Panic lets a panic of the node end the process with its stack.
 	Panic bool
 	// Dir is where a failing plan and its pictures are written; "" means a directory for temporary files.
 	Dir string
 }
 
-// ShrinkRuns bounds the runs that making a failing plan smaller may take.
-const ShrinkRuns = 600
+// shrinkRuns bounds the runs that making a failing plan smaller may take.
+const shrinkRuns = 600
 
 // progressEvery is how often a sweep says how far it is.
 const progressEvery = 5 * time.Second
@@ -98,7 +95,7 @@ func Main(o Options, stdout io.Writer) int {
 		listPlants(stdout)
 		return 0
 	}
-	if o.writesRun() && (o.Exhaust != "" || o.Campaign != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
+	if o.writesRun() && (o.Exhaust != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
 		fmt.Fprintln(stdout, "weir sim: --write-plan, --save, --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
 		o.HTML, o.Trace, o.Save, o.WritePlan = "", "", "", ""
 	}
@@ -146,8 +143,6 @@ func simulate(o *Options, stdout io.Writer) int {
 		return 0
 	case o.Exhaust != "":
 		return searchScopes(o, stdout)
-	case o.Campaign != "":
-		return runCampaign(o, stdout)
 	case o.Replay != "":
 		return replay(o, stdout)
 	default:

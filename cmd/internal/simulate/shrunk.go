@@ -52,7 +52,7 @@ func shrinkPlant(o *Options, p *plants.Plant, stdout io.Writer) (*plan.Plan, err
 	if found.caught == 0 {
 		return nil, fmt.Errorf("not caught by %d seeds", found.seeds)
 	}
-	small, runs := shrink.Shrink(found.plan, found.checker, ShrinkRuns, classOf)
+	small, runs := shrink.Shrink(found.plan, found.checker, shrinkRuns, classOf)
 	faults, ops := shrink.Size(small)
 	fmt.Fprintf(stdout, "%-32s %-26s %4d %6d %10d %5d\n", p.Name, found.checker, found.first, faults, ops, runs)
 	if base := filepath.Join(o.Dir, p.Name); o.Dir != "" {
