@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/trace"
 	"weir/spec/gate"
 	"weir/spec/soak"

@@ -3,7 +3,7 @@ package sim
 import (
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 func TestACatalogThatIsDamagedOnAMinorityMayBeRepaired(t *testing.T) {

@@ -4,7 +4,8 @@ import (
 	"testing"
 
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/plants"
 	"weir/sim/shrink"
 	"weir/spec/gate"
@@ -14,7 +15,7 @@ import (
 func TestCalmClusterLosesNothing(t *testing.T) {
 	gate.Only(t, "simulates whole runs")
 
-	calmly(t, plan.Generate(3, plan.Options{Nodes: 3, Profile: "calm"}))
+	calmly(t, table.Generate(3, plan.Options{Nodes: 3, Profile: "calm"}))
 }
 
 // TestClientsOfAServerWithoutJetStreamAreAnswered has one of five servers without JetStream, to which a fifth of the clients
@@ -23,7 +24,7 @@ func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 
 	for bare := 1; bare <= 5; bare += 2 {
-		p := plan.Generate(3, plan.Options{Nodes: 5, Profile: "calm"})
+		p := table.Generate(3, plan.Options{Nodes: 5, Profile: "calm"})
 		p.Cluster.Bare = bare
 		for i := range p.Streams {
 			p.Streams[i].Replicas = min(p.Streams[i].Replicas, p.Founders())
@@ -105,7 +106,7 @@ func TestSentinelPlantsOfClustersAreCaughtSoon(t *testing.T) {
 			plants.Put(t, name)
 			for seed := range uint64(sentinelSeeds) {
 				options := plan.Options{Plant: name, Swarm: true, Nodes: 3}
-				if r := Run(plan.Generate(seed, options), Options{}); r.Class() != "" {
+				if r := Run(table.Generate(seed, options), Options{}); r.Class() != "" {
 					return
 				}
 			}
@@ -118,7 +119,7 @@ func TestSentinelPlantsOfClustersAreCaughtSoon(t *testing.T) {
 func TestFailingClusterIsMadeSmaller(t *testing.T) {
 	gate.Only(t, "simulates whole runs")
 
-	p := plan.Generate(0, plan.Options{Plant: "wiped-keeps-identity", Nodes: 5, Swarm: true})
+	p := table.Generate(0, plan.Options{Plant: "wiped-keeps-identity", Nodes: 5, Swarm: true})
 	class := Run(p, Options{}).Class()
 	if class == "" {
 		t.Fatal("the plan does not fail")

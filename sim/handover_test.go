@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/spec/gate"
 	"weir/spec/soak"
 )

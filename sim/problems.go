@@ -17,7 +17,7 @@ func (r *run) problemsEnd() []verdict.Finding {
 		return nil
 	}
 
-	for limit := r.world.Now() + SettleMax; !r.stopped(); {
+	for limit := r.world.Now() + settleMax; !r.stopped(); {
 		problems := r.world.Problems()
 		stale := slices.IndexFunc(problems, r.endsWithFaults)
 		if stale < 0 {

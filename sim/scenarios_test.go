@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/table"
-	"weir/sim/plan"
 	"weir/spec/gate"
 	"weir/spec/soak"
 )
@@ -60,7 +60,7 @@ func missingSeeds(row *scenario.Row, runs map[string]int) (seeds []uint64) {
 	for i := range runsShared - runs[row.Name] {
 		seed := first + uint64(i)
 		seeds = append(seeds, seed)
-		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name})) {
+		for _, name := range table.Names(table.Of(table.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name}))) {
 			runs[name]++
 		}
 	}
@@ -72,7 +72,7 @@ func missingSeeds(row *scenario.Row, runs map[string]int) (seeds []uint64) {
 func ordinaryRuns() map[string]int {
 	runs := map[string]int{}
 	for seed := range lastSeed + 1 {
-		for _, name := range plan.ScenariosOf(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true})) {
+		for _, name := range table.Names(table.Of(table.Generate(seed, plan.Options{Nodes: 3, Swarm: true}))) {
 			runs[name] = min(runs[name]+1, runsShared-1)
 		}
 	}
@@ -84,7 +84,7 @@ func ordinaryRuns() map[string]int {
 func seedsAlone(row *scenario.Row) (seeds []uint64) {
 	const underFaults, sameStory = 2, 3 * 5 * 7 * 8
 	hasFaults := func(seed uint64) bool {
-		return len(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name}).Scenario(row.Name).Faults) > 0
+		return len(table.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name}).Scenario(row.Name).Faults) > 0
 	}
 
 	for seed := uint64(0); row.UnderFaults.Span > 0 && len(seeds) < underFaults; seed++ {
@@ -120,8 +120,8 @@ func TestChosenSeedsOfScenariosPass(t *testing.T) {
 // runScenario runs a seed as it would be read from a file. A row may insist on another number of servers.
 func runScenario(t *testing.T, name string, nodes int, seed uint64) {
 	t.Helper()
-	p, err := plan.Decode(plan.Generate(seed, plan.Options{Nodes: nodes, Swarm: true, Scenario: name}).Encode())
-	if err != nil || !slices.Contains(plan.ScenariosOf(p), name) {
+	p, err := table.Decode(table.Generate(seed, plan.Options{Nodes: nodes, Swarm: true, Scenario: name}).Encode())
+	if err != nil || !slices.Contains(table.Names(table.Of(p)), name) {
 		t.Fatalf("seed %d gives no valid plan with the scenario %q (error: %v)", seed, name, err)
 	}
 

@@ -5,7 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/spec/gate"
 	"weir/spec/soak"
 )
@@ -15,7 +16,7 @@ func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
 
 	hashes := map[uint64]uint64{}
 	for seed := range soak.Cases(4, 10) {
-		hash := Run(plan.Generate(seed, plan.Options{}), Options{}).Hash
+		hash := Run(table.Generate(seed, plan.Options{}), Options{}).Hash
 		if other, twice := hashes[hash]; twice {
 			t.Fatalf("seeds %d and %d have one hash", other, seed)
 		}
@@ -37,7 +38,7 @@ func TestPlansThatFailedOnceStayFixed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			p, err := plan.Decode(data)
+			p, err := table.Decode(data)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/spec/gate"
 	"weir/spec/soak"
 )

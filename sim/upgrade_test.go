@@ -16,7 +16,8 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/trace"
 	"weir/sim/workload"
 	"weir/sim/world"
@@ -99,7 +100,7 @@ func continueRun(t *testing.T, old *recordedRun) {
 func recordRun(t *testing.T, nodes, checkpointBytes int) {
 	p := new(plan.Plan)
 	for seed := uint64(checkpointBytes); len(p.Streams) != 2 || !p.Streams[1].KV || len(p.Consumers) < 2 || p.Medley == nil || !p.Faultless(); seed++ {
-		p = plan.Generate(seed, plan.Options{Nodes: nodes, Profile: "calm"})
+		p = table.Generate(seed, plan.Options{Nodes: nodes, Profile: "calm"})
 	}
 	p.Node.CheckpointBytes, p.Node.SegmentBytes, p.Solos = checkpointBytes, 16<<10, nil
 	p.Ops = slices.DeleteFunc(p.Ops[:100], func(op plan.Op) bool { return op.Kind == plan.OpUpdate || op.Kind == plan.OpScale })

@@ -12,7 +12,8 @@ import (
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/trace"
 	"weir/sim/world"
 	"weir/spec/browser"
@@ -54,7 +55,7 @@ func fileURL(t *testing.T, r *recording.Recording) string {
 func TestChromiumLabelsAMessageWhereItWasLost(t *testing.T) {
 	gate.Only(t, "starts a browser")
 
-	p, err := plan.Decode([]byte(losingPlan))
+	p, err := table.Decode([]byte(losingPlan))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,7 @@ func TestChromiumLabelsAMessageWhereItWasLost(t *testing.T) {
 // linkedRun returns the first seed that passes with faults and a change of leader at sites that are linked, and nothing like it elsewhere.
 func linkedRun(t *testing.T) *recording.Recording {
 	for seed := uint64(1); seed < 500; seed++ {
-		p := plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true})
+		p := table.Generate(seed, plan.Options{Nodes: 3, Swarm: true})
 		if !p.TakenOver() {
 			continue
 		}

@@ -7,7 +7,8 @@ import (
 	"weir/linearizability/history"
 	"weir/sim"
 	"weir/sim/explorer/recording"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/plants"
 )
 
@@ -23,7 +24,7 @@ const (
 //
 // It needs a build with planted bugs, and switches them, so no other simulation may run meanwhile.
 func (l *Lesson) FindSeed() (uint64, error) {
-	p, err := plan.Decode(l.Plan)
+	p, err := table.Decode(l.Plan)
 	if err != nil {
 		return 0, fmt.Errorf("lesson %s: %w", l.Name, err)
 	}

@@ -12,7 +12,8 @@ import (
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/plants"
 	"weir/spec/gate"
 )
@@ -20,7 +21,7 @@ import (
 // planOf returns the plan of a lesson.
 func planOf(t *testing.T, l *Lesson) *plan.Plan {
 	t.Helper()
-	p, err := plan.Decode(l.Plan)
+	p, err := table.Decode(l.Plan)
 	if err != nil {
 		t.Fatalf("%s: %v", l.Name, err)
 	}

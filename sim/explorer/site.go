@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"weir/sim/explorer/recording"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/spec/assert"
 )
 

@@ -2,7 +2,7 @@ package shrink
 
 import (
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // tighteners lower the thresholds of a plan, so that a few operations cause the checkpoints, evictions and snapshots that took many.

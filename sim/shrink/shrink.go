@@ -9,7 +9,7 @@ import (
 	"math/bits"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/question"
 )
 

@@ -4,12 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 )
 
 // TestOnlyWhatMattersIsLeft shrinks against a judge that needs one fault and two operations.
 func TestOnlyWhatMattersIsLeft(t *testing.T) {
-	p := plan.Generate(2, plan.Options{})
+	p := table.Generate(2, plan.Options{})
 	p.Faults = append(p.Faults, plan.Fault{Kind: plan.FaultCrash, AtMillis: 77})
 	p.Ops[10].ID, p.Ops[20].ID = "needed", "needed"
 	judge := func(p *plan.Plan) string {
@@ -40,7 +41,7 @@ func TestOnlyWhatMattersIsLeft(t *testing.T) {
 }
 
 func TestBlackoutIsKeptWhole(t *testing.T) {
-	p := plan.Generate(2, plan.Options{Nodes: 3})
+	p := table.Generate(2, plan.Options{Nodes: 3})
 	p.Blackout()
 	judge := func(p *plan.Plan) string {
 		if blackedOut(p) != 0 {
@@ -55,7 +56,7 @@ func TestBlackoutIsKeptWhole(t *testing.T) {
 
 // TestPublishersAreLeftOut shrinks against a judge that needs one message with a life time, and no batch.
 func TestPublishersAreLeftOut(t *testing.T) {
-	p := plan.Generate(2, plan.Options{})
+	p := table.Generate(2, plan.Options{})
 	p.Ops, p.Faults, p.Solos = nil, nil, nil
 	p.Batches = &plan.Batches{Name: "BATCHES", Batches: []plan.Batch{{Count: 1}, {Count: 2}, {Count: 3}}}
 	p.Lives = &plan.TTLStream{Name: "LIVES", Messages: []plan.TTLMessage{{Seconds: 1}, {Seconds: 2}, {Seconds: 3}}}
@@ -74,7 +75,7 @@ func TestPublishersAreLeftOut(t *testing.T) {
 
 func TestBudgetIsKept(t *testing.T) {
 	count := 0
-	_, runs := Shrink(plan.Generate(3, plan.Options{}), "x", 10, func(*plan.Plan) string { count++; return "" })
+	_, runs := Shrink(table.Generate(3, plan.Options{}), "x", 10, func(*plan.Plan) string { count++; return "" })
 	if count > 10 || runs != count {
 		t.Fatalf("%d runs counted, %d made, the budget is 10", runs, count)
 	}
@@ -89,7 +90,7 @@ func lives(p *plan.Plan) []plan.TTLMessage {
 
 // TestOperationsThatOnlyFillTheLogAreLeftOut shrinks a failure that needs a checkpoint, which no removal alone can make small.
 func TestOperationsThatOnlyFillTheLogAreLeftOut(t *testing.T) {
-	p := plan.Generate(2, plan.Options{})
+	p := table.Generate(2, plan.Options{})
 	p.Node.CheckpointBytes = 2000
 	small, _ := Shrink(p, "broken", 600, func(p *plan.Plan) string {
 		if 100*len(p.Ops) >= p.Node.CheckpointBytes {
@@ -111,7 +112,7 @@ func TestSizeCountsSideWorkloads(t *testing.T) {
 
 func TestScenariosShrinkToTheStepThatFails(t *testing.T) {
 	for _, alone := range []bool{false, true} {
-		p := plan.Generate(2, plan.Options{Nodes: 3, Profile: "crashes", Scenario: "reload"})
+		p := table.Generate(2, plan.Options{Nodes: 3, Profile: "crashes", Scenario: "reload"})
 		p.Scenario("reload").Alone = alone
 		step := p.Scenario("reload").Steps[7]
 
@@ -131,7 +132,7 @@ func TestScenariosShrinkToTheStepThatFails(t *testing.T) {
 }
 
 func TestOnlyNeededSitesAreLeft(t *testing.T) {
-	p := plan.Generate(2, plan.Options{Buggify: "a,b,c,d,e,f,g"})
+	p := table.Generate(2, plan.Options{Buggify: "a,b,c,d,e,f,g"})
 	small, _ := Shrink(p, "x", 600, func(p *plan.Plan) string {
 		if slices.Contains(p.Buggify, "b") && slices.Contains(p.Buggify, "f") {
 			return "x"

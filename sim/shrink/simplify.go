@@ -3,7 +3,7 @@ package shrink
 import (
 	"slices"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // quorumNodes is the smallest cluster that can lose a server.

@@ -11,12 +11,12 @@ import (
 // apiList has the names that releases have offered.
 const apiList = "testdata/api.txt"
 
-// offered are the packages of which everything exported is offered. So are the types that their declarations mention, with their
-// fields, methods and constants. CONTRIBUTING.md has the same list.
+// offered are the packages of which everything exported is offered. CONTRIBUTING.md has the same list. Of sim and sim/plan, only the names
+// in apiList are offered, and a release adds none.
 var offered = []string{
 	"linearizability/check", "linearizability/history", "linearizability/models", "linearizability/seqlin", "linearizability/witness",
 	"node/embedded",
-	"sim", "sim/plan", "sim/weirtest", "sim/weirtest/faultgen",
+	"sim/weirtest", "sim/weirtest/faultgen",
 }
 
 func TestOfferedPackagesAreCompatibleWithTheLastRelease(t *testing.T) {
@@ -35,10 +35,10 @@ func TestOfferedPackagesAreCompatibleWithTheLastRelease(t *testing.T) {
 	}
 
 	// One parameter of an inner type would offer that type too, with all its fields and methods.
-	t.Run("no part of the server is offered through a type", func(t *testing.T) {
+	t.Run("no private package is offered through a type", func(t *testing.T) {
 		for _, name := range slices.Sorted(maps.Keys(m.record(offered))) {
 			dir, _, _ := strings.Cut(name, ".")
-			if !slices.Contains(offered, dir) && !strings.HasPrefix(dir, "sim/") {
+			if !slices.Contains(offered, dir) {
 				t.Errorf("an offered package mentions %s; declare a type for that purpose in the offered package", name)
 			}
 		}

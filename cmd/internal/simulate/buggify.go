@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"weir/sim/plan"
+	"weir/sim/schema"
 )
 
 // checkBuggify returns an error if the value of --buggify names a site that does not exist.
@@ -15,7 +16,7 @@ func checkBuggify(value string) error {
 		return nil
 	}
 
-	known := plan.BuggifySites()
+	known := schema.BuggifySites()
 	for site := range strings.SplitSeq(value, ",") {
 		if site == "all" || site == "none" {
 			return fmt.Errorf("--buggify takes %q only by itself, and not in a list", site)

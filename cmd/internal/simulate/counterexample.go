@@ -13,7 +13,7 @@ import (
 	"weir/sim"
 	"weir/sim/explorer"
 	"weir/sim/explorer/recording"
-	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/sim/shrink"
 )
 
@@ -79,7 +79,7 @@ func save(dir, name string, recorded *recording.Recording, result *sim.Result) (
 // printCounterexample prints the timeline of a failed run, which ends with its first violation.
 func printCounterexample(w io.Writer, r *recording.Recording) {
 	fmt.Fprintf(w, "\nCounterexample with %s:\n", english.Plural(r.Servers, "server", ""))
-	if scenarios := plan.ScenariosOf(r.Plan); len(scenarios) > 0 {
+	if scenarios := schema.ScenariosOf(r.Plan); len(scenarios) > 0 {
 		fmt.Fprintf(w, "  (the steps of these scenarios are not listed: %s)\n", strings.Join(scenarios, ", "))
 	}
 

@@ -19,6 +19,7 @@ import (
 	"weir/sim/plan"
 	"weir/sim/plants"
 	"weir/sim/question"
+	"weir/sim/schema"
 )
 
 // Options are the flags of the command.
@@ -121,13 +122,13 @@ func simulate(o *Options, stdout io.Writer) int {
 		return 0
 	}
 	switch {
-	case o.Nodes < 0 || o.Nodes > plan.NodesMax:
-		fmt.Fprintf(stdout, "weir sim: --nodes must be between 1 and %d, not %d\n", plan.NodesMax, o.Nodes)
+	case o.Nodes < 0 || o.Nodes > schema.NodesMax:
+		fmt.Fprintf(stdout, "weir sim: --nodes must be between 1 and %d, not %d\n", schema.NodesMax, o.Nodes)
 		return 2
-	case o.Profile != "" && !slices.Contains(plan.Profiles(o.Nodes), o.Profile):
+	case o.Profile != "" && !slices.Contains(schema.Profiles(o.Nodes), o.Profile):
 		fmt.Fprintf(stdout, "weir sim: there is no profile %q for --nodes %d; the profiles are %s\n", o.Profile, o.Nodes,
-			strings.Join(plan.Profiles(o.Nodes), ", "))
-		if slices.Contains(plan.Profiles(3), o.Profile) {
+			strings.Join(schema.Profiles(o.Nodes), ", "))
+		if slices.Contains(schema.Profiles(3), o.Profile) {
 			fmt.Fprintf(stdout, "weir sim: %s is a profile for clusters; use it with --nodes 3\n", o.Profile)
 		}
 		return 2

@@ -11,6 +11,7 @@ import (
 
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/sim/schema"
 	"weir/spec/gate"
 )
 
@@ -126,7 +127,7 @@ func TestEverySimulatedPlantNamesSeedsThatExist(t *testing.T) {
 		if o.Scenario == "" && o.Profile == "" && p.Ordinary {
 			t.Errorf("%s names no scenario, profile or directed plans", p.Name)
 		}
-		if o.Profile != "" && !slices.Contains(plan.Profiles(o.Nodes), o.Profile) {
+		if o.Profile != "" && !slices.Contains(schema.Profiles(o.Nodes), o.Profile) {
 			t.Errorf("%s: there is no profile %q for %d servers", p.Name, o.Profile, o.Nodes)
 		}
 		if err := checkScenario(&o); err != nil {
@@ -167,7 +168,7 @@ func TestSurveyEndsAtTheFirstCatchOrWithTheBudget(t *testing.T) {
 }
 
 func TestUnknownKeyOfAPlanIsNamed(t *testing.T) {
-	right := string(smallPlan(plan.Fault{AtMillis: 3_000, DurMillis: 500, Kind: plan.FaultCrash}).Encode())
+	right := string(smallPlan(schema.Fault{AtMillis: 3_000, DurMillis: 500, Kind: schema.FaultCrash}).Encode())
 	for _, c := range []struct{ name, plan, want string }{
 		{name: "no mistake", plan: right},
 		{name: "in the plan", plan: strings.Replace(right, `"faults"`, `"fault"`, 1), want: `unknown key "fault"`},

@@ -9,6 +9,7 @@ import (
 
 	"weir/docs"
 	"weir/sim/plan"
+	"weir/sim/schema"
 )
 
 // seedsListed is how many seeds the list of scenarios names for each.
@@ -36,13 +37,13 @@ func scenarioDescriptions() map[string]string {
 func listScenarios(o *Options, stdout io.Writer) {
 	drawnBy := map[string][]uint64{}
 	for i := range o.Seeds {
-		for _, name := range plan.ScenariosOf(plan.Generate(o.From+i, o.generate())) {
+		for _, name := range schema.ScenariosOf(plan.Generate(o.From+i, o.generate())) {
 			drawnBy[name] = append(drawnBy[name], o.From+i)
 		}
 	}
 
 	descriptions := scenarioDescriptions()
-	for _, name := range plan.Scenarios() {
+	for _, name := range schema.Scenarios() {
 		seeds := drawnBy[name]
 		first := strings.Trim(fmt.Sprint(seeds[:min(len(seeds), seedsListed)]), "[]")
 		if len(seeds) > seedsListed {
@@ -57,9 +58,9 @@ func checkScenario(o *Options) error {
 	switch {
 	case o.Scenario == "":
 		return nil
-	case !slices.Contains(plan.Scenarios(), o.Scenario):
-		return fmt.Errorf("there is no scenario %q; the scenarios are %s", o.Scenario, strings.Join(plan.Scenarios(), ", "))
-	case !slices.Contains(plan.ScenariosOf(plan.Generate(o.From, o.generate())), o.Scenario):
+	case !slices.Contains(schema.Scenarios(), o.Scenario):
+		return fmt.Errorf("there is no scenario %q; the scenarios are %s", o.Scenario, strings.Join(schema.Scenarios(), ", "))
+	case !slices.Contains(schema.ScenariosOf(plan.Generate(o.From, o.generate())), o.Scenario):
 		return fmt.Errorf("the scenario %q cannot be combined with these flags; try it with --nodes 3 and without --profile", o.Scenario)
 	}
 	return nil

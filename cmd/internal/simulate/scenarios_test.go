@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/spec/gate"
 )
 
@@ -34,7 +35,7 @@ func TestScenarioFlags(t *testing.T) {
 
 func TestManualDescribesEveryScenarioInItsSection(t *testing.T) {
 	descriptions := scenarioDescriptions()
-	if described, exist := slices.Sorted(maps.Keys(descriptions)), slices.Sorted(slices.Values(plan.Scenarios())); !slices.Equal(described, exist) {
+	if described, exist := slices.Sorted(maps.Keys(descriptions)), slices.Sorted(slices.Values(schema.Scenarios())); !slices.Equal(described, exist) {
 		t.Errorf("docs/internals/scenarios.md describes\n%v\nbut the simulator has\n%v", described, exist)
 	}
 
@@ -43,7 +44,7 @@ func TestManualDescribesEveryScenarioInItsSection(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, section, _ := strings.Cut(string(page), "\n## Scenarios that run alone\n")
-	for _, name := range plan.Scenarios() {
+	for _, name := range schema.Scenarios() {
 		alone := plan.Generate(0, plan.Options{Nodes: 3, Scenario: name}).TakenOver()
 		if listed := strings.Contains(section, "\n| `"+name+"` |"); listed != alone {
 			t.Errorf("%s runs alone: %v, but docs/internals/scenarios.md says: %v", name, alone, listed)

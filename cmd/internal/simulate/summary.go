@@ -13,38 +13,38 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim"
-	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/sim/verdict"
 )
 
 // faultGroups give the name under which a summary counts each kind of fault.
 var faultGroups = map[string]string{
-	plan.FaultCrash:     "power failure",
-	trace.Kill:          "kill -9",
-	plan.FaultStop:      "restart",
-	plan.FaultPause:     "pause",
-	plan.FaultSuspend:   "pause",
-	plan.FaultPartition: "partition",
-	plan.FaultGray:      "slow network",
-	plan.FaultLoss:      "packet loss",
-	plan.FaultReset:     "broken connection",
-	plan.FaultSessions:  "broken connection",
-	plan.FaultError:     "disk error",
-	plan.FaultNoSpace:   "full disk",
-	plan.FaultSlow:      "slow disk",
-	plan.FaultRot:       "corrupt file",
-	plan.FaultBlind:     "corrupt file",
-	plan.FaultStray:     "lost write",
-	plan.FaultLie:       "ignored fsync",
-	plan.FaultWipe:      "wiped disk",
-	plan.FaultRestore:   "rolled-back disk",
-	plan.FaultMemory:    "corrupt memory",
-	plan.FaultClock:     "clock jump",
-	plan.FaultLeave:     "server lost",
-	plan.FaultJoin:      "server added",
-	plan.FaultInstall:   "version change",
-	plan.FaultRelease:   "version change",
+	schema.FaultCrash:     "power failure",
+	trace.Kill:            "kill -9",
+	schema.FaultStop:      "restart",
+	schema.FaultPause:     "pause",
+	schema.FaultSuspend:   "pause",
+	schema.FaultPartition: "partition",
+	schema.FaultGray:      "slow network",
+	schema.FaultLoss:      "packet loss",
+	schema.FaultReset:     "broken connection",
+	schema.FaultSessions:  "broken connection",
+	schema.FaultError:     "disk error",
+	schema.FaultNoSpace:   "full disk",
+	schema.FaultSlow:      "slow disk",
+	schema.FaultRot:       "corrupt file",
+	schema.FaultBlind:     "corrupt file",
+	schema.FaultStray:     "lost write",
+	schema.FaultLie:       "ignored fsync",
+	schema.FaultWipe:      "wiped disk",
+	schema.FaultRestore:   "rolled-back disk",
+	schema.FaultMemory:    "corrupt memory",
+	schema.FaultClock:     "clock jump",
+	schema.FaultLeave:     "server lost",
+	schema.FaultJoin:      "server added",
+	schema.FaultInstall:   "version change",
+	schema.FaultRelease:   "version change",
 }
 
 // summaryWidth is the column at which a summary wraps its lists.
@@ -91,7 +91,7 @@ func summarize(r *sim.Result) *summary {
 	for _, count := range r.Trace.Tally.Triggered {
 		s.triggered += count
 	}
-	for _, name := range plan.ScenariosOf(r.Plan) {
+	for _, name := range schema.ScenariosOf(r.Plan) {
 		s.scenarios[name] = true
 	}
 
@@ -220,7 +220,7 @@ func (s *summary) printDetails(w io.Writer) {
 	row("leader elections", "%d", s.elections)
 	row("client operations", "%d, of which %d got no answer", s.operations, s.unanswered)
 	row("consumer deliveries", "%d", s.deliveries)
-	row("scenarios", "%d of %d", len(s.scenarios), len(plan.Scenarios()))
+	row("scenarios", "%d of %d", len(s.scenarios), len(schema.Scenarios()))
 
 	h := &s.histories
 	row("stream histories", "%d linearizable by Porcupine, %d not linearizable, %d undecided", h.Linearizable, h.Violated, h.Undecided)

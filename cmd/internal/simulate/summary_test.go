@@ -8,18 +8,19 @@ import (
 
 	"weir/sim"
 	"weir/sim/plan"
+	"weir/sim/schema"
 )
 
 // smallPlan returns a plan for three servers in which Porcupine checks three publishes to one stream.
-func smallPlan(faults ...plan.Fault) *plan.Plan {
+func smallPlan(faults ...schema.Fault) *plan.Plan {
 	return &plan.Plan{
-		V: plan.Version, Seed: 1, Tie: "fifo", Nodes: 3, Clients: 1, HealMillis: 9_000, Porcupine: true,
-		Cluster: plan.Cluster{TickMillis: 50, ElectionTicks: 10, LogTailBytes: 1 << 20, LatencyMinMicros: 100, Ordered: true},
-		Node:    plan.Node{CheckpointBytes: 1 << 20, BlockBytes: 1 << 16, SegmentBytes: 1 << 16, CacheBytes: 1 << 16},
-		Net:     plan.Net{LatencyMinMicros: 100},
-		Disk:    plan.Disk{SyncMinMicros: 100, SectorBytes: 4096},
-		Streams: []plan.Stream{{Name: "ORDERS", Prefix: "orders", Keys: 1, Replicas: 3}},
-		Ops:     []plan.Op{{AtMillis: 2_000, Kind: plan.OpPub}, {AtMillis: 2_100, Kind: plan.OpPub}, {AtMillis: 2_200, Kind: plan.OpPub}},
+		V: schema.Version, Seed: 1, Tie: "fifo", Nodes: 3, Clients: 1, HealMillis: 9_000, Porcupine: true,
+		Cluster: schema.Cluster{TickMillis: 50, ElectionTicks: 10, LogTailBytes: 1 << 20, LatencyMinMicros: 100, Ordered: true},
+		Node:    schema.Node{CheckpointBytes: 1 << 20, BlockBytes: 1 << 16, SegmentBytes: 1 << 16, CacheBytes: 1 << 16},
+		Net:     schema.Net{LatencyMinMicros: 100},
+		Disk:    schema.Disk{SyncMinMicros: 100, SectorBytes: 4096},
+		Streams: []schema.Stream{{Name: "ORDERS", Prefix: "orders", Keys: 1, Replicas: 3}},
+		Ops:     []schema.Op{{AtMillis: 2_000, Kind: schema.OpPub}, {AtMillis: 2_100, Kind: schema.OpPub}, {AtMillis: 2_200, Kind: schema.OpPub}},
 		Faults:  faults,
 	}
 }
@@ -36,10 +37,10 @@ func summaryOf(t *testing.T, p *plan.Plan) *summary {
 func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	calm := summaryOf(t, smallPlan())
 	troubled := summaryOf(t, smallPlan(
-		plan.Fault{AtMillis: 3_000, DurMillis: 500, Kind: plan.FaultCrash, Disk: "lose-all", Nodes: 0b111},
-		plan.Fault{AtMillis: 3_100, DurMillis: 10, Kind: plan.FaultPause, Nodes: 0b001}, // the server is down
-		plan.Fault{AtMillis: 6_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "keep-all", Nodes: 0b010},
-		plan.Fault{AtMillis: 7_000, DurMillis: 100, Kind: plan.FaultPartition, Nodes: 0b100},
+		schema.Fault{AtMillis: 3_000, DurMillis: 500, Kind: schema.FaultCrash, Disk: "lose-all", Nodes: 0b111},
+		schema.Fault{AtMillis: 3_100, DurMillis: 10, Kind: schema.FaultPause, Nodes: 0b001}, // the server is down
+		schema.Fault{AtMillis: 6_000, DurMillis: 100, Kind: schema.FaultCrash, Disk: "keep-all", Nodes: 0b010},
+		schema.Fault{AtMillis: 7_000, DurMillis: 100, Kind: schema.FaultPartition, Nodes: 0b100},
 	))
 	// The catalog and the stream each need a leader at the start, and again after the power failure.
 	if calm.elections < 2 || troubled.elections < calm.elections+2 {
@@ -80,7 +81,7 @@ func TestSummaryLeadsWithItsFailures(t *testing.T) {
 }
 
 func TestSummaryNamesExcusesAndChecksThatWereSwitchedOff(t *testing.T) {
-	p := smallPlan(plan.Fault{AtMillis: 2_050, DurMillis: 500, Kind: plan.FaultCrash, On: "beyond", Disk: "lose-all", Nodes: 0b111})
+	p := smallPlan(schema.Fault{AtMillis: 2_050, DurMillis: 500, Kind: schema.FaultCrash, On: "beyond", Disk: "lose-all", Nodes: 0b111})
 	p.Cluster.LazyMillis = 1_000
 	total := newSummary()
 	total.add(summaryOf(t, p))
@@ -92,7 +93,7 @@ func TestSummaryNamesExcusesAndChecksThatWereSwitchedOff(t *testing.T) {
 		t.Errorf("the summary does not end with %q:\n%s", want, &out)
 	}
 
-	paused := summaryOf(t, smallPlan(plan.Fault{AtMillis: 2_050, DurMillis: 6_000, Kind: plan.FaultPause, Nodes: 0b111}))
+	paused := summaryOf(t, smallPlan(schema.Fault{AtMillis: 2_050, DurMillis: 6_000, Kind: schema.FaultPause, Nodes: 0b111}))
 	if paused.excuses["server-paused"] == 0 {
 		t.Errorf("a publish to a paused server has the excuses %v", paused.excuses)
 	}
@@ -100,9 +101,9 @@ func TestSummaryNamesExcusesAndChecksThatWereSwitchedOff(t *testing.T) {
 
 func TestSummaryCountsTheFaultsThatFollowedATrigger(t *testing.T) {
 	s := summaryOf(t, smallPlan(
-		plan.Fault{AtMillis: 3_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "lose-all", On: "start", Nodes: 0b111},
-		plan.Fault{AtMillis: 3_000, DurMillis: 100, Kind: plan.FaultStop, On: "failed-sync", Nodes: 0b111}, // no sync fails
-		plan.Fault{AtMillis: 4_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "keep-all", Nodes: 0b010},
+		schema.Fault{AtMillis: 3_000, DurMillis: 100, Kind: schema.FaultCrash, Disk: "lose-all", On: "start", Nodes: 0b111},
+		schema.Fault{AtMillis: 3_000, DurMillis: 100, Kind: schema.FaultStop, On: "failed-sync", Nodes: 0b111}, // no sync fails
+		schema.Fault{AtMillis: 4_000, DurMillis: 100, Kind: schema.FaultCrash, Disk: "keep-all", Nodes: 0b010},
 	))
 
 	var out strings.Builder
@@ -120,7 +121,7 @@ func TestSummaryCreditsPorcupineOnlyWithHistoriesThatItSearched(t *testing.T) {
 		t.Errorf("with max_bytes: %+v", h)
 	}
 
-	blackout := smallPlan(plan.Fault{AtMillis: 2_050, DurMillis: 500, Kind: plan.FaultCrash, On: "beyond", Disk: "lose-all", Nodes: 0b111})
+	blackout := smallPlan(schema.Fault{AtMillis: 2_050, DurMillis: 500, Kind: schema.FaultCrash, On: "beyond", Disk: "lose-all", Nodes: 0b111})
 	blackout.Cluster.LazyMillis = 1_000
 	if h := summaryOf(t, blackout).histories; h.Linearizable != 0 || h.Searched != 0 || h.NotSearched["injected data loss"] == 0 {
 		t.Errorf("after a blackout: %+v", h)

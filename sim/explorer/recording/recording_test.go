@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"weir/sim"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
 	"weir/sim/question"
 	"weir/sim/trace"
 	"weir/spec/gate"
@@ -17,7 +18,7 @@ func TestRecordingLeavesTheRunAsItIs(t *testing.T) {
 	gate.Only(t, "simulates whole runs")
 
 	for _, nodes := range []int{1, 3} {
-		p := plan.Generate(3, plan.Options{Nodes: nodes, Swarm: true})
+		p := table.Generate(3, plan.Options{Nodes: nodes, Swarm: true})
 		plain := sim.Run(p, sim.Options{})
 		r, recorded := Run(p, sim.Options{})
 		if recorded.Hash != plain.Hash {
@@ -34,7 +35,7 @@ func TestRecordingLeavesTheRunAsItIs(t *testing.T) {
 }
 
 func TestRecordingIsWhole(t *testing.T) {
-	r, result := Run(plan.Generate(3, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
+	r, result := Run(table.Generate(3, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
 	arrivals := map[int]bool{}
 	for i, effect := range r.Messages.Effect {
 		if effect == None {
@@ -72,7 +73,7 @@ func TestEveryCrashOfAFaultIsShownWhenItHappens(t *testing.T) {
 	gate.Only(t, "simulates whole runs")
 
 	for seed, checked := uint64(0), 0; checked < 3; seed++ {
-		p := plan.Generate(seed, plan.Options{Swarm: true})
+		p := table.Generate(seed, plan.Options{Swarm: true})
 		if !slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultCrash && f.On != "" }) {
 			continue
 		}
@@ -100,7 +101,7 @@ func TestARestartIsShownUntilItsServerHasStarted(t *testing.T) {
 	gate.Only(t, "simulates whole runs")
 
 	for seed, checked := uint64(0), false; !checked; seed++ {
-		p := plan.Generate(seed, plan.Options{Swarm: true})
+		p := table.Generate(seed, plan.Options{Swarm: true})
 		if !slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultStop }) {
 			continue
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/trace"
 )
 

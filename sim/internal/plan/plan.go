@@ -1,5 +1,4 @@
-// Package plan declares the schema of plans, and draws the settings, operations and faults of a seed. Package table adds the scenarios,
-// and weir/sim/plan offers the result to other programs, so exported fields and methods must stay.
+// Package plan declares the schema of plans, and draws the settings, operations and faults of a seed. Package table adds the scenarios.
 package plan
 
 import (

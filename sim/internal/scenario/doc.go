@@ -15,7 +15,7 @@
 //
 // Row.Draw makes the random choices before the run. It puts parameters into Draw.Values and steps into Draw.Script, which are saved with
 // the plan, so do not add a field to Plan. Shrinking removes steps, so a story must work with any subset of them. If you need the types of
-// plans, import sim/internal/plan, because sim/plan would make an import cycle.
+// plans, import sim/internal/plan.
 //
 // # The story
 //

@@ -163,7 +163,8 @@ func (e *Env) EachStep(step func(*keyed.Rand), done func()) {
 
 // Running is a scenario that has started. Each function may be nil.
 type Running struct {
-	// Done reports whether its clients have finished. The run fails unless they do within sim.DrainMax after the faults and operations.
+	// Done reports whether its clients have finished. The run fails unless they do within drainMax of sim/run.go after the faults
+	// and operations.
 	Done func() bool
 	// ReadBack runs in a task when the replicas are equal, and reads what Judge needs.
 	ReadBack func()

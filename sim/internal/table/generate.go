@@ -37,6 +37,23 @@ func Of(p *plan.Plan) []*scenario.Row {
 	})
 }
 
+// Names returns the names of rows.
+func Names(rows []*scenario.Row) (names []string) {
+	for _, row := range rows {
+		names = append(names, row.Name)
+	}
+	return names
+}
+
+// Decode reads a plan and checks that it can be run, with its scenarios.
+func Decode(data []byte) (*plan.Plan, error) {
+	p, err := plan.Decode(data)
+	if err != nil {
+		return p, err
+	}
+	return p, Validate(p)
+}
+
 // Validate returns an error that wraps plan.ErrInvalid if a plan has a scenario that cannot be run, or an unknown buggify site.
 func Validate(p *plan.Plan) error {
 	for _, s := range p.Scenarios {

@@ -5,19 +5,19 @@ import (
 
 	"weir/cmd/internal/servertest/record"
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/sim/workload"
 )
 
 // Observations returns operations in the form of the simulator: the history of reads and writes, and the deliveries, acks and states of
 // the given consumers.
-func Observations(ops []*record.Op, consumers []plan.Consumer) *workload.Observations {
+func Observations(ops []*record.Op, consumers []schema.Consumer) *workload.Observations {
 	seen := &workload.Observations{}
 	seen.History.Records = recordsOf(ops)
 
 	positions := map[uint64]int{} // in seen.Deliveries, by ID
 	for _, op := range ops {
-		consumer := slices.IndexFunc(consumers, func(c plan.Consumer) bool { return c.Name == op.Consumer })
+		consumer := slices.IndexFunc(consumers, func(c schema.Consumer) bool { return c.Name == op.Consumer })
 		switch {
 		case consumer < 0:
 		case op.Kind == history.Deliver:

@@ -15,11 +15,11 @@ import (
 
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
-	"weir/sim/plan"
+	"weir/sim/schema"
 )
 
 // consumers are the run's durable pull consumers, and how their workers answer.
-var consumers = []plan.Consumer{
+var consumers = []schema.Consumer{
 	{Name: "ALL", Key: -1, AckWaitMillis: 4000, MaxDeliver: -1, MaxAckPending: 400, VanishPerMille: 20, NakPerMille: 30, TermPerMille: 10},
 	{Name: "ONE", Key: 3, AckWaitMillis: 2000, MaxDeliver: -1, MaxAckPending: 20, VanishPerMille: 100, NakPerMille: 100, TermPerMille: 20},
 }
@@ -37,7 +37,7 @@ const (
 const statesPer = 25
 
 // consumerConfig is the configuration of a consumer of the plan.
-func consumerConfig(s *plan.Consumer) jetstream.ConsumerConfig {
+func consumerConfig(s *schema.Consumer) jetstream.ConsumerConfig {
 	config := jetstream.ConsumerConfig{
 		Durable: s.Name, AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Duration(s.AckWaitMillis) * time.Millisecond,
 		MaxDeliver: s.MaxDeliver, MaxAckPending: s.MaxAckPending, DeliverPolicy: jetstream.DeliverAllPolicy,

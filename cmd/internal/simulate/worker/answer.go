@@ -12,6 +12,7 @@ import (
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/sim/world"
 )
@@ -28,7 +29,7 @@ func answer(data []byte, progress func(events uint64)) (recorded []byte, err err
 		}
 	}()
 
-	p, err := plan.Decode(data)
+	p, err := schema.Decode(data)
 	if err != nil {
 		return nil, err
 	}
@@ -60,8 +61,8 @@ func planOfSeed(seed, servers string) ([]byte, error) {
 		return nil, fmt.Errorf("a seed is a whole number from 0 to %d", uint64(math.MaxUint64))
 	}
 	nodes, err := strconv.Atoi(servers)
-	if err != nil || nodes < 1 || nodes > plan.NodesMax {
-		return nil, fmt.Errorf("a run has from 1 to %d servers", plan.NodesMax)
+	if err != nil || nodes < 1 || nodes > schema.NodesMax {
+		return nil, fmt.Errorf("a run has from 1 to %d servers", schema.NodesMax)
 	}
 	return plan.Generate(number, plan.Options{Nodes: nodes, Swarm: true}).Encode(), nil
 }

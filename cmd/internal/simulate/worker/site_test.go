@@ -18,6 +18,7 @@ import (
 	"weir/sim"
 	"weir/sim/explorer"
 	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/spec/browser"
 	"weir/spec/gate"
@@ -81,10 +82,10 @@ func findSeed(t *testing.T, from uint64, nodes int, suits func(*plan.Plan) bool,
 
 func listsNoFault(p *plan.Plan) bool { return len(p.Faults) == 0 }
 
-func hasFewScenarios(p *plan.Plan) bool { return len(plan.ScenariosOf(p)) < 8 }
+func hasFewScenarios(p *plan.Plan) bool { return len(schema.ScenariosOf(p)) < 8 }
 
 func cutsPower(tr *trace.Trace) bool {
-	return tr.Tally.Faults[plan.FaultCrash] > 0 && !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return r.Code == trace.Site })
+	return tr.Tally.Faults[schema.FaultCrash] > 0 && !slices.ContainsFunc(tr.Records, func(r trace.Record) bool { return r.Code == trace.Site })
 }
 
 // mentions returns a condition for runs in which each text occurs.

@@ -15,6 +15,7 @@ import (
 
 	"weir/sim"
 	"weir/sim/plan"
+	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/sim/world"
 	"weir/spec/census"
@@ -82,13 +83,13 @@ func run() error {
 
 // generate returns the plan of a seed. It refuses names that plan.Generate would ignore.
 func generate(seed uint64, o plan.Options) (*plan.Plan, error) {
-	if o.Nodes < 1 || o.Nodes > plan.NodesMax {
-		return nil, fmt.Errorf("-nodes must be between 1 and %d", plan.NodesMax)
+	if o.Nodes < 1 || o.Nodes > schema.NodesMax {
+		return nil, fmt.Errorf("-nodes must be between 1 and %d", schema.NodesMax)
 	}
-	err := errors.Join(checkName("profile", o.Profile, plan.Profiles(o.Nodes)), checkName("scenario", o.Scenario, plan.Scenarios()))
+	err := errors.Join(checkName("profile", o.Profile, schema.Profiles(o.Nodes)), checkName("scenario", o.Scenario, schema.Scenarios()))
 	if o.Buggify != "all" && o.Buggify != "none" {
 		for site := range strings.SplitSeq(o.Buggify, ",") {
-			err = errors.Join(err, checkName("buggify site", site, plan.BuggifySites()))
+			err = errors.Join(err, checkName("buggify site", site, schema.BuggifySites()))
 		}
 	}
 	if err != nil {
@@ -96,7 +97,7 @@ func generate(seed uint64, o plan.Options) (*plan.Plan, error) {
 	}
 
 	p := plan.Generate(seed, o)
-	if o.Scenario != "" && !slices.Contains(plan.ScenariosOf(p), o.Scenario) {
+	if o.Scenario != "" && !slices.Contains(schema.ScenariosOf(p), o.Scenario) {
 		return nil, fmt.Errorf("the scenario %q cannot be combined with these flags; try it with -nodes 3 and without -profile", o.Scenario)
 	}
 	return p, nil

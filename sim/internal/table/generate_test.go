@@ -1,17 +1,17 @@
-package plan_test
+package table
 
 import (
 	"bytes"
 	"errors"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 func TestEqualSeedsGiveEqualPlans(t *testing.T) {
 	profiles := map[string]bool{}
 	for seed := range uint64(300) {
-		a, b := plan.Generate(seed, plan.Options{Swarm: true}), plan.Generate(seed, plan.Options{Swarm: true})
+		a, b := Generate(seed, plan.Options{Swarm: true}), Generate(seed, plan.Options{Swarm: true})
 		if !bytes.Equal(a.Encode(), b.Encode()) {
 			t.Fatalf("seed %d gives two plans", seed)
 		}
@@ -27,8 +27,8 @@ func TestEqualSeedsGiveEqualPlans(t *testing.T) {
 
 func TestPlansSurviveBeingWritten(t *testing.T) {
 	for seed := range uint64(50) {
-		p := plan.Generate(seed, plan.Options{})
-		q, err := plan.Decode(p.Encode())
+		p := Generate(seed, plan.Options{})
+		q, err := Decode(p.Encode())
 		if err != nil || !bytes.Equal(p.Encode(), q.Encode()) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -45,9 +45,9 @@ func TestPlansThatCannotRunAreRefused(t *testing.T) {
 		"sector":   func(p *plan.Plan) { p.Disk.SectorBytes = 100 },
 		"consumer": func(p *plan.Plan) { p.Ops[0].Kind, p.Ops[0].Consumer = plan.OpFetch, 99 },
 	} {
-		p := plan.Generate(1, plan.Options{})
+		p := Generate(1, plan.Options{})
 		spoil(p)
-		if _, err := plan.Decode(p.Encode()); !errors.Is(err, plan.ErrInvalid) {
+		if _, err := Decode(p.Encode()); !errors.Is(err, plan.ErrInvalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -58,8 +58,8 @@ func TestRewritesRemoveAScenarioThatRunsAlone(t *testing.T) {
 		(*plan.Plan).Still, (*plan.Plan).Lazy, (*plan.Plan).Blackout, (*plan.Plan).FastClock, (*plan.Plan).Grown,
 		(*plan.Plan).Shrunk, (*plan.Plan).Silence, (*plan.Plan).SpoilStream, (*plan.Plan).MakeRollout,
 	}
-	for _, name := range plan.Scenarios() {
-		generated := plan.Generate(1, plan.Options{Nodes: 3, Scenario: name})
+	for _, name := range Names(Rows) {
+		generated := Generate(1, plan.Options{Nodes: 3, Scenario: name})
 		if !generated.TakenOver() || generated.Nodes < 3 {
 			continue
 		}
@@ -68,7 +68,7 @@ func TestRewritesRemoveAScenarioThatRunsAlone(t *testing.T) {
 			p := generated.Clone()
 			rewrite(p)
 			if err := p.Validate(); err != nil || p.TakenOver() {
-				t.Errorf("rewrite %d of %s leaves the scenarios %v: %v", i, name, plan.ScenariosOf(p), err)
+				t.Errorf("rewrite %d of %s leaves the scenarios %v: %v", i, name, Names(Of(p)), err)
 			}
 		}
 	}

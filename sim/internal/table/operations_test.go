@@ -1,17 +1,17 @@
-package plan_test
+package table
 
 import (
 	"slices"
 	"testing"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 func TestOrdinarySeedsHaveTheOperationsOfACluster(t *testing.T) {
 	for _, nodes := range []int{3, 5} {
 		seeds := map[string][]uint64{}
 		for seed := range uint64(250) {
-			p := plan.Generate(seed, plan.Options{Nodes: nodes, Swarm: true})
+			p := Generate(seed, plan.Options{Nodes: nodes, Swarm: true})
 			for what, has := range map[string]bool{
 				"rollout": slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultRollout }),
 				"routes":  len(p.Cluster.Routes) > 0,
