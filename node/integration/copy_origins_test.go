@@ -115,3 +115,51 @@ func TestReleaseRemovesOnlyWhatItsRequestMayConsume(t *testing.T) {
 		r.holds("O", c.left)
 	}
 }
+
+// A source that is disconnected while a mirror starts over, is backed up and is restored sees the same as this one: the backup of a mirror
+// that it has never followed, and that has messages in the gaps of the one that it knows.
+func TestSourceCopiesTheBackupOfAnotherMirrorFromTheStart(t *testing.T) {
+	for kind, via := range originKinds {
+		for _, c := range []struct{ name, restored, want string }{
+			{"nothing restored before", "", "a c d e a b c d e"},
+			{"mirror restored before", "M", "a c d e a b c d e"},
+			// After a disaster, a source must not double all that it has because its mirror was made again.
+			{"source restored too", "S", "a c d e"},
+		} {
+			t.Run(kind+" "+c.name, func(t *testing.T) {
+				r := newRestoreRig(t)
+				r.stream("CREATE", "O", `"subjects":["o"]`)
+				r.stream("CREATE", "M", `"mirror":{"name":"O"}`)
+				r.publish("o", "a", "b", "c")
+				r.idle()
+				r.must("STREAM.MSG.DELETE.M", `{"seq":2}`)
+				restoreFirst := r.takeOut("M")
+
+				r.stream("CREATE", "M", `"mirror":{"name":"O"}`)
+				r.publish("o", "d")
+				r.idle()
+				restoreSecond := r.takeOut("M")
+
+				restoreFirst()
+				r.stream("CREATE", "S", `"sources":[{"name":"M"`+via+`}]`)
+				r.reconnectCopies()
+				r.expectPayloads("S", "a c d")
+				if c.restored == "M" {
+					r.takeOut("M")()
+				}
+				r.publish("o", "e")
+				r.reconnectCopies()
+
+				restoreSource := func() {}
+				if c.restored == "S" {
+					restoreSource = r.takeOut("S")
+				}
+				r.must("STREAM.DELETE.M", "")
+				restoreSecond()
+				restoreSource()
+				r.reconnectCopies()
+				r.expectPayloads("S", c.want)
+			})
+		}
+	}
+}

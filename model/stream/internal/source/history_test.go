@@ -235,7 +235,8 @@ func TestAnotherMirrorSharesNothingWithEitherOfTwoSources(t *testing.T) {
 		for origin, want := range map[Lineage]uint64{
 			other:                         0,
 			"CCCCCCCC:999,BBBBBBBB:20":    0,  // promoted
-			"CCCCCCCC:999,BBBBBBBB:20;ab": 20, // with the same filters
+			"CCCCCCCC:999,BBBBBBBB:20;ab": 0,  // with the same filters
+			"CCCCCCCC:999,AAAAAAAA:20;ab": 20, // the first one
 			"CCCCCCCC:999,AAAAAAAA:20":    20, // the first one, promoted
 			"CCCCCCCC:999,?:20":           20, // it may be that
 		} {

@@ -170,11 +170,16 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 		last, related := fork(ancestors, followed)
 		unrelated := !related && complete(ancestors) && complete(followed)
 		forked := related && !origin.isMirror() && !s.lineage.isMirror()
-		// A mirror with other filters, promoted or not, has its messages in the gaps of the first, where their timestamps fit.
-		selectsOthers := unrelated && s.lineage.isMirror() && !origin.MirrorsLike(s.lineage)
+		// Another mirror, promoted or not, can have messages in the gaps of the first, where their timestamps fit. It may have other
+		// filters, or the first may have removed messages before the source got them.
+		anotherMirror := unrelated && s.lineage.isMirror()
 
 		unexplained := s.spans
-		if forked || selectsOthers {
+		switch {
+		case anotherMirror && origin.MirrorsLike(s.lineage):
+			// The earlier spans may be of the first mirror too, from before a restore.
+			unexplained, bounded = nil, true
+		case forked, anotherMirror:
 			unexplained = s.earlierSpans()
 			highest, bounded = max(highest, last), true
 		}
