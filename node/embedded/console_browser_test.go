@@ -97,7 +97,7 @@ func TestChromiumSaysWhyARunningServerFailsItsHealthCheck(t *testing.T) {
 
 	v := named[follower].openConsole(tab)
 	for _, address := range []string{"", fmt.Sprint("server?server=", follower)} {
-		v.sees(address, fmt.Sprint(follower, " running, waits for others"), "Restarting it would not help",
+		v.sees(address, fmt.Sprint(follower, " running, waits for others"), "the routes to them before you restart",
 			"Its /healthz fails with: JetStream stream 'FREE > PAIR'", fmt.Sprintf("are unreachable (%s)", leader))
 	}
 }

@@ -65,14 +65,15 @@ export function outage(state) {
 }
 
 /**
- * Says why a running server fails its health check, which an operator could otherwise take as a call to restart it.
+ * Says why a running server fails its health check, which an operator could otherwise take as a call to restart it. The page cannot rule a
+ * restart out: a server whose own routes are wrong waits for others too.
  * @type {(server: Server) => Child}
  */
 export function whyUnhealthy({name, status, why_unhealthy}) {
   const waiting = status === 'waiting';
   return why_unhealthy && html('article', `notice ${waiting ? 'warn' : 'wrong'}`,
     html('p', '', html('b', '', waiting ? `${name} is running, and waits for other servers.` : `${name} is running, but is not healthy.`),
-      waiting && ' Restarting it would not help, and other streams could lose their majority.'),
+      waiting && ` Check those servers and the routes to them before you restart ${name}, because other streams could lose their majority.`),
     html('p', 'soft', `Its /healthz fails with: ${why_unhealthy}`));
 }
 
