@@ -48,7 +48,8 @@ class Lab {
 
   draw() {
     const scripted = this.plan.scenarios?.length ? make("p", { class: "hint" }, "The scenarios of this plan may add faults and operations that are not listed here.") : "";
-    this.form.replaceChildren(scripted, make("h3", {}, "Faults"), this.faults(), make("h3", {}, "Operations"), this.operations());
+    const sites = current.page?.raw.inner ? make("p", { class: "hint" }, "The faults and operations below apply to the main servers and their clock, not to the sites.") : "";
+    this.form.replaceChildren(scripted, sites, make("h3", {}, "Faults"), this.faults(), make("h3", {}, "Operations"), this.operations());
     this.write();
   }
 

@@ -112,7 +112,7 @@ class Site {
   }
 
   show(raw) {
-    const before = current.page?.run;
+    const before = current.page?.raw;
     showRun(raw);
     this.lab.take(readPlan(raw.plan));
     this.lab.say(`${capital(outcome(raw))}, hash ${raw.hash}.${before ? ` Before: ${outcome(before)}.` : ""}`);
