@@ -63,6 +63,9 @@ WORKLOADS ?= 1000
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
+# The workspace of spec/sidebyside, the module that links nats-server. Without it, Go does not see that module's packages.
+WITH_NATS_SERVER = GOWORK="$(CURDIR)/spec/sidebyside/go.work"
+
 .PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz coverage unreached
 .PHONY: torture upgrade apps move follow s3 guest kubernetes
 .PHONY: stage installcheck manual pictures mqtt
@@ -90,7 +93,7 @@ oracle:
 	ORACLE_SEQUENCES=$(or $(SEQUENCES),100000) $(GO) test ./spec/oracle -run Agree -timeout 24h -v
 
 sidebyside:
-	SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Alike -timeout 24h -v
+	$(WITH_NATS_SERVER) SIDE_BY_SIDE=$(or $(SEQUENCES),10000) $(GO) test ./spec/sidebyside -run Alike -timeout 24h -v
 
 isolation: CASES ?= 1000000
 isolation:
@@ -107,7 +110,7 @@ fuzz:
 	grep -rl --include='*_test.go' '^func Fuzz' . | grep -v /testdata/ | xargs -n1 dirname | sort -u | while read -r dir; do \
 		sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' $$dir/*_test.go | sort -u | while read -r target; do \
 			echo "== $$dir $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$dir"; \
+			$(GO) test -C "$$dir" -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
 		done; \
 	done
 
@@ -115,7 +118,8 @@ COVER = $(GO) test -timeout 1h -run . -coverpkg=weir/model/... -coverprofile
 
 coverage:
 	mkdir -p bin
-	WEIR_SOAK=1 ORACLE_SEQUENCES=12000 SIDE_BY_SIDE=1000 $(COVER) bin/differential.cover ./spec/oracle ./spec/sidebyside ./spec/conformance
+	$(WITH_NATS_SERVER) WEIR_SOAK=1 ORACLE_SEQUENCES=12000 SIDE_BY_SIDE=1000 \
+		$(COVER) bin/differential.cover ./spec/oracle ./spec/sidebyside ./spec/conformance
 	$(COVER) bin/model.cover ./model/...
 	tail -n +2 bin/differential.cover >> bin/model.cover
 	@$(GO) tool cover -func bin/differential.cover | awk 'END { print $$NF, "against the oracle and the reference server" }'
@@ -153,7 +157,7 @@ guest: bin/guest/root.img
 	GOARCH=amd64 $(STATIC) -o bin/linux/amd64/weir ./cmd/weir
 	$(if $(call guest_runs,arm64),GOARCH=arm64 $(STATIC) -o bin/linux/arm64/weir ./cmd/weir)
 	$(if $(call guest_runs,systemd),$(MAKE) release CHECK_ZONES=true PLATFORMS=linux/amd64)
-	$(if $(call guest_runs,controls),GOARCH=amd64 $(STATIC) -o bin/guest/nats-server github.com/nats-io/nats-server/v2)
+	$(if $(call guest_runs,controls),$(WITH_NATS_SERVER) GOARCH=amd64 $(STATIC) -o bin/guest/nats-server github.com/nats-io/nats-server/v2)
 	$(GO) run ./cmd/internal/servertest/guest -deb dist/weir_$(VERSION)_amd64.deb -reference bin/guest/nats-server $(ARGS) $(GUEST_PARTS)
 
 bin/guest/root.img: cmd/internal/servertest/guest/scripts/build cmd/internal/servertest/guest/scripts/init
@@ -198,8 +202,8 @@ bin/tools/nfpm:
 bin/tools/nats:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.1
 
-bin/tools/nats-server: go.mod
-	$(GO) build -o $@ github.com/nats-io/nats-server/v2
+bin/tools/nats-server: spec/sidebyside/go.mod
+	$(WITH_NATS_SERVER) $(GO) build -o $@ github.com/nats-io/nats-server/v2
 
 bin/weir-$(PREVIOUS):
 	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \

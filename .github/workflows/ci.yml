@@ -30,8 +30,8 @@ jobs:
             ~/.cache/go-build
             ~/.cache/staticcheck
             ~/go/pkg/mod
-          key: gate-${{ runner.os }}-${{ hashFiles('go.mod', 'go.sum') }}-${{ github.sha }}
-          restore-keys: gate-${{ runner.os }}-${{ hashFiles('go.mod', 'go.sum') }}-
+          key: gate-${{ runner.os }}-${{ hashFiles('go.sum', 'spec/sidebyside/go.sum') }}-${{ github.sha }}
+          restore-keys: gate-${{ runner.os }}-${{ hashFiles('go.sum', 'spec/sidebyside/go.sum') }}-
       - run: .ci/run
 
   soak:

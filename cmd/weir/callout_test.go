@@ -102,7 +102,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			key := ""
 			if encrypted {
 				var err error
-				if g.curve, err = nkeys.CreateCurveKeys(); err != nil {
+				if g.curve, err = nkeys.CreateCurveKeys(nkeys.AlgX25519); err != nil {
 					t.Fatal(err)
 				}
 				public, err := g.curve.PublicKey()

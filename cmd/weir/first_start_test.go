@@ -9,9 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	reference "github.com/nats-io/nats-server/v2/server"
-
 	"weir/model/rules"
+	"weir/spec/natsserver"
 )
 
 // The log lines of an upgrade, and the one that ends both an upgrade and a first start.
@@ -53,17 +52,11 @@ func TestUpgradeLogsThatThereIsNoWayBack(t *testing.T) {
 
 func TestAdoptionCanBeRehearsedWithFlagsAlone(t *testing.T) {
 	dir := t.TempDir()
-	old := must(reference.NewServer(&reference.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, NoLog: true, JetStream: true, StoreDir: dir}))(t)
-	old.Start()
-	t.Cleanup(old.Shutdown)
-	if !old.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not start")
-	}
-	nc := must(dial(old.ClientURL()))(t)
+	old := natsserver.Start(t, natsserver.Options{JetStream: true, StoreDir: dir})
+	nc := must(dial(old.URL()))(t)
 	must(nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), patience))(t)
 	nc.Close()
-	old.Shutdown()
-	old.WaitForShutdown()
+	noError(t, old.Stop())
 
 	for _, c := range []struct {
 		flags string

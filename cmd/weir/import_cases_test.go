@@ -8,14 +8,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/servertest/testbed"
+	"weir/spec/natsserver"
 	"weir/spec/soak"
 )
 
@@ -27,28 +28,18 @@ func startReference(t *testing.T, n int) string {
 	if n > 1 {
 		base = ports(t, n)
 		for i := range n {
-			routes = append(routes, "nats://"+testbed.Loopback(base+i))
+			routes = append(routes, strconv.Quote("nats://"+testbed.Loopback(base+i)))
 		}
 	}
 	var url string
 	for i := range n {
-		o := &reference.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
+		o := natsserver.Options{JetStream: true, StoreDir: t.TempDir()}
 		if n > 1 {
-			o.ServerName = fmt.Sprint("old", i)
-			o.Cluster = reference.ClusterOpts{Name: "old", Host: "127.0.0.1", Port: base + i}
-			o.Routes = reference.RoutesFromStr(strings.Join(routes, ","))
+			o.Config = fmt.Sprintf("server_name: old%d, cluster { name: old, listen: %q, routes: [%s] }", i, testbed.Loopback(base+i),
+				strings.Join(routes, ", "))
 		}
-		s := must(reference.NewServer(o))(t)
-		s.Start()
-		t.Cleanup(func() {
-			s.Shutdown()
-			s.WaitForShutdown()
-		})
-		if !s.ReadyForConnections(patience) {
-			t.Fatal("the reference server does not get ready")
-		}
-		if i == 0 {
-			url = s.ClientURL()
+		if s := natsserver.Start(t, o); i == 0 {
+			url = s.URL()
 		}
 	}
 	return url

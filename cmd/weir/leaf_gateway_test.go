@@ -4,12 +4,10 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"testing"
 	"time"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"weir/spec/soak"
@@ -23,9 +21,7 @@ func TestLeafBehindASuperclusterAnswersNewInboxes(t *testing.T) {
 	for name, weir := range map[string]bool{"nats": false, "weir": true} {
 		t.Run(name, func(t *testing.T) {
 			near := startLeafServer(t, false, gateway+hubConfig, "A", "", "")
-			var varz reference.Varz
-			noError(t, json.Unmarshal([]byte(get(t, near.http+"/varz")), &varz))
-			far := startLeafServer(t, false, gateway, "B", fmt.Sprintf(`{name: A, url: "nats://127.0.0.1:%d"}`, varz.Gateway.Port))
+			far := startLeafServer(t, false, gateway, "B", fmt.Sprintf(`{name: A, url: "nats://127.0.0.1:%d"}`, near.port("gateway")))
 			leaf := startLeafServer(t, weir, spokeConfig, "", near.port("leaf"), "")
 			must(leaf.client("").Subscribe("svc", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
 			requester := far.client("")

@@ -15,13 +15,13 @@ import (
 	"syscall"
 	"testing"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"weir/cmd/internal/servertest/testbed"
+	"weir/spec/natsserver"
 )
 
-// leafServer is a Weir process or a reference server in this process.
+// leafServer is a process of Weir or of the reference server.
 type leafServer struct {
 	t               *testing.T
 	url, http, file string
@@ -46,17 +46,10 @@ func startLeafServer(t *testing.T, weir bool, format string, args ...any) *leafS
 		})
 		return s
 	}
-	o := must(reference.ProcessConfigFile(s.file))(t)
-	o.Host, o.Port, o.HTTPPort, o.NoSigs, o.LogFile, o.StoreDir = "127.0.0.1", -1, -1, true, s.file+".log", t.TempDir()
-	r := must(reference.NewServer(o))(t)
-	r.ConfigureLogger()
-	s.log = func() string { return content(t, o.LogFile) }
-	r.Start()
-	t.Cleanup(r.Shutdown)
-	if !r.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not start")
-	}
-	s.url, s.http, s.stop = r.ClientURL(), "http://"+r.MonitorAddr().String(), r.Shutdown
+	logFile := s.file + ".log"
+	r := natsserver.Start(t, natsserver.Options{File: s.file, StoreDir: t.TempDir(), Monitor: true, LogFile: logFile})
+	s.url, s.http, s.stop = r.URL(), r.MonitorURL(), func() { noError(t, r.Stop()) }
+	s.log = func() string { return content(t, logFile) }
 	return s
 }
 
@@ -74,7 +67,7 @@ func inAllPairs(t *testing.T, test func(t *testing.T, weirHub, weirSpoke bool)) 
 	}
 }
 
-// port returns the port that /varz shows for "leaf", "cluster" or "websocket".
+// port returns the port that /varz shows for "leaf", "cluster", "gateway" or "websocket".
 func (s *leafServer) port(section string) int {
 	var varz map[string]any
 	noError(s.t, json.Unmarshal([]byte(get(s.t, s.http+"/varz")), &varz))
@@ -90,12 +83,21 @@ func awaitCondition(t *testing.T, check func(context.Context) error) {
 	noError(t, testbed.Retry(ctx, check))
 }
 
+// leafLink is a connection that /leafz lists.
+type leafLink struct {
+	ID          uint64   `json:"id"`
+	IsSpoke     bool     `json:"is_spoke"`
+	Subs        []string `json:"subscriptions_list"`
+	Compression string   `json:"compression"`
+	Websocket   bool     `json:"websocket"`
+}
+
 // links waits until /leafz lists n connections, and returns them.
-func (s *leafServer) links(n int) []*reference.LeafInfo {
+func (s *leafServer) links(n int) []leafLink {
 	s.t.Helper()
-	var leafz reference.Leafz
+	var leafz struct{ Leafs []leafLink }
 	awaitCondition(s.t, func(context.Context) error {
-		leafz = reference.Leafz{}
+		leafz.Leafs = nil
 		if noError(s.t, json.Unmarshal([]byte(get(s.t, s.http+"/leafz?subs=1")), &leafz)); len(leafz.Leafs) != n {
 			return fmt.Errorf("%d leaf connections, want %d", len(leafz.Leafs), n)
 		}

@@ -11,9 +11,10 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
+
+	"weir/spec/natsserver"
 )
 
 // TestLeafNodesOfOperators joins two servers of one operator, by credentials of an account that both have. Another account may have no
@@ -89,21 +90,7 @@ func startEither(t *testing.T, weir bool, file string, user nats.Option) *nats.C
 	if weir {
 		return startServer(t, t.TempDir(), "-c", file).connect(user)
 	}
-	options, err := reference.ProcessConfigFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	options.Host, options.Port, options.NoSigs, options.NoLog = "127.0.0.1", -1, true, true
-	s, err := reference.NewServer(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.Start()
-	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not start")
-	}
-	nc, err := dial(s.ClientURL(), user)
+	nc, err := dial(natsserver.Start(t, natsserver.Options{File: file}).URL(), user)
 	if err != nil {
 		t.Fatal(err)
 	}

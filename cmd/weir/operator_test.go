@@ -27,9 +27,9 @@ type identity struct {
 	public, seed string
 }
 
-func newIdentity(t *testing.T, create func() (nkeys.KeyPair, error)) identity {
+func newIdentity(t *testing.T, create func(nkeys.Alg) (nkeys.KeyPair, error)) identity {
 	t.Helper()
-	pair, err := create()
+	pair, err := create(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

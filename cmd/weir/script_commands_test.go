@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
@@ -106,7 +105,10 @@ func (s *script) serve(args []string) (string, error) {
 	c := s.clients[args[0]]
 	_, err := c.QueueSubscribe(args[1], "workers", func(m *nats.Msg) {
 		response := args[0] + " got " + m.Subject
-		var from reference.ClientInfo
+		var from struct {
+			Account string `json:"acc"`
+			User    string `json:"user"`
+		}
 		if json.Unmarshal([]byte(m.Header.Get("Nats-Request-Info")), &from) == nil && !nkeys.IsValidPublicAccountKey(from.Account) {
 			response += strings.TrimRight(" from "+from.Account+" "+from.User, " ")
 		}
@@ -213,32 +215,51 @@ func (s *script) trace(args []string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("after %q: %w", reports, err)
 		}
-		var report reference.MsgTraceEvent
+		var report traceReport
 		succeed(s.t, json.Unmarshal(m.Data, &report))
-		expected, first = expected+report.Hops, first || report.Ingress().Kind == reference.CLIENT
-		reports = append(reports, describeTrace(&report))
+		expected, first = expected+report.Hops, first || report.Events[0].Kind == clientKind
+		reports = append(reports, s.describeTrace(&report))
 	}
 	slices.Sort(reports)
 	return strings.Join(reports, " | "), sub.Unsubscribe()
 }
 
-func describeTrace(report *reference.MsgTraceEvent) string {
+// traceReport is what one server reports about a traced message. Each type of event has only some of the fields.
+type traceReport struct {
+	Hops   int
+	Events []struct {
+		Type, Name, Hop, From, To, Stream, Subject, Queue, Error string
+
+		Kind           int
+		NoInterest     bool
+		Account        string `json:"acc"`
+		IngressSubject string `json:"subj"`
+		Subscription   string `json:"sub"`
+	}
+}
+
+// clientKind is the kind of a connection that is neither a route nor a leaf node.
+const clientKind = 0
+
+func (s *script) describeTrace(report *traceReport) string {
 	var events []string
 	for _, e := range report.Events {
 		var words []any
-		switch e := e.(type) {
-		case *reference.MsgTraceIngress:
-			words = []any{"in", e.Kind, e.Name, e.Account, e.Subject, e.Error}
-		case *reference.MsgTraceSubjectMapping:
-			words = []any{"mapped", e.MappedTo}
-		case *reference.MsgTraceStreamExport:
+		switch e.Type {
+		case "in":
+			words = []any{"in", e.Kind, e.Name, e.Account, e.IngressSubject, e.Error}
+		case "sm":
+			words = []any{"mapped", e.To}
+		case "se":
 			words = []any{"export", e.Account, e.To}
-		case *reference.MsgTraceServiceImport:
+		case "si":
 			words = []any{"import", e.Account, e.From, e.To}
-		case *reference.MsgTraceJetStream:
+		case "js":
 			words = []any{"stream", e.Stream, e.Subject, e.NoInterest, e.Error}
-		case *reference.MsgTraceEgress:
+		case "eg":
 			words = []any{"out", e.Kind, e.Name, e.Hop, e.Account, e.Subscription, e.Queue, e.Error}
+		default:
+			s.t.Fatalf("a trace has an event of the unknown type %q", e.Type)
 		}
 		events = append(events, strings.Join(strings.Fields(fmt.Sprintln(words...)), " "))
 	}

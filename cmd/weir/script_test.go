@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/tools/txtar"
 
 	"weir/cmd/internal/serve"
+	"weir/spec/natsserver"
 	"weir/spec/soak"
 )
 
@@ -228,20 +228,7 @@ func (s *script) start(args []string) (string, error) {
 		s.urls[name] = p.url
 		return "", nil
 	}
-	options, err := reference.ProcessConfigFile(file)
-	succeed(s.t, err)
-	options.Host, options.Port, options.HTTPPort, options.NoSigs, options.NoLog = "127.0.0.1", -1, 0, true, true
-	p, err := reference.NewServer(options)
-	succeed(s.t, err)
-	p.Start()
-	s.t.Cleanup(func() {
-		p.Shutdown()
-		p.WaitForShutdown()
-	})
-	if !p.ReadyForConnections(patience) {
-		s.t.Fatal("the reference server does not start")
-	}
-	s.urls[name] = p.ClientURL()
+	s.urls[name] = natsserver.Start(s.t, natsserver.Options{File: file}).URL()
 	return "", nil
 }
 
@@ -251,11 +238,7 @@ func (s *script) check(args []string) (string, error) {
 	if s.weir {
 		return fmt.Sprint(serve.Run([]string{"-t", "-c", file}) == 0), nil
 	}
-	options, err := reference.ProcessConfigFile(file)
-	if err == nil {
-		_, err = reference.NewServer(options)
-	}
-	return fmt.Sprint(err == nil), nil
+	return fmt.Sprint(natsserver.Accepts(s.t, file)), nil
 }
 
 // edit implements "edit FILE OLD NEW".

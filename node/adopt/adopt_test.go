@@ -12,7 +12,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"weir/disk/memfs"
@@ -22,6 +21,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/gate"
+	"weir/spec/natsserver"
 )
 
 func must[T any](result T, err error) T {
@@ -72,10 +72,8 @@ var fixtureStreams = []string{"EVENTS", "JOBS"}
 
 func newFixture(t *testing.T) *fixture {
 	dir := t.TempDir()
-	old := must(reference.NewServer(&reference.Options{JetStream: true, StoreDir: dir, DontListen: true, NoSigs: true, NoLog: true}))
-	old.Start()
-	defer old.Shutdown()
-	nc := must(nats.Connect("", nats.InProcessServer(old), nats.Timeout(time.Minute)))
+	old := natsserver.Start(t, natsserver.Options{JetStream: true, StoreDir: dir})
+	nc := must(nats.Connect(old.URL(), nats.Timeout(time.Minute)))
 	defer nc.Close()
 
 	large := strings.Repeat("large", 2000)
@@ -94,7 +92,7 @@ func newFixture(t *testing.T) *fixture {
 	f.want = view(func(subject string, body []byte, response any) error {
 		return json.Unmarshal(must(nc.Request(subject, body, time.Minute)).Data, response)
 	}, fixtureStreams...)
-	old.Shutdown()
+	must(0, old.Stop())
 
 	root := os.DirFS(dir + "/jetstream")
 	must(0, fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {

@@ -29,6 +29,9 @@ func DecodeAccount(text string) (*Account, error) {
 	if err != nil {
 		return nil, undecodable(err)
 	}
+	if IsPadded(text, claims.Version) {
+		return nil, errors.New("invalid account JWT: it has white space around it, which other servers do not accept")
+	}
 	// The library lets only a post-quantum key sign an account with post-quantum keys, whether in public_key or as signing keys.
 	if !isClassical(claims.Issuer) {
 		return nil, errors.New("invalid account JWT: post-quantum keys are not supported")
@@ -42,6 +45,17 @@ func DecodeAccount(text string) (*Account, error) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil
+}
+
+// IsPadded reports whether a JWT has white space around it, apart from line breaks at its end. The version is that of its claims. The JWT
+// library ignores such white space since its release 2.10, but nats-server 2.15 and Weir 0.13 do not. So a token that is stored or passed
+// to other servers must have none.
+func IsPadded(token string, version int) bool {
+	if version == 1 {
+		// Such a token does not sign its header, so all libraries accept line breaks before it too.
+		token = strings.TrimLeft(token, "\r\n")
+	}
+	return strings.TrimSpace(token) != strings.TrimRight(token, "\r\n")
 }
 
 // undecodable explains an error of the JWT library without quoting it, because it can contain untrusted input.
@@ -88,6 +102,9 @@ func (a *Account) validate() error {
 		token, err := jwt.DecodeActivationClaims(i.Token)
 		if err != nil || token.IssuerAccount != "" && !IsAccountKey(token.IssuerAccount) {
 			return fmt.Errorf("import %q contains an invalid activation token; Weir supports only Ed25519 keys", i.Subject)
+		}
+		if IsPadded(i.Token, token.Version) {
+			return fmt.Errorf("import %q has white space around its activation token, which other servers do not accept", i.Subject)
 		}
 		(*a.activations)[i.Token] = token
 		// A token that the exporter has signed in the name of another account activates nothing. All else about it must be valid.

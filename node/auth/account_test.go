@@ -11,7 +11,7 @@ import (
 
 // newPostQuantum returns an ML-DSA key, and the ID by which JWTs name it.
 func newPostQuantum(t *testing.T, kind nkeys.PrefixByte) (key signer, id string) {
-	key = newSigner(t, func() (nkeys.KeyPair, error) { return nkeys.CreatePairWithAlg(kind, nkeys.AlgMLDSA44) })
+	key = newSigner(t, func(nkeys.Alg) (nkeys.KeyPair, error) { return nkeys.CreatePair(kind, nkeys.AlgMLDSA44) })
 	id, _ = key.ID()
 	return key, id
 }
@@ -30,7 +30,7 @@ func TestAccountsAreValidAsInEarlierReleases(t *testing.T) {
 	r, exporter, other := newRealm(t), newSigner(t, nkeys.CreateAccount), newSigner(t, nkeys.CreateAccount).public
 	account, accountID := newPostQuantum(t, nkeys.PrefixByteAccount)
 	_, userID := newPostQuantum(t, nkeys.PrefixByteUser)
-	curve := newSigner(t, nkeys.CreateCurveKeys)
+	curve := newSigner(t, func(nkeys.Alg) (nkeys.KeyPair, error) { return nkeys.CreateCurveKeys(nkeys.AlgX25519) })
 	token := func(by signer, issuerAccount, importer string) string {
 		claims := jwt.NewActivationClaims(importer)
 		claims.ImportSubject, claims.ImportType, claims.IssuerAccount = "a", jwt.Stream, issuerAccount

@@ -20,9 +20,9 @@ type signer struct {
 	public string
 }
 
-func newSigner(t testing.TB, create func() (nkeys.KeyPair, error)) signer {
+func newSigner(t testing.TB, create func(nkeys.Alg) (nkeys.KeyPair, error)) signer {
 	t.Helper()
-	pair, err := create()
+	pair, err := create(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func newKeyOf(kind nkeys.PrefixByte, alg nkeys.Alg) key {
-	pair := must(nkeys.CreatePairWithAlg(kind, alg))
+	pair := must(nkeys.CreatePair(kind, alg))
 	return key{pair, must(pair.PublicKey())}
 }
 

@@ -9,19 +9,17 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
-	"runtime/debug"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/spec/natsserver"
 	"weir/transport/tcp"
 )
 
@@ -34,7 +32,7 @@ const allPorts = `
 	leafnodes { listen: "127.0.0.1:-1", compression: off }
 `
 
-// testServer is Weir or nats-server, in this process. @DIR@ in its configuration stands for a directory of its own.
+// testServer is Weir in this process, or a process of nats-server. @DIR@ in its configuration stands for a directory of its own.
 type testServer struct {
 	t         *testing.T
 	weir      *process // nil for nats-server
@@ -91,37 +89,21 @@ func (s *testServer) startWeir(file string) {
 
 func (s *testServer) startReference(file string) {
 	s.t.Helper()
-	options := must(reference.ProcessConfigFile(file))
-	options.NoSigs, options.NoLog = true, true
-	r := must(reference.NewServer(options))
-	r.Start()
-	s.hangUp, s.stop = r.Reload, r.Shutdown
-	if !r.ReadyForConnections(patience) {
-		s.t.Fatal("nats-server does not start")
-	}
-	varz := must(r.Varz(nil))
-	s.http = "http://" + r.MonitorAddr().String()
+	r := natsserver.Start(s.t, natsserver.Options{File: file, Monitor: true})
+	s.http, s.hangUp = r.MonitorURL(), r.Reload
+	s.stop = func() { _ = r.Stop() } // the end of the test reports the error
 	s.addresses = map[auth.ConnType]string{
-		auth.Standard: r.Addr().String(), auth.WebSocket: fmt.Sprint("127.0.0.1:", varz.Websocket.Port),
-		auth.LeafNode: fmt.Sprint("127.0.0.1:", varz.LeafNode.Port), auth.MQTT: fmt.Sprint("127.0.0.1:", varz.MQTT.Port),
+		auth.Standard: fmt.Sprint("127.0.0.1:", r.Client), auth.WebSocket: fmt.Sprint("127.0.0.1:", r.WebSocket),
+		auth.LeafNode: fmt.Sprint("127.0.0.1:", r.LeafNode), auth.MQTT: fmt.Sprint("127.0.0.1:", r.MQTT),
 	}
 }
 
 func (s *testServer) reload(text string) {
 	s.t.Helper()
-	if s.weir == nil && strings.Contains(text, fullResolver) && detectsRaces() {
-		s.t.Skip("nats-server has a data race when it reloads a full resolver")
-	}
-
 	s.write(text)
 	if err := s.hangUp(); err != nil {
 		s.t.Fatal(err)
 	}
-}
-
-func detectsRaces() bool {
-	info, ok := debug.ReadBuildInfo()
-	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
 func (s *testServer) connect(options ...nats.Option) *nats.Conn {
@@ -140,8 +122,8 @@ type key struct {
 	public string
 }
 
-func newKey(create func() (nkeys.KeyPair, error)) key {
-	pair := must(create())
+func newKey(create func(nkeys.Alg) (nkeys.KeyPair, error)) key {
+	pair := must(create(nkeys.AlgEd25519))
 	return key{pair, must(pair.PublicKey())}
 }
 

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/auth/callout"
+	"weir/node/auth/keypair"
 	"weir/node/config"
 	"weir/node/embedded/translate"
 )
@@ -32,7 +33,7 @@ func calloutConfig(c *config.Config) *auth.Callout {
 
 // calloutServer describes this server to auth callout services.
 func (p *process) calloutServer() *callout.Server {
-	curve, err := nkeys.CreateCurveKeys()
+	curve, err := keypair.Generate(nkeys.PrefixByteCurve)
 	if err != nil {
 		panic("no random numbers: " + err.Error())
 	}

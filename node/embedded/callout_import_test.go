@@ -27,7 +27,7 @@ func serveSealedCallout(nc *nats.Conn, subject string, signer, curve key, admit 
 }
 
 func TestImportedCalloutServesWithAKey(t *testing.T) {
-	s, issuer, curve := newTestServer(t, true), newKey(nkeys.CreateAccount), newKey(nkeys.CreateCurveKeys)
+	s, issuer, curve := newTestServer(t, true), newKey(nkeys.CreateAccount), newKeyOf(nkeys.PrefixByteCurve, nkeys.AlgX25519)
 	config := func(key string) string {
 		return fmt.Sprintf(`accounts {
 				AUTH { imports: [ {service: {account: S, subject: logins}, to: %q} ] }
@@ -63,7 +63,7 @@ func TestAccountThatImportsItsCalloutNeedsAKey(t *testing.T) {
 	} {
 		for _, encrypted := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/encrypted=%t", c.name, encrypted), func(t *testing.T) {
-				r, gate, services, curve := newRealm(), newAccount(), newAccount(), newKey(nkeys.CreateCurveKeys)
+				r, gate, services, curve := newRealm(), newAccount(), newAccount(), newKeyOf(nkeys.PrefixByteCurve, nkeys.AlgX25519)
 				services.claims.Exports.Add(&jwt.Export{Type: jwt.Service, Subject: c.imported.Subject})
 				c.imported.Type, c.imported.Account = jwt.Service, services.public
 				gate.claims.Imports.Add(&c.imported)

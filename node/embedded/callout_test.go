@@ -17,7 +17,7 @@ import (
 // TestCalloutFollowsTheConfiguration has a service admit a client without permissions of its own, after a reload of the timeout.
 func TestCalloutFollowsTheConfiguration(t *testing.T) {
 	t.Chdir(t.TempDir())
-	issuer := must(nkeys.CreateAccount())
+	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	const text = `accounts { AUTH { users: [ {user: s, password: s} ] }, A { default_permissions { publish { deny: secret } } } }
 		authorization { timeout: %d, auth_callout { issuer: %q, account: AUTH, auth_users: [s] } }`
 	p := startServer(t, fmt.Sprintf(text, 60, must(issuer.PublicKey())))
@@ -45,7 +45,7 @@ func TestCalloutFollowsTheConfiguration(t *testing.T) {
 // TestLoginOutlastsAReload reloads the configuration while the service considers a client, as often as a login starts again.
 func TestLoginOutlastsAReload(t *testing.T) {
 	t.Chdir(t.TempDir())
-	issuer := must(nkeys.CreateAccount())
+	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	const text = `accounts { AUTH { users: [ {user: s, password: s} ] }, A {}, %s {} }
 		authorization { timeout: 60, auth_callout { issuer: %q, account: AUTH, auth_users: [s] } }`
 	p := startServer(t, fmt.Sprintf(text, "B", must(issuer.PublicKey())))
@@ -70,7 +70,7 @@ func TestLoginOutlastsAReload(t *testing.T) {
 // TestCalloutUserCannotAnswerItselfUnderAnotherLogin has a service that admits any login, and names only the users whose password is "named".
 func TestCalloutUserCannotAnswerItselfUnderAnotherLogin(t *testing.T) {
 	t.Chdir(t.TempDir())
-	issuer := must(nkeys.CreateAccount())
+	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	const text = `authorization { timeout: 60, users: [ {user: s, password: s} ], auth_callout { issuer: %q, auth_users: [s] } }`
 	p := startServer(t, fmt.Sprintf(text, must(issuer.PublicKey())))
 	service := connect(t, p, nats.UserInfo("s", "s"))

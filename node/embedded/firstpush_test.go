@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
 	"weir/node/embedded"
+	"weir/spec/natsserver"
 )
 
 func orPanic[T any](value T, err error) T {
@@ -24,7 +24,7 @@ func orPanic[T any](value T, err error) T {
 // TestEmptyResolverTakesTheFirstPush runs whole servers in real time, because resolvers are outside the engine.
 func TestEmptyResolverTakesTheFirstPush(t *testing.T) {
 	const patience = 2 * time.Minute
-	operator, system, user := orPanic(nkeys.CreateOperator()), orPanic(nkeys.CreateAccount()), orPanic(nkeys.CreateUser())
+	operator, system, user := orPanic(nkeys.CreateOperator(nkeys.AlgEd25519)), orPanic(nkeys.CreateAccount(nkeys.AlgEd25519)), orPanic(nkeys.CreateUser(nkeys.AlgEd25519))
 	operatorJWT := orPanic(jwt.NewOperatorClaims(orPanic(operator.PublicKey())).Encode(operator))
 	systemJWT := orPanic(jwt.NewAccountClaims(orPanic(system.PublicKey())).Encode(operator))
 	userJWT := orPanic(jwt.NewUserClaims(orPanic(user.PublicKey())).Encode(system))
@@ -33,21 +33,17 @@ func TestEmptyResolverTakesTheFirstPush(t *testing.T) {
 			operatorJWT, orPanic(system.PublicKey()), t.TempDir())
 	}
 
-	options := &server.Options{DontListen: true, NoLog: true, NoSigs: true}
-	orPanic(0, options.ProcessConfigString(config()))
-	theirs := orPanic(server.NewServer(options))
-	theirs.Start()
-	defer theirs.Shutdown()
-	ours := orPanic(embedded.Start(t.Context(), embedded.Options{Temporary: true, DontListen: true, Config: config()}))
+	theirs := natsserver.Start(t, natsserver.Options{Config: config()})
+	ours := orPanic(embedded.Start(t.Context(), embedded.Options{Temporary: true, Config: config()}))
 	defer ours.Shutdown()
 
-	for _, s := range []nats.InProcessConnProvider{theirs, ours} {
-		nc, err := nats.Connect("", nats.InProcessServer(s), nats.UserJWTAndSeed(userJWT, string(orPanic(user.Seed()))), nats.Timeout(patience))
+	for name, url := range map[string]string{"nats-server": theirs.URL(), "weir": ours.ClientURL()} {
+		nc, err := nats.Connect(url, nats.UserJWTAndSeed(userJWT, string(orPanic(user.Seed()))), nats.Timeout(patience))
 		if err != nil {
-			t.Fatalf("%T: %v", s, err)
+			t.Fatalf("%s: %v", name, err)
 		}
 		if got := orPanic(nc.Request("$SYS.REQ.CLAIMS.UPDATE", []byte(systemJWT), patience)); !strings.Contains(string(got.Data), "jwt updated") {
-			t.Errorf("%T: %s", s, got.Data)
+			t.Errorf("%s: %s", name, got.Data)
 		}
 		nc.Close()
 	}

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
 	"weir/spec/gate"
+	"weir/spec/natsserver"
 	"weir/transport/tcp"
 )
 
@@ -236,7 +236,7 @@ func TestLoginsEndAsInNatsServer(t *testing.T) {
 	for _, setup := range loginSetups() {
 		t.Run(fmt.Sprintf("%s/%s/%s", setup.server, setup.ports, setup.mapped), func(t *testing.T) {
 			text, theirs := setup.config(own, user), newTestServer(t, false)
-			if !startsReference(theirs.write(text)) {
+			if !natsserver.Accepts(t, theirs.write(text)) {
 				return
 			}
 			compared++
@@ -290,18 +290,4 @@ func loginSetups() (all []loginSetup) {
 		}
 	}
 	return all
-}
-
-// startsReference reports whether nats-server accepts a configuration.
-func startsReference(file string) bool {
-	options, err := reference.ProcessConfigFile(file)
-	if err != nil {
-		return false
-	}
-	options.NoSigs, options.NoLog = true, true
-	r, err := reference.NewServer(options)
-	if err == nil {
-		r.Shutdown()
-	}
-	return err == nil
 }

@@ -25,7 +25,7 @@ func connect(t *testing.T, p *process, options ...nats.Option) *nats.Conn {
 // TestStrangersDoNotChooseWhatIsLookedUp names an account that would end the line of the lookup request and forge a message.
 func TestStrangersDoNotChooseWhatIsLookedUp(t *testing.T) {
 	t.Chdir(t.TempDir())
-	operator, system, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
+	operator, system, user := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(nkeys.CreateAccount(nkeys.AlgEd25519)), must(nkeys.CreateUser(nkeys.AlgEd25519))
 	key := must(system.PublicKey())
 	if err := resolver.Store("jwt", key, must(jwt.NewAccountClaims(key).Encode(operator))); err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func TestStrangersDoNotChooseWhatIsLookedUp(t *testing.T) {
 	sub := must(admin.SubscribeSync("$SYS.REQ.>"))
 	must(0, admin.FlushTimeout(patience))
 	claims.IssuerAccount = "x 1 6\r\nforged\r\nMSG y"
-	if admits(t, p, nats.UserJWTAndSeed(must(claims.Encode(must(nkeys.CreateAccount()))), seed)) {
+	if admits(t, p, nats.UserJWTAndSeed(must(claims.Encode(must(nkeys.CreateAccount(nkeys.AlgEd25519)))), seed)) {
 		t.Error("the stranger is let in")
 	}
 	must(0, admin.Publish("$SYS.REQ.end", nil))

@@ -135,7 +135,7 @@ func TestAnAccountAtItsLimitOfConnectionsIsNamed(t *testing.T) {
 
 func TestACalloutIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
-	issuer := must(nkeys.CreateAccount())
+	issuer := must(nkeys.CreateAccount(nkeys.AlgEd25519))
 	const text = `authorization { timeout: 60, users: [ {user: s, password: s} ], auth_callout { issuer: %q, auth_users: [s] } }`
 	p := startServer(t, fmt.Sprintf(text, must(issuer.PublicKey())))
 
@@ -145,7 +145,7 @@ func TestACalloutIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 		response := jwt.NewAuthorizationResponseClaims(request.UserNkey)
 		response.Audience, response.Error = request.Server.ID, "wrong password"
 		answer := must(response.Encode(issuer))
-		issuer = must(nkeys.CreateAccount()) // the server does not know the key of the next answer
+		issuer = must(nkeys.CreateAccount(nkeys.AlgEd25519)) // the server does not know the key of the next answer
 		must(0, m.Respond([]byte(answer)))
 	}))
 	must(0, service.FlushTimeout(patience))
@@ -156,7 +156,7 @@ func TestACalloutIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 
 func TestAResolverIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
-	operator, system := must(nkeys.CreateOperator()), must(must(nkeys.CreateAccount()).PublicKey())
+	operator, system := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(must(nkeys.CreateAccount(nkeys.AlgEd25519)).PublicKey())
 	var status atomic.Int64
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(int(status.Load()))
@@ -167,8 +167,8 @@ func TestAResolverIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 	status.Store(http.StatusOK)
 	p := startServer(t, fmt.Sprintf("trusted_keys: %q\nsystem_account: %q\nresolver: \"URL(%s/)\"", must(operator.PublicKey()), system, web.URL))
 	stranger := func() nats.Option {
-		user := must(nkeys.CreateUser())
-		return nats.UserJWTAndSeed(must(jwt.NewUserClaims(must(user.PublicKey())).Encode(must(nkeys.CreateAccount()))), string(must(user.Seed())))
+		user := must(nkeys.CreateUser(nkeys.AlgEd25519))
+		return nats.UserJWTAndSeed(must(jwt.NewUserClaims(must(user.PublicKey())).Encode(must(nkeys.CreateAccount(nkeys.AlgEd25519)))), string(must(user.Seed())))
 	}
 
 	status.Store(http.StatusNotFound)

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/disk/osfs"
+	"weir/node/auth/keypair"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
@@ -250,7 +251,7 @@ func (p *process) options() (host.Options, error) {
 
 // newIdentity generates a unique identity for this process.
 func newIdentity() (identity, error) {
-	pair, err := nkeys.CreateServer()
+	pair, err := keypair.Generate(nkeys.PrefixByteServer)
 	if err != nil {
 		return identity{}, err
 	}

@@ -82,8 +82,8 @@ func admits(t *testing.T, p *process, options ...nats.Option) bool {
 // TestReloadAppliesTheOperatorsFile withdraws a signing key. The text of the configuration stays the same.
 func TestReloadAppliesTheOperatorsFile(t *testing.T) {
 	t.Chdir(t.TempDir())
-	operator, signer := must(nkeys.CreateOperator()), must(nkeys.CreateOperator())
-	system, account, user := must(nkeys.CreateAccount()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
+	operator, signer := must(nkeys.CreateOperator(nkeys.AlgEd25519)), must(nkeys.CreateOperator(nkeys.AlgEd25519))
+	system, account, user := must(nkeys.CreateAccount(nkeys.AlgEd25519)), must(nkeys.CreateAccount(nkeys.AlgEd25519)), must(nkeys.CreateUser(nkeys.AlgEd25519))
 	claims := jwt.NewOperatorClaims(must(operator.PublicKey()))
 	claims.SystemAccount = must(system.PublicKey())
 	claims.SigningKeys.Add(must(signer.PublicKey()))

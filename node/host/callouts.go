@@ -13,6 +13,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/auth/callout"
+	"weir/node/auth/keypair"
 	"weir/node/event"
 	"weir/node/monitor/collector"
 	"weir/spec/ident"
@@ -44,7 +45,7 @@ func (h *Host) delegate(id ident.Conn, result *auth.AuthResult) (account string)
 
 // requestCallout sends the callout request and waits for the response. It blocks only the reader of the client's connection.
 func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest) (*jwt.UserClaims, error) {
-	pair, err := nkeys.CreateUser()
+	pair, err := keypair.Generate(nkeys.PrefixByteUser)
 	if err != nil {
 		return nil, err
 	}

@@ -73,7 +73,7 @@ type credentials struct {
 
 // allCredentials returns every kind of credentials. account signs JWT users and the answers of the callout service.
 func allCredentials(account nkeys.KeyPair) []credentials {
-	operator, user := sure(nkeys.CreateOperator()), sure(nkeys.CreateUser())
+	operator, user := sure(nkeys.CreateOperator(nkeys.AlgEd25519)), sure(nkeys.CreateUser(nkeys.AlgEd25519))
 	accountKey, userKey := sure(account.PublicKey()), sure(user.PublicKey())
 	hash := func() string { return string(sure(bcrypt.GenerateFromPassword([]byte("true"), bcrypt.MinCost))) }
 	password := func(_ string, right bool) string { return fmt.Sprintf(`"user":"u","pass":"%t"`, right) }
@@ -119,7 +119,7 @@ func TestNoExpensiveCheckRunsInTheEngine(t *testing.T) {
 	gate.Only(t, "keeps a server busy")
 
 	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
-	account := sure(nkeys.CreateAccount())
+	account := sure(nkeys.CreateAccount(nkeys.AlgEd25519))
 	all := allCredentials(account)
 	runtime.MemProfileRate = 1
 	outside, inside := checks()
@@ -185,7 +185,7 @@ func hostFor(t *testing.T, users auth.Config, account nkeys.KeyPair) (*Host, []e
 	if users.Trust != nil {
 		accounts = []engine.Account{{Name: sure(account.PublicKey())}}
 	}
-	key := sure(nkeys.CreateServer())
+	key := sure(nkeys.CreateServer(nkeys.AlgEd25519))
 	h := sure(New(Options{
 		Listen: "127.0.0.1:0", LeafNodes: &LeafNodes{Listen: "127.0.0.1:0"}, WriteDeadline: time.Minute, Log: slog.New(slog.DiscardHandler),
 		Callout: &callout.Server{ID: jwt.ServerID{ID: sure(key.PublicKey())}, Key: key},

@@ -1,12 +1,10 @@
 package monitor
 
 import (
-	"reflect"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"weir/spec/jsonfields"
+	"weir/spec/natsserver"
 )
 
 // Features that this server lacks, and so does not report.
@@ -34,11 +32,13 @@ type flatVarz struct {
 // TestMonitoringHasAllMembers compares the types of monitoring with those of the reference server. known are the members that this
 // server does not have, and why.
 func TestMonitoringHasAllMembers(t *testing.T) {
+	members := natsserver.MonitoringMembers(t)
 	for _, pair := range []struct {
-		want, got any
-		known     map[string]string
+		want  string
+		got   any
+		known map[string]string
 	}{
-		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
+		{want: "Varz", got: flatVarz{}, known: map[string]string{
 			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP,
 			"ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies,
@@ -48,29 +48,29 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"jetstream.meta.rescue":        "a rescue ends with its request",
 			"ip":                           "it is deprecated: host says the same", "gomemlimit": "the operator set it in the environment, and sees it there",
 		}},
-		{want: server.Connz{}, got: connz{}, known: map[string]string{
+		{want: "Connz", got: connz{}, known: map[string]string{
 			"connections.proxy": noProxies,
 		}},
-		{want: server.Routez{}, got: routez{}, known: map[string]string{
+		{want: "Routez", got: routez{}, known: map[string]string{
 			"import": noRoutePool, "export": noRoutePool, "routes.import": noRoutePool, "routes.export": noRoutePool, "routes.account": noRoutePool,
 		}},
-		{want: server.Subsz{}, got: subsz{}},
-		{want: server.Gatewayz{}, got: gatewayz{}, known: map[string]string{
+		{want: "Subsz", got: subsz{}},
+		{want: "Gatewayz", got: gatewayz{}, known: map[string]string{
 			"name": noGateways, "host": noGateways, "port": noGateways, "inbound_gateways": noGateways, "outbound_gateways": noGateways,
 		}},
-		{want: server.Leafz{}, got: leafz{}, known: map[string]string{"leafs": noLeafNodes}},
-		{want: server.AccountStatz{}, got: accstatz{}},
-		{want: server.Accountz{}, got: accountz{}, known: map[string]string{
+		{want: "Leafz", got: leafz{}, known: map[string]string{"leafs": noLeafNodes}},
+		{want: "AccountStatz", got: accstatz{}},
+		{want: "Accountz", got: accountz{}, known: map[string]string{
 			"account_detail.validation_result_jwt": "invalid JWTs are rejected", "account_detail.exports.revoked_activations": "they are in decoded_jwt",
 			"account_detail.responses": noResponses, "account_detail.imports.m1": noResponses, "account_detail.imports.tracking_header": noResponses,
 		}},
-		{want: server.JSInfo{}, got: jsz{}, known: map[string]string{
+		{want: "JSInfo", got: jsz{}, known: map[string]string{
 			"config.compress_ok":  "it belongs to the servers among themselves",
 			"meta_cluster.rescue": "a rescue ends with its request",
 			"account_details.stream_detail.direct_consumer_detail": "mirrors and sources copy without consumers",
 		}},
-		{want: server.HealthStatus{}, got: healthz{}, known: map[string]string{"status_code": "it is the status of the HTTP response"}},
-		{want: server.ServerStats{}, got: statsz{}, known: map[string]string{
+		{want: "HealthStatus", got: healthz{}, known: map[string]string{"status_code": "it is the status of the HTTP response"}},
+		{want: "ServerStats", got: statsz{}, known: map[string]string{
 			"gateways": noGateways, "gomemlimit": "the operator set it in the environment, and sees it there",
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
 			"jetstream.meta.rescue":        "a rescue ends with its request",
@@ -82,8 +82,11 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"routes.received.gateways": byKind, "routes.received.routes": byKind, "routes.received.leafs": byKind,
 		}},
 	} {
-		t.Run(reflect.TypeOf(pair.want).Name(), func(t *testing.T) {
-			missing, stale := jsonfields.Missing(pair.want, pair.got, pair.known)
+		t.Run(pair.want, func(t *testing.T) {
+			if len(members[pair.want]) == 0 {
+				t.Fatal("the launcher of nats-server does not list this type")
+			}
+			missing, stale := jsonfields.MissingPaths(members[pair.want], pair.got, pair.known)
 			for _, path := range missing {
 				t.Errorf("%T has no member %s", pair.got, path)
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestConfigAppliesTheRulesOfProduction(t *testing.T) {
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	noError(t, err)
 	public, err := pair.PublicKey()
 	noError(t, err)

@@ -184,7 +184,7 @@ func TestHubPlaysTheFaultsOfItsSitesInOneTimeline(t *testing.T) {
 
 // The files are those of production: the sites share one file, and the certificates and directories do not exist here.
 func TestSitesStartFromFilesAsPeopleWriteThem(t *testing.T) {
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	noError(t, err)
 	public, err := pair.PublicKey()
 	noError(t, err)

@@ -2,7 +2,6 @@ package conformance
 
 import (
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -11,14 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
+	"weir/spec/natsserver"
 	"weir/spec/soak"
 )
 
-var target = flag.String("target", "", "URL of the server to drive; the reference server in process when empty")
+var target = flag.String("target", "", "URL of the server to drive; a new reference server when empty")
 
 // conn is the connection that all tests share: to the target. reference is the one to the reference server.
 var conn, reference *nats.Conn
@@ -63,7 +62,7 @@ func run(m *testing.M) int {
 		}
 		defer stop()
 	} else {
-		if conn, err = connect(); err != nil {
+		if conn, err = connect(*target); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
@@ -76,33 +75,27 @@ func run(m *testing.M) int {
 // archives are exchanged with: that one removes a deleted stream behind its answer, and a stream of the same name that is
 // restored, deleted and restored at once may find messages of the one before.
 func startReference(dir string) (nc *nats.Conn, stop func(), err error) {
-	started, err := server.NewServer(&server.Options{
-		DontListen: true, JetStream: true, StoreDir: dir, NoLog: true, NoSigs: true, ServerName: filepath.Base(dir),
-		JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 40,
-	})
+	config := fmt.Sprintf("server_name: %s, jetstream { max_memory_store: 1GB, max_file_store: 1TB }", filepath.Base(dir))
+	started, err := natsserver.Launch(natsserver.Options{Config: config, StoreDir: dir})
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a reference server: %w", err)
+		return nil, nil, err
 	}
-	started.Start()
 	end := func() {
-		started.Shutdown()
-		started.WaitForShutdown()
+		if err := started.Stop(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
 	}
-	if !started.ReadyForConnections(requestTimeout) {
-		end()
-		return nil, nil, errors.New("the reference server does not get ready")
-	}
-	if nc, err = connect(nats.InProcessServer(started)); err != nil {
+	if nc, err = connect(started.URL()); err != nil {
 		end()
 		return nil, nil, err
 	}
 	return nc, func() { nc.Close(); end() }, nil
 }
 
-// connect connects to the target and makes a stream that stays there: with it the reference server does not remove the
+// connect connects to a server and makes a stream that stays there: with it the reference server does not remove the
 // directory of the account behind the last stream, which races with the creation of the next.
-func connect(options ...nats.Option) (*nats.Conn, error) {
-	nc, err := nats.Connect(*target, append(options, nats.Timeout(requestTimeout))...)
+func connect(url string) (*nats.Conn, error) {
+	nc, err := nats.Connect(url, nats.Timeout(requestTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/config"
 	"weir/node/config/syntax"
+	"weir/spec/natsserver"
 )
 
 // target is a system under test with the clients of a scenario.
@@ -131,6 +132,7 @@ func TestWeirFollowsSpecification(t *testing.T) {
 
 // TestReferenceAgrees gives both servers the same configuration file and the same traffic.
 func TestReferenceAgrees(t *testing.T) {
+	natsserver.Require(t)
 	cases, rejected, omitted := setting(t, "ISOLATION_REFERENCE_CASES", 100), 0, 0
 	var count tally
 	for seed, done := setting(t, "ISOLATION_FROM", 0), uint64(0); done < cases; seed++ {

@@ -2,23 +2,22 @@ package isolation
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
 
 	"weir/node/broker/exports"
+	"weir/spec/natsserver"
 )
 
-// reference is a reference server with in-process clients.
+// reference is a reference server with its clients.
 type reference struct {
 	t        *testing.T
-	server   *server.Server
+	server   *natsserver.Server
 	conns    []net.Conn
 	readers  []*bufio.Reader
 	received []string
@@ -27,18 +26,13 @@ type reference struct {
 // startReference starts the reference server and opens the connections of a scenario. It returns an error if the server rejects the
 // configuration.
 func startReference(t *testing.T, s *scenario) (*reference, error) {
-	options := &server.Options{DontListen: true, NoLog: true, NoSigs: true, AuthTimeout: 600, WriteDeadline: time.Hour}
-	if err := options.ProcessConfigString(s.config()); err != nil {
-		return nil, err
-	}
-	srv, err := server.NewServer(options)
+	srv, err := natsserver.Launch(natsserver.Options{Config: s.config() + "authorization { timeout: 60 }\nwrite_deadline: 1h\n"})
 	if err != nil {
 		return nil, err
 	}
-	srv.Start()
 	r := &reference{t: t, server: srv, received: make([]string, len(s.clients))}
 	for range s.clients {
-		conn, err := srv.InProcessConn()
+		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", srv.Client))
 		must(t, err)
 		reader := bufio.NewReader(conn)
 		_, err = reader.ReadString('\n') // INFO
@@ -72,7 +66,7 @@ func (r *reference) close() {
 	for _, conn := range r.conns {
 		must(r.t, conn.Close())
 	}
-	r.server.Shutdown()
+	must(r.t, r.server.Stop())
 }
 
 // stricterReference matches the errors for harmless configurations that only the reference server rejects. It looks for cycles without

@@ -60,9 +60,14 @@ func encodesItself(t reflect.Type) bool {
 // itself and for all below it. An object that is missing is named without its members. It also returns the explanations that explain
 // nothing.
 func Missing(want, got any, known map[string]string) (missing, stale []string) {
+	return MissingPaths(Of(want), got, known)
+}
+
+// MissingPaths is like Missing, for a type that another program has listed with Of.
+func MissingPaths(want []string, got any, known map[string]string) (missing, stale []string) {
 	has := Of(got)
 	used := map[string]bool{}
-	for _, path := range Of(want) {
+	for _, path := range want {
 		if slices.Contains(has, path) {
 			continue
 		}

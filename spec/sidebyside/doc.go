@@ -4,8 +4,11 @@
 // field. The reference server runs in a bubble of testing/synctest, so that hours pass in milliseconds and a step ends exactly when
 // nothing is under way any more. Sequences of requests are random; one that fails is reduced to a short one.
 //
-//	SIDE_BY_SIDE=10000 go test ./spec/sidebyside -run Alike -v                # the long version
-//	SIDE_BY_SIDE=1 SIDE_BY_SIDE_FROM=N go test ./spec/sidebyside -run Sequences   # sequence N alone
+//	SIDE_BY_SIDE=10000 go test -C spec/sidebyside -run Alike -v                # the long version
+//	SIDE_BY_SIDE=1 SIDE_BY_SIDE_FROM=N go test -C spec/sidebyside -run Sequences   # sequence N alone
+//
+// This directory is a module of its own, because nothing else may require nats-server. It also has the comparison of the two parsers of
+// configuration files, and the launcher, through which the tests of other packages run nats-server as a process.
 //
 // Where Weir differs on purpose is written down in differences_test.go, each with its reason and a test of its own.
 //

@@ -21,7 +21,7 @@ const tableHead = `# The features of JetStream and their tests
 A case in quotes is a script in testdata that nats-server and Weir must answer alike. The tests of spec/conformance and
 spec/sidebyside use nats-server too; those of other packages, mostly about clusters, run on Weir alone.
 
-This file is generated from testdata/features.list: FEATURES=write go test ./spec/sidebyside -run Listed
+This file is generated from testdata/features.list: FEATURES=write go test -C spec/sidebyside -run Listed
 
 | feature | cases |
 |---|---|
@@ -60,7 +60,7 @@ func TestFeaturesAreListed(t *testing.T) {
 		}
 	}
 	if has, err := os.ReadFile("FEATURES.md"); err != nil || string(has) != table {
-		t.Errorf("FEATURES.md is not up to date (%v): FEATURES=write go test ./spec/sidebyside -run Listed", err)
+		t.Errorf("FEATURES.md is not up to date (%v): FEATURES=write go test -C spec/sidebyside -run Listed", err)
 	}
 }
 

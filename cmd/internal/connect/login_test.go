@@ -32,7 +32,7 @@ func applied(t *testing.T, s Settings) (o nats.Options) {
 }
 
 func TestFilesMayHaveBlanksAndAByteOrderMark(t *testing.T) {
-	pair, _ := nkeys.CreateUser()
+	pair, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 	seed, _ := pair.Seed()
 	nonce := []byte("nonce")
 	credentials := "\uFEFF-----BEGIN JWT----- \n\neyJ0 \n-----END JWT----- \n-----BEGIN SEED-----\n" + string(seed) + " \n-----END SEED-----"

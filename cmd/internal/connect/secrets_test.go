@@ -25,7 +25,7 @@ func fromContext(t *testing.T, fields map[string]string) Settings {
 }
 
 func TestEverySecretOfAContextMayBeAReference(t *testing.T) {
-	pair, _ := nkeys.CreateUser()
+	pair, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 	seed, _ := pair.Seed()
 	credentials := "-----BEGIN JWT-----\neyJ0\n-----END JWT-----\n-----BEGIN SEED-----\n" + string(seed) + "\n-----END SEED-----\n"
 
@@ -78,7 +78,7 @@ func TestABearerTokenNeedsNoSeed(t *testing.T) {
 
 func TestNoErrorShowsASecret(t *testing.T) {
 	setEnvironment(t, "")
-	pair, _ := nkeys.CreateAccount() // not the key of a user, so that even a well-formed value fails
+	pair, _ := nkeys.CreateAccount(nkeys.AlgEd25519) // not the key of a user, so that even a well-formed value fails
 	raw, _ := pair.Seed()
 	seed := string(raw)
 	encoded := base64.StdEncoding.EncodeToString(raw)

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/spec/natsserver"
 )
 
 // The origins are real, and the infos are those of a server before 2.15.
@@ -19,11 +19,8 @@ func TestPositionThatTheServerDoesNotReport(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	server, err := reference.NewServer(&reference.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true})
-	check(server, err)
-	server.Start()
-	defer server.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(server), nats.Timeout(requestTimeout))
+	server := natsserver.Start(t, natsserver.Options{JetStream: true, StoreDir: t.TempDir()})
+	nc, err := nats.Connect(server.URL(), nats.Timeout(requestTimeout))
 	check(nc, err)
 	defer nc.Close()
 	js, err := nc.JetStream(nats.MaxWait(requestTimeout))

@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/importer"
 	"weir/spec/gate"
+	"weir/spec/natsserver"
 	"weir/spec/testseed"
 )
 
@@ -71,14 +71,8 @@ func TestMovedDataGoesOn(t *testing.T) {
 }
 
 func startReference(t *testing.T, dir string) (_ client, stop func()) {
-	server, err := reference.NewServer(&reference.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: dir, NoLog: true, NoSigs: true})
-	check(t, err)
-	server.Start()
-	t.Cleanup(server.Shutdown)
-	if !server.ReadyForConnections(patience) {
-		t.Fatal("nats-server does not get ready")
-	}
-	return connect(t, server.ClientURL(), true), server.Shutdown
+	server := natsserver.Start(t, natsserver.Options{JetStream: true, StoreDir: dir})
+	return connect(t, server.URL(), true), func() { check(t, server.Stop()) }
 }
 
 func (c client) addReader(stream string) {

@@ -11,9 +11,9 @@ import (
 	"weir/transport/wire"
 )
 
-func pair(t *testing.T, create func() (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
+func pair(t *testing.T, create func(nkeys.Alg) (nkeys.KeyPair, error)) (nkeys.KeyPair, string) {
 	t.Helper()
-	made, err := create()
+	made, err := create(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestAnswersFitOneRequest(t *testing.T) {
 	if err != nil || asked.ConnectOptions.Password != "pw" || asked.ClientInformation.Nonce != "n" || asked.Server.ID != id || len(request.Header) > 0 {
 		t.Fatalf("request %+v: %v", asked, err)
 	}
-	postQuantum, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
+	postQuantum, err := nkeys.CreatePair(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
 	if err != nil {
 		t.Fatal(err)
 	}

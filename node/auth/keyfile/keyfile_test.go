@@ -39,7 +39,7 @@ func block(kind, text string) string {
 }
 
 func newSeed(t *testing.T) string {
-	pair, err := nkeys.CreateUser()
+	pair, err := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestNothingElsePassesAsAJWT(t *testing.T) {
 }
 
 func TestPostQuantumSeedIsRefused(t *testing.T) {
-	pair, err := nkeys.CreatePairWithAlg(nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
+	pair, err := nkeys.CreatePair(nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
 	if err != nil {
 		t.Fatal(err)
 	}

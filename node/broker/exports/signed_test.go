@@ -12,7 +12,7 @@ import (
 
 func accountKey(t *testing.T) (nkeys.KeyPair, string) {
 	t.Helper()
-	pair, err := nkeys.CreateAccount()
+	pair, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

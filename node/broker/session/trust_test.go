@@ -20,8 +20,8 @@ func trusted(t *testing.T, now int64, change func(*jwt.AccountClaims, *jwt.UserC
 	t.Helper()
 	var pairs []nkeys.KeyPair
 	var keys []string
-	for _, create := range []func() (nkeys.KeyPair, error){nkeys.CreateOperator, nkeys.CreateAccount, nkeys.CreateUser} {
-		pair, err := create()
+	for _, create := range []func(nkeys.Alg) (nkeys.KeyPair, error){nkeys.CreateOperator, nkeys.CreateAccount, nkeys.CreateUser} {
+		pair, err := create(nkeys.AlgEd25519)
 		if err != nil {
 			t.Fatal(err)
 		}

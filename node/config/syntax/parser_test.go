@@ -12,6 +12,27 @@ func withVariable(value string) Host {
 	return Host{LookupEnv: func(name string) (string, bool) { return value, name == "E" }}
 }
 
+// plain returns the data of a value without its positions.
+func plain(node any) any {
+	switch node := node.(type) {
+	case *Value:
+		return plain(node.Data)
+	case []any:
+		items := make([]any, len(node))
+		for i, item := range node {
+			items[i] = plain(item)
+		}
+		return items
+	case map[string]any:
+		entries := map[string]any{}
+		for key, entry := range node {
+			entries[key] = plain(entry)
+		}
+		return entries
+	}
+	return node
+}
+
 func TestValuesAsPeopleTypeThem(t *testing.T) {
 	for text, want := range map[string]any{
 		"1.5GB": int64(3 << 29), "1 GB": int64(1 << 30), "0.5 Ki": int64(512), "1G": int64(1e9), "1.5G": "1.5G", "1 G": "1 G",
@@ -20,7 +41,7 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 		`{"a.\u003e": 1, 'b\u003e': 2}`: map[string]any{"a.>": int64(1), `b\u003e`: int64(2)},
 	} {
 		tree, err := Parse("", "a: "+text, Host{})
-		if got := plain(tree["a"], false, new(bool)); err != nil || !reflect.DeepEqual(got, want) {
+		if got := plain(tree["a"]); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s gives %#v, %v; want %#v", text, got, err, want)
 		}
 	}

@@ -37,7 +37,7 @@ func TestDiscoveredServersComeAndGo(t *testing.T) {
 }
 
 func TestASeedIsNeverSentAsAJWT(t *testing.T) {
-	pair, _ := nkeys.CreateUser()
+	pair, _ := nkeys.CreateUser(nkeys.AlgEd25519)
 	seed, _ := pair.Seed()
 	file := filepath.Join(t.TempDir(), "user.creds")
 	if err := os.WriteFile(file, seed, 0o600); err != nil {

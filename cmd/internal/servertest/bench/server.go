@@ -9,13 +9,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"time"
+
+	"weir/model/jsapi"
 )
 
 const (
 	peerModule  = "github.com/nats-io/nats-server/v2"
-	peerVersion = "v2.15.4" // where the build information of this binary names none
+	peerVersion = "v" + jsapi.Version
 
 	startMax = 60 * time.Second // how long a server may take until it answers
 	pollEach = time.Millisecond
@@ -52,42 +53,34 @@ func contenders(ctx context.Context, o Options) (servers [columnCount]*contender
 	return servers, nil
 }
 
-// BuildPeer builds the reference server of the version that this module depends on, once per version and user.
+// BuildPeer builds the reference server of the version that Weir is compatible with, once per version and user.
 func BuildPeer(ctx context.Context, progress io.Writer) (string, error) {
-	version := peerVersion
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, dep := range info.Deps {
-			if dep.Path == peerModule {
-				version = dep.Version
-			}
-		}
-	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		cache = os.TempDir()
 	}
-	dir := filepath.Join(cache, "weir", "peer-"+version)
+	dir := filepath.Join(cache, "weir", "peer-"+peerVersion)
 	binary := filepath.Join(dir, "nats-server")
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
 	if _, err := exec.LookPath("go"); err != nil {
-		return "", fmt.Errorf("nats-server %s is built from its source, which needs Go, and there is none on the PATH: install it from go.dev", version)
+		return "", fmt.Errorf("nats-server %s is built from its source, which needs Go, and there is none on the PATH: install it from go.dev", peerVersion)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	fmt.Fprintf(progress, "building %s %s\n", peerModule, version)
+	fmt.Fprintf(progress, "building %s %s\n", peerModule, peerVersion)
 	work, err := os.MkdirTemp("", "weir-peer-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(work)
-	cmd := exec.CommandContext(ctx, "go", "install", peerModule+"@"+version)
+	cmd := exec.CommandContext(ctx, "go", "install", peerModule+"@"+peerVersion)
 	cmd.Dir = work
 	cmd.Env = append(os.Environ(), "GOBIN="+work, "GOFLAGS=-mod=mod")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build nats-server %s: %w: %s", version, err, out)
+		return "", fmt.Errorf("build nats-server %s: %w: %s", peerVersion, err, out)
 	}
 	made := filepath.Join(work, "nats-server")
 	if os.Rename(made, binary) == nil {

@@ -44,8 +44,8 @@ func newOperator() (*operator, error) {
 	return o, err
 }
 
-func newKey(create func() (nkeys.KeyPair, error)) (pair nkeys.KeyPair, public string, err error) {
-	if pair, err = create(); err != nil {
+func newKey(create func(nkeys.Alg) (nkeys.KeyPair, error)) (pair nkeys.KeyPair, public string, err error) {
+	if pair, err = create(nkeys.AlgEd25519); err != nil {
 		return nil, "", err
 	}
 	public, err = pair.PublicKey()

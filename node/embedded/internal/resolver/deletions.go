@@ -48,7 +48,7 @@ func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
 
 	malformed := errors.New("malformed request")
 	list, ok := request.Data["accounts"].([]any)
-	if !ok {
+	if !ok || auth.IsPadded(text, versionOf(request)) {
 		return nil, malformed
 	}
 	d := &Deletion{Request: text, Through: request.IssuedAt, Reversals: map[string]uint32{}, Issuer: request.Issuer}
@@ -60,6 +60,14 @@ func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
 		d.Accounts = append(d.Accounts, key)
 	}
 	return d, nil
+}
+
+// versionOf returns the version of a request's claims. Only those of version 2 state it.
+func versionOf(request *jwt.GenericClaims) int {
+	if version, stated := request.Data["version"].(float64); stated {
+		return int(version)
+	}
+	return 1
 }
 
 // DecodeDeletion reads a record, and verifies the signature of its request.

@@ -15,11 +15,11 @@ func TestStoredAccountsAreReadAgain(t *testing.T) {
 	if stored, _, err := Read(dir, nil, nil); err != nil || len(stored) != 0 {
 		t.Fatalf("a directory that is not there: %v, %v", stored, err)
 	}
-	operator, err := nkeys.CreateOperator()
+	operator, err := nkeys.CreateOperator(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := nkeys.CreateAccount()
+	pair, err := nkeys.CreateAccount(nkeys.AlgEd25519)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,11 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"weir/spec/natsserver"
 )
 
-// reference is the reference server in this process with a client.
+// reference is a client of the reference server.
 type reference struct {
 	nc *nats.Conn
 }
@@ -25,19 +26,10 @@ const patience = 2 * time.Minute
 
 func startReference(t *testing.T) *reference {
 	t.Helper()
-	s, err := server.NewServer(&server.Options{
-		ServerName: "srv", Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(),
-		NoLog: true, NoSigs: true, JetStreamMaxMemory: 1 << 40, JetStreamMaxStore: 1 << 40,
+	s := natsserver.Start(t, natsserver.Options{
+		Config: "server_name: srv, jetstream { max_memory_store: 1TB, max_file_store: 1TB }", StoreDir: t.TempDir(),
 	})
-	if err != nil {
-		t.Fatalf("reference server: %v", err)
-	}
-	s.Start()
-	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not start")
-	}
-	nc, err := nats.Connect(s.ClientURL(), nats.Timeout(patience))
+	nc, err := nats.Connect(s.URL(), nats.Timeout(patience))
 	if err != nil {
 		t.Fatalf("connect to the reference server: %v", err)
 	}

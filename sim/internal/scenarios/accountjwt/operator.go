@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/node/auth/keypair"
 	"weir/sim/internal/keyed"
 	"weir/sim/world"
 	"weir/spec/assert"
@@ -206,11 +207,12 @@ type key struct {
 func newKey(r *keyed.Rand, kind nkeys.PrefixByte) key {
 	seed := make([]byte, ed25519.SeedSize)
 	binary.LittleEndian.PutUint64(seed, r.Uint64())
-	private := ed25519.NewKeyFromSeed(seed)
 
-	public, err := nkeys.Encode(kind, private.Public().(ed25519.PublicKey))
+	pair, err := keypair.FromRawSeed(kind, seed)
 	assert.True(err == nil, "the kind of a key is known")
-	return key{public: string(public), private: private}
+	public, err := pair.PublicKey()
+	assert.True(err == nil, "a pair of keys has a public key")
+	return key{public: public, private: ed25519.NewKeyFromSeed(seed)}
 }
 
 func (k key) sign(text string) string { return toBase64(ed25519.Sign(k.private, []byte(text))) }

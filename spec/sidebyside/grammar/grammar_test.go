@@ -1,4 +1,4 @@
-package syntax
+package grammar
 
 import (
 	"errors"
@@ -13,13 +13,14 @@ import (
 	"github.com/nats-io/nats-server/v2/conf"
 	"pgregory.net/rapid"
 
+	"weir/node/config/syntax"
 	_ "weir/spec/testseed"
 )
 
 // plain strips the positions from a tree of either parser. It notes which entries are variables, and whether a value was cut.
 func plain(node any, marks bool, cut *bool) any {
 	switch node := node.(type) {
-	case *Value:
+	case *syntax.Value:
 		*cut = *cut || node.Cut != nil
 		for _, earlier := range node.Replaced {
 			plain(earlier, marks, cut)
@@ -53,7 +54,7 @@ func marked(data any, variable bool) any {
 	return data
 }
 
-var realHost = Host{
+var realHost = syntax.Host{
 	LookupEnv: os.LookupEnv,
 	Include: func(from, name string) (string, string, error) {
 		path := filepath.Join(filepath.Dir(from), name)
@@ -62,25 +63,31 @@ var realHost = Host{
 	},
 }
 
-// misreadings are the texts that the library accepts although it drops or garbles a part of them. Each names the error that Parse may give
-// instead, and the form that the text must have for that.
+// misreadings are the texts that the library accepts although it drops or garbles a part of them. Each has words of the error that Parse may
+// give instead, and the form that the text must have for that.
 var misreadings = []struct {
-	err  error
+	err  string
 	form *regexp.Regexp
 }{
-	{errZeroByte, regexp.MustCompile(`\x00`)},
-	{errRange, regexp.MustCompile(`(?i)\d[kmgtpe]`)},             // the product overflows
-	{errUnit, regexp.MustCompile(`(?i)\d[kmgtpe][bi]{2}`)},       // the value is dropped
-	{errOpenQuote, regexp.MustCompile(`["']$`)},                  // every open block is dropped
-	{errNoValue, regexp.MustCompile(`[\s\v\x85\pZ:="']}`)},       // the enclosing block gets this key
-	{errNoValue, regexp.MustCompile(`["']}["'][\s\v\x85\pZ]*$`)}, // the key is taken for a final brace
-	{errOddSpace, regexp.MustCompile(`[:=][ \t]*[\v\f\x85\pZ]`)}, // the space is kept
-	{errNoKey, regexp.MustCompile(`/`)},                          // the slash is dropped
-	{errGoesOn, regexp.MustCompile(`/`)},                         // a single slash separates values
+	{"it has a zero byte", regexp.MustCompile(`\x00`)},
+	{"number is out of range", regexp.MustCompile(`(?i)\d[kmgtpe]`)},          // the product overflows
+	{"has an unknown unit", regexp.MustCompile(`(?i)\d[kmgtpe][bi]{2}`)},      // the value is dropped
+	{"quote is never closed", regexp.MustCompile(`["']$`)},                    // every open block is dropped
+	{"this key has no value", regexp.MustCompile(`[\s\v\x85\pZ:="']}`)},       // the enclosing block gets this key
+	{"this key has no value", regexp.MustCompile(`["']}["'][\s\v\x85\pZ]*$`)}, // the key is taken for a final brace
+	{"unusual space", regexp.MustCompile(`[:=][ \t]*[\v\f\x85\pZ]`)},          // the space is kept
+	{"a key is missing", regexp.MustCompile(`/`)},                             // the slash is dropped
+	{"goes on after a value", regexp.MustCompile(`/`)},                        // a single slash separates values
 }
 
 // splitDifferently matches two forms in which the library ends a number wrongly: it reads "1]" in a list as text, and 10.0.0.0/8 as two values.
 var splitDifferently = regexp.MustCompile(`(?s)\[(.*[\s\v\x85\pZ,])?\d+\]|(\.[\d.:-]*\d[.:-]*|-\d+|\dZ)/([^/]|$)`)
+
+// unicodeEscape matches an escape of JSON such as \u003e.
+var unicodeEscape = regexp.MustCompile(`\\u[[:xdigit:]]{4}`)
+
+// says reports whether err has the given words. The errors of the parser are private, and quote no value.
+func says(err error, words string) bool { return err != nil && strings.Contains(err.Error(), words) }
 
 // FuzzParse demands the library's values for every text that the library accepts, apart from the forms above.
 func FuzzParse(f *testing.F) {
@@ -97,8 +104,8 @@ func FuzzParse(f *testing.F) {
 			t.Skip()
 		}
 		t.Setenv("E", variable)
-		tree, err := Parse("", text, realHost)
-		if errors.Is(err, errNesting) || errors.Is(err, errExpanded) {
+		tree, err := syntax.Parse("", text, realHost)
+		if says(err, "may be nested at most") || says(err, "this configuration is too large") {
 			return
 		}
 		theirs, accepted := parseWithLibrary(text)
@@ -109,11 +116,11 @@ func FuzzParse(f *testing.F) {
 		}
 		for _, source := range []string{text, variable} {
 			for _, m := range misreadings {
-				if errors.Is(err, m.err) && m.form.MatchString(source) {
+				if says(err, m.err) && m.form.MatchString(source) {
 					return
 				}
 			}
-			if splitDifferently.MatchString(source) || unicodeAnywhere.MatchString(source) { // the library leaves that escape in a key
+			if splitDifferently.MatchString(source) || unicodeEscape.MatchString(source) { // the library leaves that escape in a key
 				return
 			}
 		}
@@ -166,12 +173,12 @@ func TestOrdinaryFilesAreReadAsByTheLibrary(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the library refuses %q: %v", text, err)
 		}
-		tree, err := Parse(file, text, realHost)
+		tree, err := syntax.Parse(file, text, realHost)
 		cut := false
 		if got, want := plain(tree, true, &cut), plain(theirs, true, &cut); err != nil || cut || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q gives %v, %v; want %v", text, got, err, want)
 		}
-		if got := Digest(tree); got != digest {
+		if got := syntax.Digest(tree); got != digest {
 			t.Fatalf("%q has the digest %s, want %s", text, got, digest)
 		}
 	})
