@@ -154,7 +154,7 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err == nil {
 		g.Checkpoint = state
 		load := files.blocks.Load
-		if !fromSnapshot {
+		if installNumber(state.Meta) == 0 { // not fromSnapshot, because syncCheckpoint may have gone back to an installed checkpoint
 			load = func(states []msgstore.BlockState) ([]msgstore.BlockInfo, error) {
 				return files.blocks.LoadOwn(states, s.options.BlockBytes)
 			}
