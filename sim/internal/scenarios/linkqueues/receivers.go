@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
@@ -26,6 +27,8 @@ type receiver struct {
 	fills bool
 	// arrivals are those of the present round, in order.
 	arrivals []*message
+	// returned is when a subscriber last got a connection.
+	returned time.Duration
 }
 
 type receiverKind int
@@ -99,6 +102,7 @@ func (s *subscriber) disconnected() { s.subscribed = s.subscribed && s.session =
 func (s *subscriber) received(p *mqttwire.Packet) {
 	switch p.Type {
 	case mqttwire.CONNACK:
+		s.returned = s.run.Now()
 		s.subscribe()
 	case mqttwire.SUBACK:
 		s.subscribed = true

@@ -136,7 +136,7 @@ func (r *run) judgeDrops() {
 func (r *run) judgeLosses(v *receiver, missing []*message) {
 	var passed []*place
 	for _, m := range missing {
-		if !r.mayBeDropped(m, v.place) {
+		if !r.mayBeDropped(m, v.place) && !r.mayOverflow(v, m) {
 			r.Fail("mqtt-lost", "%s never got %s, and %d more", v.name, m.payload, len(missing)-1)
 		}
 		passed = append(passed, m.origin().sitesTo(v.place)...)
@@ -157,6 +157,19 @@ func (r *run) judgeLosses(v *receiver, missing []*message) {
 func (r *run) mayBeDropped(m *message, to *place) bool {
 	isFull := func(h hop) bool { return r.queuedBehind(m, h) >= r.maxQueued }
 	return r.maxQueued > 0 && slices.ContainsFunc(m.origin().pathTo(to), isFull)
+}
+
+// mayOverflow reports whether a message can have been the oldest of a lasting session's own full queue. That takes a fault which has ended
+// the session's connection, and enough other messages before the next one.
+func (r *run) mayOverflow(v *receiver, m *message) bool {
+	waits := func(m *message) bool { return v.selects(m) && max(m.sent, m.ended) < v.returned }
+	others := 0
+	for _, other := range r.round.messages {
+		if other != m && waits(other) && !other.precedes(m) {
+			others += 1 + other.resends
+		}
+	}
+	return v.kind == lastingSession && r.maxQueued > 0 && waits(m) && others >= r.maxQueued
 }
 
 // queuedBehind returns how many messages can have followed a message into the queue of a hop.
