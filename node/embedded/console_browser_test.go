@@ -82,6 +82,24 @@ func TestChromiumNamesTheStreamThatIsUnavailable(t *testing.T) {
 	succeed(t, nc, "ORDERS", "")
 }
 
+func TestChromiumShowsEveryUnavailableStreamWithItsOwnRemedy(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	tab := browser.Start(t)
+	servers := threeServers(newTestServer(t, true))
+	nc := servers[0].connect(nats.UserInfo("FREE", "secret"))
+	succeed(t, nc, "$JS.API.STREAM.CREATE.ONE", `{"name":"ONE","placement":{"tags":["n2"]}}`)
+	for i := range 2 {
+		// TWO0 is on n0 and n2, and TWO1 on n1 and n2.
+		succeed(t, nc, fmt.Sprint("$JS.API.STREAM.CREATE.TWO", i), fmt.Sprintf(`{"name":"TWO%d","num_replicas":2,"placement":{"tags":["!n%d"]}}`, i, 1-i))
+	}
+	servers[2].stop()
+
+	for _, s := range servers[:2] {
+		s.openConsole(tab).sees("", "3 of 3 streams are unavailable", "FREE > TWO0", "FREE > TWO1", "no copy is left: delete the stream",
+			"2 streams, such as FREE > TWO", "continue from the remaining copy")
+	}
+}
+
 func TestChromiumSaysWhyARunningServerFailsItsHealthCheck(t *testing.T) {
 	soak.Only(t, soak.Elections)
 	tab := browser.Start(t)

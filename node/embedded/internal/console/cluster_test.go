@@ -37,6 +37,8 @@ type server struct {
 	http      monitor.HTTP
 	problems  []monitor.Problem
 	published uint64
+	// leaderless are the streams whose leader has stepped down, as only this server knows.
+	leaderless []string
 	// rest has the parts of a snapshot that do not follow from the cluster.
 	rest      monitor.Snapshot
 	snapshots int
@@ -109,11 +111,12 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 	for _, stream := range c.streams {
 		info, leader := &stream.Info, stream.Info.Cluster.Leader
 		listed := monitor.CatalogStream{Account: c.account, Config: &info.Config, Bytes: info.State.Bytes, Servers: []string{leader}}
-		if !c.servers[leader].down {
+		steppedDown := slices.Contains(s.leaderless, info.Config.Name)
+		if !c.servers[leader].down && !steppedDown {
 			listed.Leader = leader
 		}
 		snapshot.Catalog = append(snapshot.Catalog, listed)
-		if leader == s.name {
+		if leader == s.name && !steppedDown {
 			account.Streams = append(account.Streams, *stream)
 			snapshot.Progress = append(snapshot.Progress, c.progress(stream)...)
 		} else if slices.ContainsFunc(info.Cluster.Replicas, func(p *jsapi.PeerInfo) bool { return p.Name == s.name }) {

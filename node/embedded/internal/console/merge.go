@@ -33,7 +33,7 @@ type state struct {
 func merge(own *Report, others []*Report, s *selection) *state {
 	reports := append([]*Report{own}, others...)
 	all := &state{Self: own.Server.Name, Cluster: own.Cluster, Activities: activities(own.placement)}
-	unserved := 0
+	unserved := distinctStreams(reports, unservedSet)
 	for _, r := range reports {
 		r.upgrade(s)
 		all.Servers = append(all.Servers, r.Server)
@@ -56,7 +56,7 @@ func merge(own *Report, others []*Report, s *selection) *state {
 
 	all.addAbsent(own.Members)
 	all.addProblems(reports, s)
-	all.addAvailability(reports)
+	all.addAvailability(reports, s)
 	all.addUnknownConsumers(own.unknownConsumers, s)
 	all.keepPage(s)
 	return all

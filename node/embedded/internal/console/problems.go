@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"slices"
 
 	"weir/model/mqtt"
@@ -21,6 +22,8 @@ var sharedKinds = []monitor.ProblemKind{
 type cause struct {
 	kind                  monitor.ProblemKind
 	server, account, item string
+	// remedy keeps apart, for example, a stream that can be rescued from one that can only be deleted.
+	remedy string
 	// concerning keeps the streams of the page apart, so that a stream's page shows that stream's own problem.
 	concerning bool
 }
@@ -30,11 +33,23 @@ func (s *selection) causeOf(p *monitor.Problem) (cause, bool) {
 	if p.Stream == "" || !slices.Contains(sharedKinds, p.Kind) {
 		return cause{}, false
 	}
-	c := cause{kind: p.Kind, server: p.Server, item: p.Item, concerning: s.concerns(p)}
+	c := cause{kind: p.Kind, server: p.Server, item: p.Item, remedy: p.Remedy, concerning: s.concerns(p)}
 	if p.Kind == monitor.ProblemUnknownAccount {
 		c.account = p.Account
 	}
 	return c, true
+}
+
+// set names the set of the leaderless streams that have this cause.
+func (c cause) set() string { return fmt.Sprintf("%s %t %s", c.kind, c.concerning, c.remedy) }
+
+// addLeaderless adds a set for each cause of a missing leader, which is the one kind for which the servers list overlapping streams.
+func (sets streamSets) addLeaderless(problems []monitor.Problem, s *selection) {
+	for _, p := range problems {
+		if c, shared := s.causeOf(&p); shared && c.kind == monitor.ProblemNoLeader {
+			sets.add(c.set(), p.Account, p.Stream)
+		}
+	}
 }
 
 // groupProblems keeps the first problem of each cause, and gives it the number of streams and the earliest time of all.
@@ -68,6 +83,8 @@ func mergeProblems(reports []*Report, s *selection) []monitor.Problem {
 			case !shared:
 			case c.kind == monitor.ProblemNoQuorum:
 				streams[c] += n // only a stream's leader lists it
+			case c.kind == monitor.ProblemNoLeader:
+				streams[c] = max(streams[c], n, distinctStreams(reports, c.set()))
 			default:
 				streams[c] = max(streams[c], n) // each server that lists it knows all its streams
 			}

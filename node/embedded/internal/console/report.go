@@ -26,6 +26,7 @@ type Report struct {
 	Plots    []Plot  `json:"plots,omitempty"`
 
 	Availability Availability `json:"availability,omitzero"`
+	Sets         streamSets   `json:"sets,omitempty"`
 
 	// placement is not sent: every server has the catalog.
 	placement *jsapi.PlacementReport
@@ -98,7 +99,8 @@ func (c *Console) report(s *selection) *Report {
 	}
 
 	v := c.inventory.get(c.env.Now, c.takeInventory)
-	r := &Report{Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement, PageRows: s.rows, Availability: v.availability(s)}
+	r := &Report{Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement, PageRows: s.rows, Sets: streamSets{}}
+	r.Availability = v.availability(s, r.Sets)
 
 	switch s.View {
 	case overview:
@@ -148,6 +150,7 @@ func (c *Console) report(s *selection) *Report {
 
 	problems := groupProblems(v.problems, s)
 	r.Problems, r.ProblemsTotal = selectProblems(problems, s), len(problems)
+	r.Sets.addLeaderless(v.problems, s)
 
 	// Every replica has the history, so that it outlasts a change of leader, but only the leader sends it.
 	if s.Stream != "" && r.Detail != nil && r.Detail.State != nil {
@@ -178,6 +181,7 @@ func (r *Report) addStreams(streams []Stream, s *selection) {
 		own = append(own, *stream)
 		if stream.Leader == "" {
 			r.Unserved++
+			r.Sets.add(unservedSet, stream.AccountID, stream.Name)
 		}
 	}
 	r.Streams, r.StreamsTotal, _ = page(own, s)

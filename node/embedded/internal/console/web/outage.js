@@ -47,12 +47,12 @@ function unavailableStreams({unavailable, named = []}) {
  * @type {(state: State) => Child}
  */
 export function outage(state) {
-  const {availability: {streams, unavailable, unreported}, servers, self, problems = []} = state;
+  const {availability: {streams, unavailable, at_least, unreported}, servers, self, problems = []} = state;
   const down = servers.filter(s => s.status === 'down');
   const cause = down.length > 0 && `${share(down.length, servers.length, 'server')} down or unreachable from ${self}: ${names(down)}.`;
   if (unavailable > 0) {
     return html('section', 'notice outage wrong',
-      html('h2', '', `${share(unavailable, streams, 'stream')} unavailable`),
+      html('h2', '', `${at_least ? 'At least ' : ''}${share(unavailable, streams, 'stream')} unavailable`),
       cause && html('p', '', html('b', '', cause)),
       html('p', '', `Clients of ${self} cannot publish to or consume from `, ...unavailableStreams(state.availability), '.'));
   }

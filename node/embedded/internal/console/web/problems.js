@@ -48,11 +48,12 @@ const problem = (p, above) => html('article', `notice ${p.urgent ? 'wrong' : 'wa
 
 /**
  * Shows the first problem of each kind and folds the others, so that many of one kind hide neither another kind nor the rest of the page.
+ * Problems with different remedies are not folded, because the reader would apply the visible remedy to all of them.
  * @param {Problem[]} problems
  */
 export function problemList(problems) {
   /** @param {Problem} p */
-  const kindOf = p => isCatalogLeaderless(p) ? 'catalog' : p.kind ?? p.what;
+  const kindOf = p => `${isCatalogLeaderless(p) ? 'catalog' : p.kind ?? p.what} ${p.remedy}`;
   return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap((kind, i, kinds) => {
     const above = problems.find(p => kindOf(p) === kinds[i - 1]);
     const ofKind = problems.filter(p => kindOf(p) === kind);

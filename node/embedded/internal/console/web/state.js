@@ -9,7 +9,7 @@
  * }} State
  */
 
-/** @typedef {{streams: number, unavailable: number, named?: StreamName[], unreported: number}} Availability */
+/** @typedef {{streams: number, unavailable: number, at_least?: boolean, named?: StreamName[], unreported: number}} Availability */
 
 /** @typedef {{account_id: string, name: string, about: string}} StreamName */
 
