@@ -146,6 +146,32 @@ var readings = []struct{ name, script string }{
 			must(word + " finds every election", [...run.elections.keys()].every(event => list.found.includes(event)));
 		}
 		enter("search", "", "input");`},
+	{"search for an election of another group", `
+		enter("search", "is elected and", "input");
+		const groups = new Set();
+		for (const _ of list.found) {
+			$("search").dispatchEvent(new KeyboardEvent("keydown", { key: "Enter" }));
+			must("the winner leads what is drawn", $("group").value == view.group && view.group === run.elections.get(view.event));
+			groups.add(view.group);
+		}
+		must("several groups have elections", groups.size > 1);
+		enter("search", "", "input");`},
+	{"search for the names of the summary", `
+		must("a fault has such a name", run.faults.some(f => f.tallied));
+		for (const { tallied, event } of run.faults.filter(f => f.tallied)) {
+			enter("search", tallied, "input");
+			must(tallied + " is found", list.found.includes(event));
+		}
+		enter("search", "", "input");`},
+	{"arrow keys in a menu", `
+		for (const menu of [$("simulation"), $("group")]) {
+			menu.focus();
+			current.page.go(0);
+			const reachesMenu = key => menu.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true, cancelable: true }));
+			must("the right arrow steps, and leaves the menu alone", !reachesMenu("ArrowRight") && view.event > 0);
+			must("the down arrow is left to the menu", reachesMenu("ArrowDown"));
+			menu.blur();
+		}`},
 	{"main servers", `
 		enter("simulation", 0, "change");
 		must("they are shown", current.page.view.lanes[0].name === "server 1");

@@ -13,39 +13,10 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim"
+	"weir/sim/explorer/recording"
 	"weir/sim/schema"
-	"weir/sim/trace"
 	"weir/sim/verdict"
 )
-
-// faultGroups give the name under which a summary counts each kind of fault.
-var faultGroups = map[string]string{
-	schema.FaultCrash:     "power failure",
-	trace.Kill:            "kill -9",
-	schema.FaultStop:      "restart",
-	schema.FaultPause:     "pause",
-	schema.FaultSuspend:   "pause",
-	schema.FaultPartition: "partition",
-	schema.FaultGray:      "slow network",
-	schema.FaultLoss:      "packet loss",
-	schema.FaultReset:     "broken connection",
-	schema.FaultSessions:  "broken connection",
-	schema.FaultError:     "disk error",
-	schema.FaultNoSpace:   "full disk",
-	schema.FaultSlow:      "slow disk",
-	schema.FaultRot:       "corrupt file",
-	schema.FaultBlind:     "corrupt file",
-	schema.FaultStray:     "lost write",
-	schema.FaultLie:       "ignored fsync",
-	schema.FaultWipe:      "wiped disk",
-	schema.FaultRestore:   "rolled-back disk",
-	schema.FaultMemory:    "corrupt memory",
-	schema.FaultClock:     "clock jump",
-	schema.FaultLeave:     "server lost",
-	schema.FaultJoin:      "server added",
-	schema.FaultInstall:   "version change",
-	schema.FaultRelease:   "version change",
-}
 
 // summaryWidth is the column at which a summary wraps its lists.
 const summaryWidth = 100
@@ -60,7 +31,7 @@ type summary struct {
 	elections              int
 	triggered              int
 	trialCuts              int
-	faults                 map[string]int // by the names of faultGroups
+	faults                 map[string]int // by the names of recording.TallyNames
 	scenarios              map[string]bool
 	histories              verdict.Coverage
 	// requests are those of all clients, of which judged had to be served in time. entries are those of streams, of which the oracle has
@@ -86,7 +57,7 @@ func summarize(r *sim.Result) *summary {
 	s.elections = r.Trace.Tally.Elections
 	s.trialCuts = r.Trace.Tally.TrialCuts
 	for kind, count := range r.Trace.Tally.Faults {
-		s.faults[cmp.Or(faultGroups[kind], kind)] += count
+		s.faults[cmp.Or(recording.TallyNames[kind], kind)] += count
 	}
 	for _, count := range r.Trace.Tally.Triggered {
 		s.triggered += count

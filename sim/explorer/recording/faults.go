@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/sim/internal/plan"
+	"weir/sim/trace"
 	"weir/spec/ident"
 )
 
@@ -20,6 +21,46 @@ var faultNames = map[string]string{
 	leafSilence: "silent leaf link",
 }
 
+// TallyNames give the name under which the summary of a run counts each kind of fault in a trace.Tally. The explorer finds faults by it.
+var TallyNames = map[string]string{
+	plan.FaultCrash:     "power failure",
+	trace.Kill:          "kill -9",
+	plan.FaultStop:      "restart",
+	plan.FaultPause:     "pause",
+	plan.FaultSuspend:   "pause",
+	plan.FaultPartition: "partition",
+	plan.FaultGray:      "slow network",
+	plan.FaultLoss:      "packet loss",
+	plan.FaultReset:     "broken connection",
+	plan.FaultSessions:  "broken connection",
+	plan.FaultError:     "disk error",
+	plan.FaultNoSpace:   "full disk",
+	plan.FaultSlow:      "slow disk",
+	plan.FaultRot:       "corrupt file",
+	plan.FaultBlind:     "corrupt file",
+	plan.FaultStray:     "lost write",
+	plan.FaultLie:       "ignored fsync",
+	plan.FaultWipe:      "wiped disk",
+	plan.FaultRestore:   "rolled-back disk",
+	plan.FaultMemory:    "corrupt memory",
+	plan.FaultClock:     "clock jump",
+	plan.FaultLeave:     "server lost",
+	plan.FaultJoin:      "server added",
+	plan.FaultInstall:   "version change",
+	plan.FaultRelease:   "version change",
+}
+
+// tallyName returns the name under which the summary of a run counts a fault.
+func tallyName(f *plan.Fault) string {
+	if kills(f) {
+		return TallyNames[trace.Kill]
+	}
+	return TallyNames[f.Kind]
+}
+
+// kills reports whether a fault is a crash after which the disk has all that was written.
+func kills(f *plan.Fault) bool { return f.Kind == plan.FaultCrash && f.Disk == memfs.KeepAll.String() }
+
 // shapes say in which direction servers are cut off.
 var shapes = map[string]string{
 	plan.ShapeBoth: "cut off", plan.ShapeOut: "cannot send", plan.ShapeIn: "cannot receive", plan.ShapeBridge: "the others are split, and reach only",
@@ -32,7 +73,7 @@ var awaited = map[string]string{"save": "checkpoint", "append": "write to the lo
 // faultName says what a fault does.
 func faultName(f *plan.Fault) string {
 	switch {
-	case f.Kind == plan.FaultCrash && f.Disk == memfs.KeepAll.String():
+	case kills(f):
 		return "kill"
 	case f.Kind == plan.FaultPartition:
 		return shapes[f.On]

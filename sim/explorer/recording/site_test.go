@@ -30,17 +30,25 @@ func TestRecordingHasWhatTheTallyCounts(t *testing.T) {
 		}
 		r, result := Run(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
 		faults, elections, events, counted := 0, 0, 0, 0
+		uncounted := map[string]int{}
 		for _, s := range simulations(r) {
 			elections, events = elections+len(s.Elections), events+len(s.Events.At)
 			for _, f := range s.Faults {
 				faults += f.Count
+				uncounted[f.Tallied] += f.Count
 				struckInside = struckInside || s != r && f.Count > 0
 			}
 			t.Run(fmt.Sprint(seed, s.Sites), func(t *testing.T) { checkOrder(t, s) })
 		}
 		tally := result.Trace.Tally
-		for _, n := range tally.Faults {
+		for kind, n := range tally.Faults {
 			counted += n
+			uncounted[TallyNames[kind]] -= n
+		}
+		for name, n := range uncounted {
+			if n != 0 {
+				t.Errorf("seed %d: the recording and the tally differ by %d faults named %q", seed, n, name)
+			}
 		}
 		got := fmt.Sprintf("%d faults, %d elections and %d events", faults, elections, events)
 		if want := fmt.Sprintf("%d faults, %d elections and %d events", counted, tally.Elections, result.Events); got != want {

@@ -18,6 +18,8 @@ type Fault struct {
 	// Count is what the fault adds to the tally of the run: one for each server that it has struck, or one for a fault between servers.
 	// It is 0 for a server that was down, and for a silent leaf link.
 	Count int `json:"count"`
+	// Tallied is the fault's name in TallyNames, if it has one.
+	Tallied string `json:"tallied,omitempty"`
 }
 
 // strike is the beginning of a fault.
@@ -78,7 +80,7 @@ func (b *builder) markInjections() {
 // faults returns the faults that have struck. Those that did the same to several servers at once become one.
 func (b *builder) faults() (all []Fault) {
 	for i, s := range b.strikes {
-		f := Fault{At: s.at, End: s.at + s.fault.DurMillis*1_000_000, Event: max(s.event, 0), Count: s.count}
+		f := Fault{At: s.at, End: s.at + s.fault.DurMillis*1_000_000, Event: max(s.event, 0), Count: s.count, Tallied: tallyName(&s.fault)}
 		switch s.fault.Kind {
 		case plan.FaultCrash:
 			f.Event, f.End = b.outage(s)

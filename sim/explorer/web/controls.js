@@ -118,7 +118,9 @@ function overviewMouse(current) {
 
 function keys(current) {
   document.addEventListener("keydown", event => {
-    const { page } = current, typing = /^(INPUT|TEXTAREA|SELECT)$/.test(event.target.tagName);
+    // A menu keeps the focus after a choice, so it leaves the keys that step to the page. The up and down arrows still choose.
+    const { page } = current, steps = event.key === "ArrowLeft" || event.key === "ArrowRight", { tagName } = event.target;
+    const typing = tagName === "INPUT" || tagName === "TEXTAREA" || tagName === "SELECT" && !steps;
     if (!page) return;
     if (event.key === "Escape" && !$("legend").open) {
       $("search").value = "";

@@ -51,7 +51,7 @@ class EventList {
     for (let row = first; row < last; row++) {
       const i = this.event(row);
       rows.push(make("button", { type: "button", role: "option", class: "row", tabindex: "-1", "aria-selected": String(i === this.view.event), style: `top:${row * ROW}px`,
-        onclick: () => this.go(i, true) }, make("time", {}, run.clock(run.at[i], 6)), make("b", {}, run.laneName(run.lane[i])), make("span", {}, run.eventText(i))));
+        onclick: () => this.go(i) }, make("time", {}, run.clock(run.at[i], 6)), make("b", {}, run.laneName(run.lane[i])), make("span", {}, run.eventText(i))));
     }
     this.space.replaceChildren(...rows);
   }

@@ -19,7 +19,7 @@ class Page {
     this.view = new View(this.run);
     this.diagram = new Diagram($("lanes"), this.view);
     this.overview = new Overview($("overview"), this.view, this.diagram.colours);
-    this.list = new EventList($("events"), this.view, (event, move) => this.go(event, move));
+    this.list = new EventList($("events"), this.view, event => this.visit(event));
     this.view.group = this.firstGroup();
     this.view.hidden = before?.hidden ?? this.view.hidden;
     this.list.search($("search").value);
@@ -120,6 +120,13 @@ class Page {
     this.draw();
   }
 
+  // visit chooses an event that the reader has looked up, and shows the group that it is about. Plain steps keep the reader's group.
+  visit(event) {
+    const group = this.run.groupOf(event);
+    if (group >= 0) this.view.group = $("group").value = group;
+    this.go(event);
+  }
+
   detail() { showDetail($("detail"), this.view, (event, move) => this.go(event, move)); }
 
   // seek shows another time without choosing an event.
@@ -133,7 +140,7 @@ class Page {
   step(direction) {
     const { run } = this, found = this.list.found;
     let i = this.neighbour(direction);
-    if (found?.length) return this.go(found.at((direction > 0 ? firstFrom(found, i) : firstFrom(found, i + 1) - 1) % found.length));
+    if (found?.length) return this.visit(found.at((direction > 0 ? firstFrom(found, i) : firstFrom(found, i + 1) - 1) % found.length));
     while (i >= 0 && i < run.at.length && !tells(run.code[i])) i += direction;
     if (i >= 0 && i < run.at.length) this.go(i);
   }

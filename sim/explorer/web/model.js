@@ -48,6 +48,7 @@ class Run {
     this.text = Int32Array.from(e.text || []);
     this.cause = Int32Array.from(e.cause || []);
     this.elections = new Map(raw.elections?.map(({ event, group }) => [event, group])); // groups, by event
+    this.faultsAt = Map.groupBy(this.faults, f => f.event);
     const sent = sums(m.sent || []);
     this.messages = { sent, from: Int16Array.from(m.from || []), to: Int16Array.from(m.to || []),
       arrives: Float64Array.from(m.took || [], (took, i) => took < 0 ? -1 : sent[i] + took),
@@ -128,6 +129,9 @@ class Run {
   // eventAt is the newest event up to a time.
   eventAt(time) { return firstFrom(this.at, time + 0.5) - 1; }
 
+  // groupOf returns the group of an election or of a message that arrives, and -1 for other events.
+  groupOf(event) { return this.elections.get(event) ?? this.messages.group[this.broughtBy.get(event)] ?? -1; }
+
   // electionsOf returns the events in which a group got a leader.
   electionsOf(group) { return [...this.elections.keys()].filter(event => this.elections.get(event) === group); }
 
@@ -197,10 +201,11 @@ class Run {
     return `${text}: ${this.texts[this.messages.text[m]]}${this.about(this.messages.group[m])}`;
   }
 
-  // searchText is what the search sees of an event: its row in the list, and the words for its kind.
+  // searchText is what the search sees of an event: its row in the list, the words for its kind, and the names of the faults that begin with it.
   searchText(i) {
     const kind = this.elections.has(i) ? "election leader" : { [CODE.fault]: "fault", [CODE.crash]: "crash" }[this.code[i]] ?? "";
-    return `${this.laneName(this.lane[i])} ${this.eventText(i)} ${kind}`.toLowerCase();
+    const faults = this.faultsAt.get(i)?.map(f => `fault ${f.tallied ?? ""} ${f.text}`).join(" ") ?? "";
+    return `${this.laneName(this.lane[i])} ${this.eventText(i)} ${kind} ${faults}`.toLowerCase();
   }
 
   // termText marks a term that the recording has renumbered.
