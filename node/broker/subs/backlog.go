@@ -162,7 +162,7 @@ func (r *router) Drain() (more bool) {
 
 // resume hands out a message that has waited, or a slice of it, and reports whether there is more.
 func (f *Fanout) resume() (more bool) {
-	if f.matched {
+	if f.matched || f.waits > 0 {
 		return f.Continue()
 	}
 	r, m := f.router, &f.message

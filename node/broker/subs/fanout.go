@@ -43,8 +43,10 @@ type Fanout struct {
 	then []func()
 	// matched is set once the subscriptions have been listed. crossed is set if Cross has served those of the server itself.
 	matched, crossed bool
-	// waits counts the slices that it has spent on sorting its matches into the cache.
-	waits int
+	// waits counts the slices that it has spent on sorting its matches into the cache. Meanwhile, left has the matches from before the first
+	// of them, and inserts is the number of subscriptions that had been made by then.
+	waits   int
+	inserts uint64
 	// remainders are the unfinished parts of the message in other tables, in order.
 	remainders []*Fanout
 
@@ -110,13 +112,17 @@ func (f *Fanout) match() (cached bool) {
 	r := f.router
 	found, _ := r.index.subs.Find(f.message.To, math.MaxInt)
 	var result *Result
-	if found.Len() > cachedResultMax {
+	// The cache would also have the subscriptions that were made after the message.
+	overtaken := f.waits > 0 && f.inserts != r.index.stats.Inserts
+	if found.Len() > cachedResultMax && !overtaken {
 		var sorting bool
 		result, sorting = r.index.largeResult(f.message.To, found)
 		// Sorting the matches for this message alone would cost more than finishing the result. The bound is for a result that keeps being
 		// forgotten before it is complete.
 		if sorting && f.waits*GroupsMax < found.Len() {
-			f.waits++
+			if f.waits++; f.waits == 1 {
+				f.left, f.inserts = r.index.subs.AppendFound(nil, found, math.MaxInt), r.index.stats.Inserts
+			}
 			return false
 		}
 	}
@@ -132,7 +138,9 @@ func (f *Fanout) match() (cached bool) {
 		}
 		return true
 	}
-	f.left = r.index.subs.AppendFound(nil, found, math.MaxInt)
+	if f.waits == 0 {
+		f.left = r.index.subs.AppendFound(nil, found, math.MaxInt)
+	}
 	f.queued = make([][]*Sub, len(f.left)/groupsPerPart+1)
 	f.salt = r.random.Uint64() | 1
 	return false
