@@ -90,7 +90,7 @@ var diagnoses = []struct {
 	{begin: func(c trial) { c.pause(); c.waitForMore() }, heading: "Not delivering: paused", text: "The pause ends in"},
 	{heading: "Not delivering: nobody pulls", text: "3 messages to deliver"},
 	{config: `,"deliver_subject":"to.@","deliver_group":"g"`, heading: "Not delivering: nobody subscribes", text: "in the queue group g"},
-	{config: `,"filter_subject":"@.typo"`, heading: "Not delivering: no subject matches", text: "The stream holds 3 messages"},
+	{config: `,"filter_subject":"@.rare"`, heading: "no match yet", text: "The stream holds 3 messages"},
 	{config: `,"filter_subject":"@.later","deliver_policy":"new"`, heading: "caught up", text: "nothing to deliver"},
 	{config: `,"max_ack_pending":2`, begin: trial.waitForMore, heading: "Not delivering: at max_ack_pending", text: "--max-pending 4"},
 	{repeat: func(c trial) { c.publish("a", 0); c.finishOne() }, heading: "delivering", text: "3 messages to deliver and 0 unacknowledged."},
