@@ -6,7 +6,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/terminal"
 	"weir/node/auth/keyfile"
 )
 
@@ -60,17 +59,15 @@ func (l Login) options() ([]nats.Option, error) {
 // credentialsOption logs in with a credentials file. It reads the file for each connection, so that a long command outlasts a renewal.
 func credentialsOption(file string) nats.Option {
 	file = expandPath(file)
-	warned := false
 	userJWT := func() (string, error) {
 		text, err := readSource(file)
 		if err != nil {
 			return "", fmt.Errorf("--creds: %w", err)
 		}
 		token, err := keyfile.JWT(text)
-		// This is no error, because a server may need no credentials.
-		if err != nil && !warned {
-			warned = true
-			fmt.Fprintf(terminal.Stderr, "weir: --creds: %s %v; connecting without one\n", printable(file), err)
+		if err != nil {
+			// A server with a no_auth_user would admit the command to that user's account, and a backup would save the wrong streams.
+			return "", fmt.Errorf("--creds: %s %w; restore the file, or name none if the server needs no login", printable(file), err)
 		}
 		return token, nil
 	}

@@ -3,6 +3,7 @@ package connect
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -54,9 +55,23 @@ func TestFilesMayHaveBlanksAndAByteOrderMark(t *testing.T) {
 	}
 }
 
-func TestEmptyCredentialsStillReachAnOpenServer(t *testing.T) {
-	o := applied(t, Settings{Login: Login{Creds: saved(t, "empty.creds", "")}})
-	if token, err := o.UserJWT(); token != "" || err != nil {
-		t.Errorf("the JWT is %q, %v", token, err)
+// Without a JWT, a server would take the command for its no_auth_user, and a backup would save that user's account.
+func TestCredentialsWithoutAJWTAreRefused(t *testing.T) {
+	pair, _ := nkeys.CreateUser(nkeys.AlgEd25519)
+	seed, _ := pair.Seed()
+	for _, text := range []string{"", string(seed)} {
+		file := saved(t, "user.creds", "-----BEGIN JWT-----\neyJ0\n-----END JWT-----\n")
+		connected := applied(t, Settings{Login: Login{Creds: file}})
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		_, atReconnect := connected.UserJWT()
+		atStart := credentialsOption(file)(&nats.Options{})
+		for _, err := range []error{atStart, atReconnect} {
+			if err == nil || !strings.Contains(err.Error(), "holds no user JWT") || strings.Contains(err.Error(), string(seed)) {
+				t.Errorf("a file of %d bytes gives the error %v", len(text), err)
+			}
+		}
 	}
 }
