@@ -17,7 +17,9 @@ type Marks struct {
 	// HollowedFor is the index of the last snapshot for which the replica has freed blocks whose messages the leader had removed.
 	HollowedFor uint64 `json:"hollowed_for,omitzero"`
 	// GivenUpAt is the last index that the log had when the server asked for a new replica, in order to make room for a snapshot.
-	GivenUpAt uint64 `json:"given_up_at,omitzero"`
+	// GivenUpTime is the cluster time of that request, in Unix nanoseconds.
+	GivenUpAt   uint64 `json:"given_up_at,omitzero"`
+	GivenUpTime int64  `json:"given_up_time,omitzero"`
 }
 
 // markState is the state of the marks of one replica.
@@ -53,9 +55,16 @@ func (gs *Groups) mark(g *Group, change func(*Marks), then func()) {
 	})
 }
 
-// givenUp reports whether the server has asked for a new replica to make room. That request can be lost, and holds no longer once the
-// replica has gone on.
-func (g *Group) givenUp() bool { return g.marks.GivenUpAt == g.Replica.LastIndex() }
+// givenUpNanos is how long a replica counts as given up, which is enough for a restart.
+const givenUpNanos = int64(600e9)
+
+// givenUp reports whether the server has recently asked for a new replica to make room. That request can be lost, so it holds no longer
+// once the replica has gone on, or after givenUpNanos. A later replacement may have another cause, and the other replicas may have lost
+// the messages that the leader had verified.
+func (g *Group) givenUp(wall int64) bool {
+	age := wall - g.marks.GivenUpTime // negative if the clock has gone back
+	return g.marks.GivenUpAt == g.Replica.LastIndex() && max(age, -age) < givenUpNanos
+}
 
 // lacksRemoved reports whether the replica may still count messages that it has freed for a snapshot. Their absence is no damage, so its
 // blocks are neither verified nor copied. Such a replica lacks committed entries, and can lead only after a rescue or beside old volumes.

@@ -30,7 +30,7 @@ func (gs *Groups) fateOf(g *Group) volumes.Fate {
 		return fate
 	case g.marks.Diverged:
 		return volumes.Keep
-	case g.givenUp():
+	case g.givenUp(gs.step.Wall):
 		return volumes.Delete // whatever its version, since it may have lacked room since before an upgrade
 	case !g.Stream.Version().Has(rules.LeadersKnowTheirTerms):
 		return volumes.Keep // earlier releases have not marked a divergence
@@ -73,7 +73,7 @@ func (gs *Groups) dropRecovered(g *Group, found *event.Group) bool {
 
 	// The earlier process may have been about to quarantine it, so its failure to replay or its own election is no reason to delete it.
 	fate := gs.fateOf(g)
-	if fate == volumes.Delete && g.Replica.LastIndex() > 0 && !g.givenUp() {
+	if fate == volumes.Delete && g.Replica.LastIndex() > 0 && !g.givenUp(gs.step.Wall) {
 		fate = volumes.Keep
 	}
 	gs.dropReplica(g, fate)

@@ -13,8 +13,17 @@ import (
 )
 
 // A follower that has lacked room since before an upgrade has not applied the rise of its stream's version.
-func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasGivenUp(t *testing.T) {
-	for marks, wantKept := range map[Marks]bool{{}: true, {GivenUpAt: 1}: false, {GivenUpAt: 1, Diverged: true}: true} {
+func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasJustGivenUp(t *testing.T) {
+	now := withStreamAt(t, rules.Oldest).step.Wall
+	for marks, wantKept := range map[Marks]bool{
+		{}:                                      true,
+		{GivenUpAt: 1, GivenUpTime: now}:        false,
+		{GivenUpAt: 1, GivenUpTime: now - 60e9}: false,
+		{GivenUpAt: 1, GivenUpTime: now, Diverged: true}: true,
+		// The request was lost, and the replica has been replaced for another reason.
+		{GivenUpAt: 1, GivenUpTime: now - 3600e9}: true,
+		{GivenUpAt: 1, GivenUpTime: now + 3600e9}: true,
+	} {
 		catalog := withStreamAt(t, rules.Oldest).catalog
 		entry := catalog.ByGroup(meta.FirstGroup)
 		own := entry.Replicas[0]
