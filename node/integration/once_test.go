@@ -217,6 +217,17 @@ func TestEachAccountHasItsOwnInputs(t *testing.T) {
 	}
 }
 
+func TestAUserCannotNameTheInputsOfAnotherAccount(t *testing.T) {
+	r := newOnceRig(t, rightsConfig(t, "", []string{"s.a", "$JS.ACK.IN.w.>"}))
+	const user ident.Conn = 2
+	const ofGuest = `|Nats-Request-Info: {"acc":"GUEST"}`
+	r.open(user, `"user":"sender","headers":true`)
+	r.send(user, hpubWith("s.a", "_INBOX.r", onceOf(1)+ofGuest+ofGuest, "x"))
+
+	r.write("s.a", onceOf(1), repeats(1))
+	r.write("s.a", onceOf(1)+ofGuest, storedAs(2)) // as an import would bring it
+}
+
 func TestAnExporterNamesItsOwnInputsBeyondALink(t *testing.T) {
 	const guest, link ident.Conn = 1, 2
 	r := newRig(t, rightsConfig(t, "GUEST", nil,

@@ -166,7 +166,7 @@ type target struct {
 // allows reports whether the sender meets the need of a header field in each stream of the account that may capture the subject.
 func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
 	// No stream obeys the field in a delivery, which has it only if a server has stored it without knowing it.
-	if n.Right == rights.Ack && (jsapi.IsAck(claim.Reply) || r.mayAck(n.Subject)) {
+	if n.Right == rights.Ack && (jsapi.IsAck(claim.Reply) || r.mayAck(n)) {
 		return true
 	}
 
@@ -325,7 +325,7 @@ func (r *reach) meets(n *rights.Need, t *target) bool {
 	n.Stream, n.API = t.name, t.api
 	switch {
 	case n.Right == rights.Ack:
-		return r.mayAck(n.Subject)
+		return r.mayAck(n)
 	case n.Right == rights.Read:
 		return r.mayRead(t, n.Subject)
 	case r.mayWrite(t, n.Subject):
@@ -343,27 +343,42 @@ func (r *reach) meets(n *rights.Need, t *target) bool {
 }
 
 // mayAck reports whether the sender may acknowledge a delivery in its own account. It needs no import for that, because the stream of
-// another account keeps the sender's inputs apart from its own.
-func (r *reach) mayAck(to []byte) bool {
+// another account keeps the sender's inputs apart from its own. If the sender lacks only the right to the shorter form of the ack subject,
+// mayAck puts that form into n, for the refusal.
+func (r *reach) mayAck(n *rights.Need) bool {
 	if r.sender == nil {
 		return true
 	}
-	if !r.sender.MayAck(to) {
+	if !r.sender.MayAck(n.Subject) {
 		return false
 	}
-
-	// The longer form of an ack subject has a domain and an account hash where the shorter one has the stream and the consumer. So the
-	// permission for "$JS.ACK.A.mine.>" also covers "$JS.ACK.A.mine.B.theirs...", which names another consumer.
-	if bytes.Count(jsapi.AckPrefix(to), []byte(".")) == strings.Count("$JS.ACK.stream.consumer.", ".") {
+	if bytes.Count(jsapi.AckPrefix(n.Subject), []byte(".")) == strings.Count("$JS.ACK.stream.consumer.", ".") {
 		return true
 	}
+
 	own := r.account
 	if len(r.via) > 0 {
 		own = r.via[0]
 	}
-	ack, _ := jsapi.ParseAckReply(string(to))
-	disguised := own.Guard.TakesAck(jsapi.AckReply{Stream: ack.Domain}) && !own.Guard.TakesAck(ack)
-	return !disguised || r.sender.MayAck(jsapi.AppendAckReply(nil, &ack))
+	ack, _ := jsapi.ParseAckReply(string(n.Subject))
+	if own.Guard.TakesAck(ack) {
+		return true // the sender could really acknowledge the delivery with this subject
+	}
+
+	// The longer form of an ack subject has a domain and an account hash where the shorter one has the stream and the consumer. So the
+	// permission for "$JS.ACK.A.mine.>" also covers "$JS.ACK.A.mine.B.theirs...", which names another consumer. The stream A may be
+	// beyond a link, so only the permissions can show that they mean the longer form, as "$JS.ACK.*.*.B.theirs.>" does.
+	misread := ack
+	misread.Stream, misread.Consumer = ack.Domain, ack.AccountHash
+	if !r.sender.MayAck(jsapi.AppendAckReply(nil, &misread)) {
+		return true
+	}
+	shorter := jsapi.AppendAckReply(nil, &ack)
+	if !r.sender.MayAck(shorter) {
+		n.Subject = shorter
+		return false
+	}
+	return true
 }
 
 // mayWrite reports whether the sender may publish to a subject or pattern of a stream, directly or as a put through a domain.
