@@ -157,3 +157,27 @@ func TestReplicasGetNoDraftsWhileSlowSyncsLimitTheDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerAwaitsTheRestOfAWindowOnlyWhileBandwidthIsTheLimit(t *testing.T) {
+	for _, scarce := range []bool{false, true} {
+		s := &stage{}
+		j := New(&s.step, s, 1e9)
+		if scarce {
+			j.drafting.bandwidth = bandwidth{boundBytes: 1, boundUntil: int64(time.Second)}
+		}
+		w := persistLargeMessage(t, j, emptyStream(), 0)
+		j.drafting.usualBytes = 4 * smallestDraft
+		w.gather(w.replica.Unapplied()[1:])
+		j.gathering.writes = len(j.writes)
+
+		var out event.Outputs
+		j.Flush(&out, false)
+		if waits := len(out.Storage) == 0; waits != scarce || waits != (j.Deadline() == int64(nextEntryWait)) {
+			t.Errorf("with scarce bandwidth %v, %d appends have left, and the deadline is %d", scarce, len(out.Storage), j.Deadline())
+		}
+		s.step.Mono = int64(nextEntryWait)
+		if j.Flush(&out, false); len(out.Storage) != 1 || j.Deadline() != 0 {
+			t.Errorf("after the wait, %d appends have left, and the deadline is %d", len(out.Storage), j.Deadline())
+		}
+	}
+}

@@ -1,11 +1,16 @@
 package groupcommit
 
-// A large append of a group with a single voter gets a draft, which saves bandwidth and costs several syncs (see package journal). A
-// publisher with a window of messages would spread that window over two or three appends, and pay for each. So while bandwidth is the limit,
-// such a group has one append at a time, and after each it waits for the messages that the PubAcks release.
+// A large append gets a draft, which saves bandwidth and costs several syncs (see package journal). A publisher with a window of messages
+// would spread that window over several appends, and pay for each. So while bandwidth is the limit, a group that has got a draft has one
+// proposal at a time, and after each it waits for the messages that the PubAcks release.
 
-// bulkQuietNanos is for how long those messages may pause before the wait ends.
-const bulkQuietNanos = int64(3e6)
+const (
+	// bulkQuietShare is the part of the usual duration of an append for which those messages may pause before the wait ends. Even the first
+	// takes that long, because the server and the client have a whole window of PubAcks to handle.
+	bulkQuietShare = 2
+	// bulkAppends is the longest time from one proposal to the next, in usual durations of an append.
+	bulkAppends = 4
+)
 
 // SetBulkBytes sets the size at which a backlog waits no longer. It is 0 while the disk has ample bandwidth.
 func (d *Disk) SetBulkBytes(bytes int) { d.bulkBytes = bytes }
@@ -16,7 +21,7 @@ func (d *Disk) SetBulkBytes(bytes int) { d.bulkBytes = bytes }
 // arrives during that append, and after it the leader waits for 2,000 kB again.
 type bulkWait struct {
 	draftedBytes int // of the newest proposal, or 0 if it has no draft
-	heldBytes    int // that have arrived during its append
+	heldBytes    int // that have arrived before its commit
 	// seenBytes is the backlog at the monotonic time seenAt, since which it has not grown.
 	seenBytes int
 	seenAt    int64
@@ -25,7 +30,7 @@ type bulkWait struct {
 // Drafted records that the newest proposal, which has the given size, has got a draft.
 func (p *Delay) Drafted(bytes int) { p.bulk.draftedBytes = bytes }
 
-// InBulk reports whether DecideBulk replaces DecideLocal for a backlog.
+// InBulk reports whether DecideBulk replaces DecideLocal or DecideReplicated for a backlog.
 func (p *Delay) InBulk(b Backlog) bool {
 	return p.disk.bulkBytes > 0 && p.bulk.draftedBytes > 0 && b.Messages && !b.Volatile
 }
@@ -35,24 +40,23 @@ func (p *Delay) DecideBulk(b Backlog, bytes int, now int64) Decision {
 	d, w := p.disk, &p.bulk
 	p.state, p.deadline = notHeld, 0
 
+	deadline := p.proposedAt + bulkAppends*d.usualSync()
 	switch {
 	case bytes >= d.bulkBytes:
 		return Propose
-	case b.Appending != 0:
+	case b.Uncommitted:
 		w.heldBytes = bytes
-		return Hold
+	case bytes >= (w.draftedBytes+w.heldBytes)/16*15: // a few messages may be late
+		return Propose
+	default:
+		quiet := d.usualSync() / bulkQuietShare
+		if w.seenAt == 0 || bytes > w.seenBytes && now < w.seenAt+quiet {
+			w.seenBytes, w.seenAt = bytes, now
+		}
+		deadline = min(deadline, w.seenAt+quiet)
 	}
 
-	if w.seenAt == 0 {
-		w.seenAt = d.syncedAt // a message that comes after a pause does not wait
-	}
-	if bytes > w.seenBytes && now < w.seenAt+bulkQuietNanos {
-		w.seenBytes, w.seenAt = bytes, now
-	}
-
-	// No wait is longer than an append.
-	deadline := min(w.seenAt+bulkQuietNanos, p.proposedAt+2*d.usualSync())
-	if window := w.draftedBytes + w.heldBytes; now >= deadline || bytes >= window-window/16 {
+	if now >= deadline {
 		return Propose
 	}
 	p.deadline = deadline

@@ -16,8 +16,8 @@ func TestBulkBacklogWaitsForTheRestOfItsWindow(t *testing.T) {
 	}{
 		{name: "half of the window", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {ms, 700 * kB}}, want: Hold},
 		{name: "the whole window", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {ms, 1000 * kB}}, want: Propose},
-		{name: "the publisher has stopped", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {3 * ms, 400 * kB}}, want: Propose},
-		{name: "a message after a pause", proposed: 600 * kB, arrivals: []arrival{{3 * ms, 4 * kB}}, want: Propose},
+		{name: "the publisher has stopped", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {10 * ms, 400 * kB}}, want: Propose},
+		{name: "a message after a pause", proposed: 600 * kB, arrivals: []arrival{{60 * ms, 4 * kB}}, want: Propose},
 		{name: "one large message at a time", proposed: 600 * kB, arrivals: []arrival{{ms, 600 * kB}}, want: Propose},
 		{name: "a large window", proposed: 5000 * kB, arrivals: []arrival{{ms, 100 * kB}, {2 * ms, 2000 * kB}}, want: Propose},
 	} {
@@ -25,7 +25,7 @@ func TestBulkBacklogWaitsForTheRestOfItsWindow(t *testing.T) {
 		disk.SetBulkBytes(2000 * kB)
 		p := NewDelay(&disk)
 		p.Drafted(c.proposed)
-		if c.held > 0 && p.DecideBulk(Backlog{Messages: true, Appending: 1}, c.held, endedAt/2) != Hold {
+		if c.held > 0 && p.DecideBulk(Backlog{Messages: true, Uncommitted: true}, c.held, endedAt/2) != Hold {
 			t.Errorf("%s: the backlog does not wait for the append", c.name)
 		}
 		disk.NoteSync(1, 0, endedAt, 1)
@@ -43,7 +43,7 @@ func TestBulkBacklogWaitsForTheRestOfItsWindow(t *testing.T) {
 	}
 }
 
-func TestTricklingMessagesWaitNoLongerThanAnAppend(t *testing.T) {
+func TestTricklingMessagesWaitOnlyForAFewAppends(t *testing.T) {
 	const took = int64(20e6)
 	disk := Disk{syncNanos: took}
 	disk.SetBulkBytes(1 << 20)
@@ -55,7 +55,7 @@ func TestTricklingMessagesWaitNoLongerThanAnAppend(t *testing.T) {
 	for bytes := 1; p.DecideBulk(Backlog{Messages: true}, bytes, now) == Hold; bytes++ {
 		now += 1e6
 	}
-	if now != 2*took {
+	if now != bulkAppends*took {
 		t.Errorf("the wait has lasted %d ns", now-took)
 	}
 }
