@@ -12,7 +12,13 @@ type SnapshotRequest struct {
 	Since *Since `json:"weir_since,omitempty"`
 	// Moment, if set, asks for the stream as it was at a moment of its whole account, or manages such a moment.
 	Moment *Moment `json:"weir_moment,omitempty"`
+	// UnlessOnlyLinks asks for the refusal OnlyLinks even if the user may read the stream.
+	UnlessOnlyLinks bool `json:"weir_unless_only_links,omitempty"`
 }
+
+// OnlyLinks is a reason for which jsapi.CodeStreamSnapshot refuses the stream of the MQTT sessions. A leaf connection creates that stream
+// as soon as its other end has MQTT clients. The reason tells a user who may not read it that the account's own clients have nothing there.
+const OnlyLinks = "it holds only the MQTT queues of leaf connections and the retained messages that these have brought"
 
 // Since describes the messages that a client has from an earlier archive.
 type Since struct {

@@ -20,6 +20,9 @@ type retained struct {
 
 func (r *retained) timer() *timer { return &r.expiry }
 
+// isOwn reports whether no leaf queue has brought the message. It is false for nil.
+func (r *retained) isOwn() bool { return r != nil && (r.origin == 0 || r.origin == unknownOrigin) }
+
 // mayRetain reports whether there is room for a message with the retain flag.
 func (t *Table) mayRetain(m *Message) bool {
 	return len(m.Payload) == 0 || t.fits(retainedBytes+2*len(m.Subject)) || t.byTopic.Get(m.Subject) != nil

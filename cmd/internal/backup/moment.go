@@ -116,7 +116,8 @@ func (r *run) tryMoment(ctx context.Context) (final bool) {
 		if knowsNoMoments(err) {
 			m.state = momentUnsupported
 		}
-		return m.state == momentUnsupported
+		nothingToSave := len(m.anchors) == 1 && refusedFor(err, archive.OnlyLinks)
+		return m.state == momentUnsupported || nothingToSave
 	}
 
 	// The streams may have changed since the survey, and the response only counts them.

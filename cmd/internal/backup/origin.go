@@ -9,7 +9,9 @@ import (
 
 	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
+	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/model/stream"
 )
 
@@ -46,7 +48,7 @@ func (r *run) checkOrigin(ctx context.Context) error {
 	}
 
 	// An archive names its account. Without a stream there is none.
-	empty := !slices.ContainsFunc(r.tasks, func(t *task) bool { return !importer.Refused(t.infoErr, jsapi.CodeStreamNotFound) })
+	empty := r.accountIsEmpty(ctx)
 	sameAccount := d.Account != ""
 	if empty && sameAccount {
 		account := r.Server.Account(ctx)
@@ -83,6 +85,18 @@ func (r *run) checkOrigin(ctx context.Context) error {
 	r.Out.say("ANOTHER ORIGIN: no stream stems from those of point %d, so the points up to it no longer expire; --same-origin lets them", d.Number-1)
 	d.Origin.First, d.Origin.Servers, d.Previous = d.Number, []string{server}, nil
 	return ctx.Err()
+}
+
+// accountIsEmpty reports whether the account has no stream, apart from the one that a leaf connection creates even on a wiped server.
+func (r *run) accountIsEmpty(ctx context.Context) bool {
+	existing := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool { return importer.Refused(t.infoErr, jsapi.CodeStreamNotFound) })
+	if len(existing) != 1 || existing[0].name != mqtt.StreamName {
+		return len(existing) == 0
+	}
+
+	// The request has no deliver subject, so it is refused in any case, and only the reason matters.
+	err := r.Server.Call(ctx, "STREAM.SNAPSHOT."+mqtt.StreamName, archive.SnapshotRequest{UnlessOnlyLinks: true}, &struct{}{})
+	return refusedFor(err, archive.OnlyLinks)
 }
 
 // coexisted reports whether a stream was there already when the previous point saved one of its name.

@@ -73,6 +73,10 @@ func (r *run) save(ctx context.Context, t *task) error {
 				r.Out.say("%s: no longer exists; point %d is the last that has it", t.name, r.draft.Previous.Number)
 			}
 			return nil
+		case refusedFor(err, archive.OnlyLinks):
+			// The stream is not carried over from the previous point, whose sessions have all ended since.
+			r.Out.say("%s: is left out, because this user may not read it, and %s", t.name, archive.OnlyLinks)
+			return nil
 		case r.draft.Err() != nil:
 			return r.draft.Err()
 		case ctx.Err() != nil, errors.Is(err, errOtherAccount):
