@@ -36,7 +36,7 @@ const (
 	Message
 	// Ack says that all messages up to one are settled: Through, Forbidden.
 	Ack
-	// Lost says that the hub no longer holds its queue for this connection. A spoke that still carries the queues greets it again.
+	// Lost says that an end no longer holds its queue for this connection. It takes the queue again only after the other end has greeted it.
 	Lost
 	// Stays says that a spoke with a queue keeps this connection to a server without JetStream. It is repeated for as long as that lasts.
 	Stays
