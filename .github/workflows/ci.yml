@@ -46,6 +46,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - run: .ci/need chromium chromium
       - run: .ci/need promtool prometheus
       - run: .ci/need wine wine
       - run: make soak DURATION=1h

@@ -1,4 +1,4 @@
-// Package soak keeps tests out of the gate, whose answer may depend on nothing but the commit.
+// Package soak keeps tests out of the gate, whose answer may depend on nothing but the commit, and which every change waits for.
 //
 // `make soak` runs all tests of every package that imports this one. To run one of them, set WEIR_SOAK=1 for `go test`.
 package soak
@@ -15,6 +15,7 @@ const (
 	Ports     Reason = "picks ports in advance, which another process can take"
 	Builds    Reason = "compiles a program"
 	Machine   Reason = "needs a tool or a feature that not every machine has"
+	Cost      Reason = "takes too long to run for every change"
 )
 
 // T is the part of testing.TB that Only uses.

@@ -21,7 +21,6 @@ import (
 	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/spec/browser"
-	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -99,7 +98,7 @@ func mentions(texts ...string) func(*trace.Trace) bool {
 
 // The site takes long to build and to load, so all checks share one site and one browser, and each begins where the last has ended.
 func TestChromiumShowsTheRunThatItNames(t *testing.T) {
-	gate.Only(t, "builds the simulator for browsers")
+	soak.Only(t, soak.Builds)
 	r := &reader{Tab: browser.Start(t)}
 	functions, err := os.ReadFile("testdata/reader.js")
 	if err != nil {
@@ -129,7 +128,7 @@ func TestChromiumShowsTheRunThatItNames(t *testing.T) {
 	checkEdits(t, r)
 	checkMenusOfFaults(r)
 	checkBadAddresses(r)
-	for _, lesson := range explorer.Lessons()[:soak.Cases(1, uint64(len(explorer.Lessons())))] {
+	for _, lesson := range explorer.Lessons() {
 		r.do(`await travel(() => { location.hash = args[0] }); expect("without the rule", $("verdict").className, "verdict wrong")`, lesson.Name)
 		r.checkReload(t)
 		r.do(`await click("With the rule"); expect("with the rule", $("verdict").textContent, /^All promises kept/)`)
