@@ -13,8 +13,8 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/jetstream"
-	"weir/spec/gate"
 	"weir/spec/ident"
+	"weir/spec/soak"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -60,8 +60,8 @@ var fillings = []filling{
 // a session or overrun the queue of a new one. The bounds are the real ones, which makes a case slow: only one is drawn for each filling,
 // from above the bound, unless FRAME_SEEDS asks for more. Odd seeds draw from below.
 func TestSizesAroundTheBoundsOfFrames(t *testing.T) {
-	gate.Only(t, "moves gigabytes")
-	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
+	soak.Only(t, soak.Cost)
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // a higher GOGC would multiply this large heap
 	seeds, _ := strconv.Atoi(os.Getenv("FRAME_SEEDS"))
 	for seed := range max(seeds, 1) {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))

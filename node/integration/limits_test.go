@@ -11,6 +11,7 @@ import (
 	"weir/node/event"
 	"weir/spec/gate"
 	"weir/spec/ident"
+	"weir/spec/soak"
 )
 
 // limitLines collects the log lines about limits from now on.
@@ -65,8 +66,8 @@ func TestBurstsOfRequestsAreAnsweredOrReported(t *testing.T) {
 
 // TestTwoMillionMessagesMayBePending never acknowledges, and puts some messages off with a NAK.
 func TestTwoMillionMessagesMayBePending(t *testing.T) {
-	gate.Only(t, "stores two million messages")
-	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
+	soak.Only(t, soak.Cost)
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // a higher GOGC would multiply this large heap
 
 	const batch = 1 << 9
 	r := newRig(t, nil)
