@@ -9,6 +9,7 @@ import (
 	"weir/sim/plants"
 	"weir/sim/shrink"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 // TestCalmClusterLosesNothing runs plans without faults: what clients of any server ask is answered.
@@ -23,7 +24,7 @@ func TestCalmClusterLosesNothing(t *testing.T) {
 func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 
-	for bare := 1; bare <= 5; bare += 2 {
+	for _, bare := range []int{1, 3, 5}[:soak.Cases(1, 3)] {
 		p := table.Generate(3, plan.Options{Nodes: 5, Profile: "calm"})
 		p.Cluster.Bare = bare
 		for i := range p.Streams {

@@ -36,7 +36,9 @@ func TestTheExampleScenarioPassesUnlessAMessageIsLost(t *testing.T) {
 	table.Rows = append(slices.Clone(rows), &row)
 	for seed := range soak.Cases(1, 2) {
 		runScenario(t, row.Name, 1, seed)
-		runScenario(t, row.Name, 3, seed)
+		if soak.Enabled() {
+			runScenario(t, row.Name, 3, seed)
+		}
 	}
 
 	row.Start = func(e *scenario.Env) scenario.Running {

@@ -13,20 +13,29 @@ import (
 	"weir/spec/soak"
 )
 
-// costlyRows run alone and take long. They draw their stories at random, so they need no seed for each remainder; see seedsAlone.
-var costlyRows = []string{"fleet", "handovers", "workers"}
+var (
+	// rowsByRemainder run alone, and choose their story by the remainder of the seed. They need a seed for each story; see seedsAlone. The
+	// other rows draw their stories at random.
+	rowsByRemainder = []string{"link-queues", "overload", "thin-routes", "volumes"}
+	// costlyRows run alone and take long.
+	costlyRows = []string{"failover", "fleet", "handovers", "workers"}
+)
 
 // runsAlone returns how many runs a row gets if it runs alone.
 func runsAlone(row *scenario.Row) int {
 	const all = 10
-	if slices.Contains(costlyRows, row.Name) {
-		return int(soak.Cases(all/2, all))
+	switch {
+	case slices.Contains(rowsByRemainder, row.Name):
+		return all
+	case slices.Contains(costlyRows, row.Name):
+		return int(soak.Cases(3, all))
+	default:
+		return int(soak.Cases(5, all))
 	}
-	return all
 }
 
 // runsShared is in how many runs each other row of the table takes part at least.
-var runsShared = int(soak.Cases(3, 10))
+var runsShared = int(soak.Cases(1, 10))
 
 // TestEveryScenarioPasses asks for each row until it has had its runs. A run counts for all the rows that its seed draws.
 func TestEveryScenarioPasses(t *testing.T) {

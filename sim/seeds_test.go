@@ -17,11 +17,11 @@ import (
 var (
 	// lastQuickSeed is the last seed of `make test`, unless WEIR_SEEDS names another. lastSeed is the last seed of the gate or the soak.
 	lastQuickSeed = 3
-	lastSeed      = soak.Cases(30, 100)
+	lastSeed      = soak.Cases(15, 100)
 )
 
 // repeatedBelow gives, by the number of servers, the first seed that is not run a second time to compare the hashes.
-var repeatedBelow = map[int]uint64{1: soak.Cases(20, 60), 3: 8, 5: soak.Cases(4, math.MaxUint64)}
+var repeatedBelow = map[int]uint64{1: soak.Cases(10, 60), 3: 8, 5: soak.Cases(2, math.MaxUint64)}
 
 func TestFirstSeedsPass(t *testing.T) {
 	if testing.Short() {

@@ -27,13 +27,26 @@ func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
 // TestPlansThatFailedOnceStayFixed replays the corpus: plans that a defect once failed, made small.
 func TestPlansThatFailedOnceStayFixed(t *testing.T) {
 	gate.Only(t, "simulates many runs")
+	replayPlans(t, "testdata/seeds")
+}
 
-	files, err := filepath.Glob("testdata/seeds/*.json")
-	if err != nil {
-		t.Fatal(err)
+// TestSlowPlansThatFailedOnceStayFixed replays the plans of the corpus that take more than about a second of processor time.
+func TestSlowPlansThatFailedOnceStayFixed(t *testing.T) {
+	soak.Only(t, soak.Cost)
+	replayPlans(t, "testdata/seeds/slow")
+}
+
+// replayPlans runs each plan of a directory in a parallel subtest, and expects it to pass.
+func replayPlans(t *testing.T, dir string) {
+	t.Parallel()
+
+	files, err := filepath.Glob(dir + "/*.json")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%s has no plans (error: %v)", dir, err)
 	}
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
+			t.Parallel()
 			data, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"weir/sim/plants"
 	"weir/sim/schema"
 	"weir/spec/gate"
+	"weir/spec/soak"
 )
 
 func run(t *testing.T, o Options) (string, int) {
@@ -25,15 +27,17 @@ func run(t *testing.T, o Options) (string, int) {
 func TestSweepEndsWithTheLineThatScriptsReadAndAgreesOnAnyNumberOfProcessors(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 
-	o := Options{Nodes: 1, Seeds: 6, From: 3, Procs: 1, Swarm: true, Hash: true, Twice: true}
+	seeds := soak.Cases(3, 6)
+	o := Options{Nodes: 1, Seeds: seeds, From: 3, Procs: 1, Swarm: true, Hash: true, Twice: true}
 	one, code := run(t, o)
-	if code != 0 || !strings.HasSuffix(one, "\n6 passed, 0 failed\n") {
+	if code != 0 || !strings.HasSuffix(one, fmt.Sprintf("\n%d passed, 0 failed\n", seeds)) {
 		t.Fatalf("exit code %d: %s", code, one)
 	}
 	o.Procs = 3
 	three, _ := run(t, o)
 	hashes := regexp.MustCompile(`(?m)^\d+ [0-9a-f]{16}$`)
-	if a, b := hashes.FindAllString(one, -1), hashes.FindAllString(three, -1); len(a) != 6 || strings.Join(a, "|") != strings.Join(b, "|") {
+	a, b := hashes.FindAllString(one, -1), hashes.FindAllString(three, -1)
+	if uint64(len(a)) != seeds || strings.Join(a, "|") != strings.Join(b, "|") {
 		t.Fatalf("hashes on one and on three processors:\n%v\n%v", a, b)
 	}
 }

@@ -5,7 +5,7 @@
 //
 //  1. Write a Row and a story in a new package, sim/internal/scenarios/NAME. Scenarios share the servers, so choose names for streams and
 //     subjects that no other scenario uses.
-//  2. Add the row to sim/internal/table/table.go, at the end of its group. The gate then runs three seeds of the scenario.
+//  2. Add the row to sim/internal/table/table.go, at the end of its group. The gate then runs at least one seed of it.
 //  3. Describe the scenario in one line of docs/internals/scenarios.md, from which "weir sim --list-scenarios" takes its text.
 //  4. Run "weir sim --scenario NAME --seeds 20 --twice", and again with "--nodes 3". A run that passes does not show that your checker was
 //     reached, so invert its condition once, and expect a failure with your class.
