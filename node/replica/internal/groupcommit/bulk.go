@@ -46,6 +46,8 @@ func (p *Delay) DecideBulk(b Backlog, bytes int, now int64) Decision {
 		return Propose
 	case b.Uncommitted:
 		w.heldBytes = bytes
+	case p.counts[0] == 1 && w.heldBytes == 0:
+		return Propose // a lone publisher has returned, and its next message may well be smaller
 	case bytes >= (w.draftedBytes+w.heldBytes)/16*15: // a few messages may be late
 		return Propose
 	default:

@@ -43,6 +43,31 @@ func TestBulkBacklogWaitsForTheRestOfItsWindow(t *testing.T) {
 	}
 }
 
+func TestALonePublisherDoesNotWaitAfterALargerMessage(t *testing.T) {
+	const took = int64(20e6)
+	for _, c := range []struct {
+		name           string
+		messages, held int
+		want           Decision
+	}{
+		{name: "a lone publisher", messages: 1, want: Propose},
+		{name: "a window of two messages", messages: 2, want: Hold},
+		{name: "a second publisher", messages: 1, held: 1 << 10, want: Hold},
+	} {
+		disk := Disk{syncNanos: took}
+		disk.SetBulkBytes(2 << 20)
+		p := NewDelay(&disk)
+		p.Proposed(c.messages, 0)
+		p.Drafted(1 << 20)
+		if c.held > 0 {
+			p.DecideBulk(Backlog{Messages: true, Uncommitted: true}, c.held, took/2)
+		}
+		if got := p.DecideBulk(Backlog{Messages: true}, 1<<19, took); got != c.want {
+			t.Errorf("%s: the decision is %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
 func TestTricklingMessagesWaitOnlyForAFewAppends(t *testing.T) {
 	const took = int64(20e6)
 	disk := Disk{syncNanos: took}
