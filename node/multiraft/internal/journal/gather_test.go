@@ -181,3 +181,24 @@ func TestFollowerAwaitsTheRestOfAWindowOnlyWhileBandwidthIsTheLimit(t *testing.T
 		}
 	}
 }
+
+func TestFollowerOfManyStreamsDoesNotAwaitAllTheirWindows(t *testing.T) {
+	const usualBytes = 4 * smallestDraft
+	s := &stage{}
+	j := New(&s.step, s, 1e9)
+	j.drafting.bandwidth = bandwidth{boundBytes: 1, boundUntil: int64(time.Second)}
+
+	// Each stream adds half of a draft, just before the wait for the previous stream ends.
+	for streams := 1; streams <= 2*gatheredDrafts; streams++ {
+		w := persistLargeMessage(t, j, emptyStream(), 0)
+		j.drafting.usualBytes = usualBytes
+		w.Persist(wal.Write{Group: 2, Entries: w.replica.Unapplied()[1:]})
+
+		var out event.Outputs
+		j.Flush(&out, false)
+		if left := len(out.Storage) > 0; left != (streams == 2*gatheredDrafts) {
+			t.Errorf("with the entries of %d streams, %d appends have left", streams, len(out.Storage))
+		}
+		s.step.Mono += int64(nextEntryWait) - 1
+	}
+}
