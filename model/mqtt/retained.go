@@ -21,7 +21,9 @@ type retained struct {
 func (r *retained) timer() *timer { return &r.expiry }
 
 // isOwn reports whether no leaf queue has brought the message. It is false for nil.
-func (r *retained) isOwn() bool { return r != nil && (r.origin == 0 || r.origin == unknownOrigin) }
+func (r *retained) isOwn() bool {
+	return r != nil && (r.origin == 0 || r.origin == unknownOrigin || r.origin&onlyCopy != 0)
+}
 
 // mayRetain reports whether there is room for a message with the retain flag.
 func (t *Table) mayRetain(m *Message) bool {
