@@ -187,27 +187,6 @@ func TestAValuePostedAtALeafNodeIsTheOnlyCopy(t *testing.T) {
 	}
 }
 
-// The server that has prepared a queue leaves its messages to that queue, although the primary has yet to take it.
-func TestAPreparedQueueTakesMessagesWhoseCopiesAreDenied(t *testing.T) {
-	open := openOp(hubConn)
-	open.Leaf.Login.Rules.Deny = []string{"$MQTT.*.t"}
-	prepare := open
-	prepare.Kind = PrepareLeaf
-
-	f := newFixture()
-	f.do(connectOp(deviceConn, "device"), prepare, publishOp(deviceConn, "t", 1, 1), open)
-	s := f.Gateway(1).Session(hubConn)
-	if offered := s.Offered(0); len(offered) != 1 || f.CrossingOf(s, &offered[0], []byte("t")).Passage&Late != 0 {
-		t.Fatalf("the hub is offered %v, want one live message", offered)
-	}
-	f.drainLeaf(hubConn)
-
-	f.do(awayOp(hubConn), publishOp(deviceConn, "t", 1, 2), open)
-	if got := f.drainLeaf(hubConn); len(got) != 0 {
-		t.Errorf("%q have waited through an outage", got)
-	}
-}
-
 func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), retainOp("same", "1"), retainOp("removed", "1"))

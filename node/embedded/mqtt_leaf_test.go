@@ -81,10 +81,12 @@ func TestSessionCopiesObeyTheRulesOfTheirTopic(t *testing.T) {
 			all := must(nc.SubscribeSync(">"))
 			must(0, nc.FlushTimeout(patience))
 
-			for _, topic := range []string{"t/secret", "t/open", "t/uncopied"} {
+			for _, topic := range []string{"t/secret", "t/open"} {
 				publisher.await(publisher.Publish(topic, 1, true, "x"))
 			}
 			live.expect("t/open=x 1")
+			// A message whose copy is denied does not wait in the link's queue, so it could overtake the others.
+			publisher.await(publisher.Publish("t/uncopied", 1, true, "x"))
 			live.expect("t/uncopied=x 1")
 			for subject := ""; subject != "t.uncopied"; {
 				if subject = must(all.NextMsg(patience)).Subject; strings.Contains(subject, "msgs.") {

@@ -33,10 +33,10 @@ func (es *leafEnds) sendUnqueued(account string, m *mqtt.Message) {
 			continue
 		}
 		// A message that the queue may not have has crossed without the mark.
-		if clearance := e.queue.Permit(m.Subject); clearance != mqtt.NotQueued {
+		if queued, retained := e.queue.Permit(m.Subject); queued {
 			s := &e.carrier.sender
 			s.frame.Item = crossing.Item{Message: *m, Crossing: mqtt.Crossing{Version: version}}
-			s.frame.Item.Retain = m.Retain && clearance == mqtt.MayRetain
+			s.frame.Item.Retain = m.Retain && retained
 			s.sendItem()
 		}
 	}

@@ -33,9 +33,6 @@ func (it *Item) Imported(salt uint64, to, hdr []byte) *Item {
 	return imported
 }
 
-// Live reports whether the item is neither part of a backlog, nor to be retained.
-func (it *Item) Live() bool { return it.Passage&(mqtt.Late|mqtt.Resync) == 0 && !it.Retain }
-
 // countFeed follows a feed that gets the item (sign 1) or settles it (-1).
 func (it *Item) countFeed(sign int) {
 	counted := cmp.Or(it.original, it)
