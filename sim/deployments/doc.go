@@ -28,7 +28,7 @@
 //	run.go                  the steps, which streams.go, readers.go, messages.go, headers.go, devices.go and buckets.go carry out
 //	ledger.go               what the clients have sent, asked for and received
 //	rules.go                what must hold, and the exceptions that the manual makes
-//	reasons.go              the reasons for which a server may refuse a request
+//	reasons.go              the reasons for which a server may refuse a request; testdata/refused has stories for the rare ones
 //	verdict.go              the findings of the rules
 //	paths.go                the ways that a message can take, according to the configuration
 //	known.go                the bugs that are known: the stories in testdata/open fail, and those in testdata/fixed pass

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"weir/model/subject"
 )
 
 // This file has what a publish can ask of a stream through its headers, and what the answer of the stream means.
@@ -121,6 +123,48 @@ func (l *ledger) understands(s *stream, m *message) bool {
 		return config.has("allow_batched") && m.account() == s.account()
 	}
 	return true
+}
+
+// rollupRefused reports whether a rollup of a whole stream has been refused to a sender who lacks the right to it. The refusal covers the
+// whole message, so the subscribers at a place miss it too.
+func (l *ledger) rollupRefused(m *message, at client) bool {
+	if m.text("rollup") != "all" || !strings.HasPrefix(m.refusal, "Permissions Violation") {
+		return false
+	}
+	// A user under check_reads can purge only keys, and no whole stream.
+	if !l.always(m.user, func(p permissions) bool { return !p.checked() }) {
+		return true
+	}
+	// The account B imports b.> and no purge. That suffices for a stream without other subjects, but not for crossing a link.
+	beyondImport := slices.ContainsFunc(l.streams, func(s *stream) bool {
+		captures := s.account() == "A" && matchesAny(m.subject, s.config().list("subjects"))
+		return captures && (s.site != m.site || (s.rollsUp() && !s.capturesOnly("b.>")))
+	})
+	crossesLink := slices.ContainsFunc(l.receivers, func(r *receiver) bool {
+		return r.stream == nil && r.site != m.site && subject.Matches(m.subject, r.pattern())
+	})
+	return m.account() == "B" && at.account() == "A" && (beyondImport || crossesLink)
+}
+
+// losesRollup reports whether a stream gets a rollup of all its subjects as an ordinary message. That happens behind the import of a
+// stream, unless the import and the sender's permissions cover all those subjects.
+func (l *ledger) losesRollup(s *stream, m *message) bool {
+	if m.text("rollup") != "all" || m.account() != "A" || s.account() != "B" {
+		return false
+	}
+	imported := strings.TrimPrefix(l.story.find("account", "A").text("import.prefix")+".a.>", ".")
+	// The sender of a message from a leaf node is the hub's user for that site.
+	sender, denyRule := m.user, "publish.deny"
+	if m.site != s.site {
+		sender, denyRule = m.site, "link.publish.deny"
+	}
+	writesAll := l.always(sender, func(p permissions) bool { return !overlapsAny("a.>", p.list(denyRule)) })
+	return !s.capturesOnly(imported) || !writesAll
+}
+
+// capturesOnly reports whether a filter covers all subjects of a stream.
+func (s *stream) capturesOnly(filter string) bool {
+	return !slices.ContainsFunc(s.config().list("subjects"), func(own string) bool { return !subject.Subset(own, filter) })
 }
 
 // rollsUp reports whether a stream may carry out rollups. Schedules and delete markers need them, and a mirror follows its origin.

@@ -137,6 +137,9 @@ func (l *ledger) due(m *message, at client) string {
 	if denied || !l.adjoin(m.site, at.site) || !l.always(m.user, func(p permissions) bool { return p.mayPublish(m.subject) }) {
 		return ""
 	}
+	if l.rollupRefused(m, at) {
+		return ""
+	}
 	return l.arrives(m, at)
 }
 
