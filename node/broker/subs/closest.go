@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"weir/model/subject"
 	"weir/spec/ident"
 )
 
@@ -76,6 +77,9 @@ func (r *Result) all(yield func(*Sub) bool) {
 
 // Spelled returns how many bytes of a reply subject its reader spells out now, for later calls of HasReader on any server. The reader is the
 // closest subscription of the connection that asks, or the closest of all if that connection has none.
+//
+// A library that reconnects also sends the requests of fetches that it has given up meanwhile, without their subscriptions. So another
+// connection's subscription to everything, or to all inboxes, is no reader even if it is the closest, or is made only later.
 func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 	t, reply = t.Requester(reply)
 	result := t.lookup(reply, quickMax)
@@ -83,8 +87,15 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 		return 0 // the reader is one of very many, or only the server of the return path knows it
 	}
 
-	own, most := -1, 0
+	isInbox := subject.IsInbox(reply)
+	own, most, least := -1, 0, 1
+	if isInbox {
+		least = bytes.IndexByte(reply, '.') + 2 // one byte of the second token
+	}
 	for s := range result.all {
+		if s.internal() || s.Through != nil || !isInbox && s.Pattern != ">" {
+			least = 0 // a stream, an import or a pattern such as "*.jobs" can be the reader, however little it spells out
+		}
 		if s.internal() {
 			continue // other servers do not see such a subscription
 		}
@@ -96,7 +107,7 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 	if own >= 0 {
 		return own
 	}
-	return most
+	return max(most, least)
 }
 
 // HasReader is HasInterest without the subscriptions that spell out fewer bytes of the reply subject than Spelled has returned.

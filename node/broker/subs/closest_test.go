@@ -45,3 +45,36 @@ func TestReaderOfAQueueGroupIsKnownFromOneMember(t *testing.T) {
 		t.Errorf("the reader spells out %d bytes, on server %d", spelled, only)
 	}
 }
+
+func TestObserverIsNoReaderOfARequestWithoutASubscription(t *testing.T) {
+	const subscriber, other = 1, 2
+	for _, c := range []struct {
+		pattern, reply string
+		reads          bool
+	}{
+		{">", "_INBOX.abc", false},
+		{"*.*", "_INBOX.abc", false},
+		{"_INBOX.>", "_INBOX.abc", false},
+		{"_INBOX_app.*", "_INBOX_app.abc", false},
+		{">", "app.abc", false},
+		{"_INBOX.a", "_INBOX.a", true},
+		{"_INBOX", "_INBOX", true},
+		{"_INBOX.abc.*", "_INBOX.abc.1", true},
+		{"jobs.>", "jobs.1", true},
+		{"*.jobs", "shop.jobs", true},
+	} {
+		table, reply := newTable(1), []byte(c.reply)
+		beforehand := table.Spelled(other, reply)
+		(&inbox{}).sub(table, "1", c.pattern, "")
+
+		if got := table.HasReader(reply, table.Spelled(other, reply)); got != c.reads {
+			t.Errorf("%s reads %s for another connection: %t", c.pattern, reply, got)
+		}
+		if !c.reads && table.HasReader(reply, beforehand) {
+			t.Errorf("%s reads %s for an earlier request", c.pattern, reply)
+		}
+		if !table.HasReader(reply, table.Spelled(subscriber, reply)) {
+			t.Errorf("%s does not read %s for its own connection", c.pattern, reply)
+		}
+	}
+}
