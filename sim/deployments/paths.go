@@ -80,6 +80,31 @@ func (l *ledger) queuedFor(s *stream, m *message) bool {
 	return m.fromMQTT() && m.number("qos") > 0 && m.site != s.site && !betweenLeaves(m.site, s.site) && !hasSourceThere
 }
 
+// precedesQueue reports whether a message for a stream has met a fault of a link that has never been undisturbed since the first MQTT client
+// came. A leaf node queues even then, unless a restart has made it forget its hub.
+func (l *ledger) precedesQueue(s *stream, m *message) bool {
+	if !l.queuedFor(s, m) || m.site != "hub" && !l.restartedSince(m.site, s.since) {
+		return false
+	}
+	mayBreakLink := func(f fault) bool {
+		return f.name != "slow-disk" && f.name != "disconnect" && f.begins.Sub(m.sent) <= transit
+	}
+	if !slices.ContainsFunc(l.faultsAt(m.site, s.site, m.sent), mayBreakLink) {
+		return false
+	}
+
+	// Any calm period ends just before a fault, so no other moments need to be tried.
+	beginsQueue := func(who client, came time.Time) bool {
+		return who.account() == "A" && !came.IsZero() && slices.ContainsFunc(l.faults, func(f fault) bool {
+			t := latest(came, f.begins.Add(-transit-time.Nanosecond))
+			return !t.After(m.sent) && l.calmDuring(who.site, "hub", t, t) && l.calmDuring(m.site, s.site, t, t)
+		})
+	}
+	subscribed := func(r *receiver) bool { return r.verb == "device" && beginsQueue(r.client, r.since) }
+	published := func(other *message) bool { return other.fromMQTT() && beginsQueue(other.client, other.sent) }
+	return !slices.ContainsFunc(l.receivers, subscribed) && !slices.ContainsFunc(l.messages, published)
+}
+
 // writtenOnBothSides reports whether a message is retained, and another site has written its topic at about that time or during a fault.
 func (l *ledger) writtenOnBothSides(m *message) bool {
 	return m.has("retain") && slices.ContainsFunc(l.messages, func(other *message) bool {
@@ -340,6 +365,21 @@ func (l *ledger) storedNames(m *message, account string) (names []string) {
 		for _, w := range l.ways(s, m) {
 			if s.account() == account {
 				names = append(names, w.guarded)
+			}
+		}
+	}
+	return names
+}
+
+// namesFromAfar returns the new names under which the consumers of streams at other sites may deliver a message past a client.
+func (l *ledger) namesFromAfar(m *message, at client) (names []string) {
+	for _, s := range l.streams {
+		if s.site == at.site || s.account() != at.account() || len(s.readers)+len(l.copiesOf(s)) == 0 {
+			continue
+		}
+		for _, w := range l.ways(s, m) {
+			if w.name != w.guarded {
+				names = append(names, w.name)
 			}
 		}
 	}
