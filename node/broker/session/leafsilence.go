@@ -35,8 +35,9 @@ type silence struct {
 	// heartbeats is set if both servers send them.
 	heartbeats bool
 
-	// heardAt is the monotonic time at which bytes last arrived.
-	heardAt int64
+	// heardAt is the monotonic time at which bytes last arrived. heardBefore is what it was when the current interval began. The time of
+	// that beginning cannot take its place, because bytes may arrive after a check without the clock having advanced.
+	heardAt, heardBefore int64
 	// paused is set while this server does not read the link.
 	paused bool
 	// missed counts the intervals in a row without any. Unlike a time, it does not grow while this process is suspended.
@@ -103,7 +104,7 @@ func (l *leaf) agreeOnHeartbeats(c *wire.LeafConnect) {
 // scheduleSilenceCheck begins an interval, if the link has checks.
 func (l *leaf) scheduleSilenceCheck() {
 	if q := &l.silence; q.interval > 0 {
-		q.checkAt = l.session.step.Mono + int64(q.interval)
+		q.checkAt, q.heardBefore = l.session.step.Mono+int64(q.interval), q.heardAt
 	}
 }
 
@@ -115,7 +116,7 @@ func (l *leaf) checkSilence() {
 	}
 
 	q.missed++
-	if l.heardSince(q.checkAt - int64(q.interval)) {
+	if l.heardSince(q.heardBefore) {
 		q.missed = 0
 	}
 	l.scheduleSilenceCheck()

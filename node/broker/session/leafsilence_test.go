@@ -14,6 +14,11 @@ import (
 func TestSilentLinkIsClosed(t *testing.T) {
 	const weir, other, single = `{"cluster":"H","weir_heartbeats":true}`, `{"cluster":"H"}`, `{}`
 	const usual, never = 2 * time.Minute, time.Hour
+	receiveAfterCheck := func(s *Session) {
+		if q := &s.leaf.silence; q.checkAt == s.step.Mono+int64(q.interval) {
+			s.Receiving()
+		}
+	}
 	for _, c := range []struct {
 		name, info  string
 		ping        time.Duration
@@ -28,6 +33,7 @@ func TestSilentLinkIsClosed(t *testing.T) {
 		{"a ping waits for our messages", other, usual, 60_000, nil, 78 * time.Second},
 		{"two single servers", single, usual, 0, nil, 242 * time.Second},
 		{"a message keeps arriving", weir, usual, 0, (*Session).Receiving, never},
+		{"each heartbeat follows a check at the same time", weir, usual, 0, receiveAfterCheck, never},
 		{"a message delays the pong", single, 2 * time.Second, 0, (*Session).Receiving, never},
 		{"the link is not read", weir, usual, 0, func(s *Session) { s.Read(event.Paused) }, never},
 	} {
