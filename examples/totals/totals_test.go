@@ -64,13 +64,11 @@ func TestWithoutTheHeaderAnOrderCountsTwice(t *testing.T) {
 
 	found := false
 	faultgen.Check(t, servers, faultsLast, workloads, func(t faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, load workload) {
-		if found && !*show {
-			return
-		}
-		got, want := process(t, c, faults, load, work)
-		found = !maps.Equal(got, want)
-		if found && *show {
-			t.Fatalf("the totals are %v, want %v", got, want)
+		if got, want := process(t, c, faults, load, work); !maps.Equal(got, want) {
+			found = true
+			if *show {
+				t.Fatalf("the totals are %v, want %v", got, want)
+			}
 		}
 	})
 	if !found && !*show {
