@@ -22,7 +22,7 @@ func rewrite(name, text string, mutants []site) (string, error) {
 			edits = append(edits, m.edit(id, text))
 		}
 	}
-	return source.Rewrite("weir/spec/mutant", edits), nil
+	return source.Rewrite("mutant", "weir/spec/mutant", edits), nil
 }
 
 // edit returns what puts the site behind the switch with the given number.

@@ -64,11 +64,11 @@ type splice struct {
 	rank int
 }
 
-// Rewrite returns the text with the edits, and with the import of a package that they call. No line moves, so the stack of a panic fits
-// the original.
-func (s *Source) Rewrite(importPath string, edits []Edit) string {
+// Rewrite returns the text with the edits, and with the import of a package that they call by the given name. No line moves, so the stack
+// of a panic fits the original.
+func (s *Source) Rewrite(name, importPath string, edits []Edit) string {
 	clauseEnd := s.Offset(s.Syntax.Name.End())
-	splices := []splice{{Span: Span{clauseEnd, clauseEnd}, text: fmt.Sprintf("; import %q", importPath)}}
+	splices := []splice{{Span: Span{clauseEnd, clauseEnd}, text: fmt.Sprintf("; import %s %q", name, importPath)}}
 	for _, e := range edits {
 		// The larger of two nested edits opens first and closes last.
 		depth := 2 * (len(s.Text) - (e.Code.To - e.Code.From))

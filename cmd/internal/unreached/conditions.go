@@ -156,7 +156,7 @@ func (s *search) add(e ast.Expr, firesWhen bool, ancestors []ast.Node) {
 func oneLine(code string) string { return strings.Join(strings.Fields(code), " ") }
 
 // rewrite returns the file with a counter around each condition. The file declares its own counters, so its text depends on no other
-// file, and Go's build cache keeps the packages that an edit has not touched.
+// file, and Go's build cache keeps the packages that an edit has not touched. The import's underscore avoids the names that packages declare.
 func (s *search) rewrite() string {
 	table := fmt.Sprintf("census%x", hashOf(s.Name()))
 	var edits []overlay.Edit
@@ -166,8 +166,8 @@ func (s *search) rewrite() string {
 		if c.firesWhen {
 			wrapper = "Or"
 		}
-		edits = append(edits, overlay.Edit{Code: s.places[i], Before: fmt.Sprintf("census.%s(&%s[%d], ", wrapper, table, i), After: ")"})
+		edits = append(edits, overlay.Edit{Code: s.places[i], Before: fmt.Sprintf("_census.%s(&%s[%d], ", wrapper, table, i), After: ")"})
 		fmt.Fprintf(&elements, "\t{ID: %#x},\n", c.id())
 	}
-	return fmt.Sprintf("%s\nvar %s = [...]census.Condition{\n%s}\n", s.Rewrite("weir/spec/census", edits), table, &elements)
+	return fmt.Sprintf("%s\nvar %s = [...]_census.Condition{\n%s}\n", s.Rewrite("_census", "weir/spec/census", edits), table, &elements)
 }

@@ -82,7 +82,9 @@ func TestOnlyRejectionsAndOlderVersionsAreCountedApart(t *testing.T) {
 
 func TestACountingBuildLogsExactlyTheConditionsThatFire(t *testing.T) {
 	const name = "cmd/internal/unreached/example/main.go" // exists only in the overlay
+	// A package may have a name that the package of the counters has too.
 	s := searchText(t, name, `
+type census struct{}
 func main() {
 	for n := range 4 {
 		if n > 9 || n == 0 || n >= 0 && !(n == 2 || n == 7) { print(n) }
