@@ -9,7 +9,7 @@ import (
 
 // Audit asserts the invariants of the groups and their streams, and that witnesses will hear of those that have advanced.
 func (gs *Groups) Audit() {
-	for _, g := range gs.running {
+	for g := range gs.All() {
 		g.Replica.Audit()
 		if g.Stream != nil && g.Replica.Broken() == nil {
 			g.Stream.Audit()

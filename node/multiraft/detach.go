@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"fmt"
-	"slices"
 
 	"weir/model/meta"
 	"weir/node/event"
@@ -23,7 +22,7 @@ import (
 func (gs *Groups) detach(frozen *meta.Machine) {
 	gs.catalog = frozen
 	gs.status.catalog.note(misled)
-	for _, g := range slices.Clone(gs.running) {
+	for g := range gs.All() {
 		if g.ID != CatalogID {
 			gs.resign(g)
 		}
@@ -63,7 +62,7 @@ func (gs *Groups) attach() {
 	gs.catalogReplaced(old)
 	gs.checkpointer.force(gs.catalogGroup)
 
-	for _, g := range slices.Clone(gs.running) {
+	for g := range gs.All() {
 		ledAlone := g.Entry != nil && g.Replica.SoleVoter() && g.Replica.IsLeader()
 		// Under the forked catalog this was the only replica, so it may have entries that the replicas in the majority's catalog lack.
 		hasPeers := g.Entry != nil && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged()

@@ -112,7 +112,7 @@ func (h *handovers) sweep() {
 	}
 
 	moved := 0
-	for _, g := range h.groups.All() {
+	for g := range h.groups.All() {
 		if (urgent || moved < migrateMax) && h.review(g, 0, 0) {
 			moved++
 		}
@@ -129,7 +129,7 @@ func (h *handovers) balance() {
 	}
 
 	returned, balanced := 0, false
-	for _, g := range h.groups.All() {
+	for g := range h.groups.All() {
 		if !g.settled() || !g.Leads() || g.handover.tenure.Held(h.now()) < balanceAfter {
 			continue
 		}

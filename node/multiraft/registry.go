@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"weir/model/meta"
@@ -16,7 +17,7 @@ type registry struct {
 	byID         map[ident.Group]*Group
 	byName       map[streamKey]*Group
 	last         nameLookup // the latest answer of Named, which is asked for every acknowledgement
-	running      []*Group   // every group with a replica, in the order of their start
+	running      []*Group   // every group with a replica, in the order of their start; loops use All
 	starts       uint64     // how many replicas have started
 }
 
@@ -43,8 +44,26 @@ func (r *registry) Named(account, stream string) *Group {
 	return r.last.group
 }
 
-// All returns the groups with a local replica, in the order in which they started. The caller must not modify the slice.
-func (r *registry) All() []*Group { return r.running }
+// All visits the groups with a local replica, in the order in which they started. Replicas may start and stop during the loop, as they do
+// when its body lets the catalog apply an entry. The loop then visits each of the others once, and none that has stopped or is new.
+func (r *registry) All() iter.Seq[*Group] {
+	return func(yield func(*Group) bool) {
+		newest := r.starts
+		for at := 0; at < len(r.running) && r.running[at].startNumber <= newest; at++ {
+			number := r.running[at].startNumber
+			if !yield(r.running[at]) {
+				return
+			}
+			if at >= len(r.running) || r.running[at].startNumber != number {
+				next, _ := r.placeOf(number + 1)
+				at = next - 1
+			}
+		}
+	}
+}
+
+// ReplicaCount returns how many groups have a local replica.
+func (r *registry) ReplicaCount() int { return len(r.running) }
 
 // CatalogGroup returns the catalog's group, or nil without JetStream. It may have no replica.
 func (r *registry) CatalogGroup() *Group { return r.catalogGroup }
@@ -111,8 +130,12 @@ func (r *registry) replicaStarted(g *Group) {
 }
 
 func (r *registry) replicaStopped(g *Group) {
-	byStart := func(a, b *Group) int { return cmp.Compare(a.startNumber, b.startNumber) }
-	if at, found := slices.BinarySearchFunc(r.running, g, byStart); found {
+	if at, found := r.placeOf(g.startNumber); found {
 		r.running = slices.Delete(r.running, at, at+1)
 	}
+}
+
+// placeOf returns the index in running of the replica with a start number, or else that of the next one.
+func (r *registry) placeOf(startNumber uint64) (at int, found bool) {
+	return slices.BinarySearchFunc(r.running, startNumber, func(g *Group, n uint64) int { return cmp.Compare(g.startNumber, n) })
 }

@@ -4,8 +4,11 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"weir/model/meta"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 func TestNameFollowsTheStreamThatHasIt(t *testing.T) {
@@ -44,7 +47,36 @@ func TestRunningGroupsKeepTheOrderOfTheirStarts(t *testing.T) {
 	r.replicaStarted(a)
 	r.replicaStopped(c)
 	r.replicaStopped(c)
-	if got := r.All(); !slices.Equal(got, []*Group{b, a}) {
+	if got := slices.Collect(r.All()); !slices.Equal(got, []*Group{b, a}) {
 		t.Errorf("running: %v, want %v", got, []*Group{b, a})
 	}
+}
+
+func TestLoopVisitsEachReplicaThatStillRunsOnce(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		r := newRegistry()
+		groups := make([]*Group, rapid.IntRange(1, 6).Draw(t, "groups"))
+		for i := range groups {
+			groups[i] = &Group{ID: ident.Group(i)}
+			r.replicaStarted(groups[i])
+		}
+
+		due := slices.Clone(groups)
+		for g := range r.All() {
+			if len(due) == 0 || g != due[0] {
+				t.Fatalf("the loop visits a group out of turn, while %d are due", len(due))
+			}
+			due = due[1:]
+			for _, i := range rapid.SliceOfN(rapid.IntRange(0, len(groups)-1), 0, 3).Draw(t, "stopped") {
+				r.replicaStopped(groups[i])
+				due = slices.DeleteFunc(due, func(other *Group) bool { return other == groups[i] })
+				if rapid.Bool().Draw(t, "restarted") {
+					r.replicaStarted(groups[i])
+				}
+			}
+		}
+		if len(due) > 0 {
+			t.Fatalf("the loop has left out group %d", due[0].ID)
+		}
+	})
 }

@@ -171,7 +171,7 @@ func (u *usage) isEverywhere(g *Group) bool {
 }
 
 func (u *usage) queueAllReports() {
-	for _, g := range u.groups.All() {
+	for g := range u.groups.All() {
 		u.queueReport(g)
 	}
 }
@@ -179,7 +179,7 @@ func (u *usage) queueAllReports() {
 // repeatReports queues sizes again, because a server may have received one before it knew the stream. A size on which no limit depends is
 // repeated only once, so that idle servers fall silent.
 func (u *usage) repeatReports(tick uint64) {
-	for _, g := range u.groups.All() {
+	for g := range u.groups.All() {
 		due := !g.usage.repeated
 		if g.hasStorageLimit() {
 			due = tick%reportAllTicks == 0
@@ -306,7 +306,7 @@ func (gs *Groups) checkStorage(g *Group, growth stream.Growth) *jsapi.Error {
 // LimitsChanged recomputes the totals, because tiers may have been added or removed.
 func (gs *Groups) LimitsChanged() {
 	gs.placement.Introduce() // the catalog places streams by the limits in the handshake
-	for _, g := range gs.running {
+	for g := range gs.All() {
 		gs.usage.update(g)
 	}
 }

@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"encoding/json"
-	"slices"
 
 	"weir/disk/checkpoint"
 	"weir/model/jsapi"
@@ -132,7 +131,7 @@ func (e volumesEnv) Running() []volumes.Group {
 
 // Surveyed drops the replicas that the catalog has ended while reports were missing.
 func (e volumesEnv) Surveyed() {
-	for _, g := range slices.Clone(e.gs.running) {
+	for g := range e.gs.All() {
 		if g.Entry != nil && !e.gs.placedHere(g.Entry) {
 			e.gs.applyPlacement(g, g.Entry)
 		}

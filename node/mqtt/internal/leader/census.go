@@ -60,9 +60,9 @@ func (h *hub) others() holding {
 	l := h.leader
 	c := &l.census
 	if l.Step.Mono >= c.nextAt {
-		groups := l.Groups.All()
-		*c = census{tables: map[*mqtt.Table]holding{}, nextAt: l.Step.Mono + int64(censusInterval) + int64(len(groups))*int64(pausePerStep)}
-		for _, g := range groups {
+		pause := int64(censusInterval) + int64(l.Groups.ReplicaCount())*int64(pausePerStep)
+		*c = census{tables: map[*mqtt.Table]holding{}, nextAt: l.Step.Mono + pause}
+		for g := range l.Groups.All() {
 			if g.Stream != nil && g.Stream.MQTT() != nil {
 				held := holdingOf(g)
 				c.tables[g.Stream.MQTT()] = held
