@@ -116,3 +116,37 @@ func TestNoDraftFollowsAFailedSync(t *testing.T) {
 		t.Errorf("the log refers to %s", name)
 	}
 }
+
+// atWait is a Runner that puts the work off until Wait.
+type atWait struct{ work []func() }
+
+func (r *atWait) Go(work func()) { r.work = append(r.work, work) }
+
+func (r *atWait) Wait() {
+	for _, work := range r.work {
+		work()
+	}
+	r.work = nil
+}
+
+func TestDraftIsUsedOnlyOnceBothOfItsConcurrentSyncsHaveSucceeded(t *testing.T) {
+	for name, failing := range map[string]memfs.OpKind{"nothing": 0, "the content": memfs.OpSync, "the name": memfs.OpSyncDir} {
+		fs, op, beside := memfs.New(memfs.Options{}), draftedAppend(), new(atWait)
+		s, _, err := Open(fs, "data", Options{Beside: beside})
+		must(t, err)
+		dir := path.Join(s.dir, draftsDir)
+		must(t, s.prepareDrafts(dir))
+		fs.Inject(memfs.Fault{On: failing, Under: dir, Times: 1, Err: vfs.ErrIO})
+
+		must(t, do(t, s, op))
+		if used := op.Drafts[0].Path != ""; used != (failing == 0) || len(beside.work) > 0 {
+			t.Errorf("%s fails: the draft is used: %t, and %d syncs still run", name, used, len(beside.work))
+		}
+		for _, strategy := range memfs.Strategies() {
+			_, groups := open(t, fs.Crash(strategy, 0))
+			if g := &groups[0]; g.Damage != nil || !bytes.Equal(g.Log.Entries[0].Data, op.Writes[0].Entries[0].Data) {
+				t.Errorf("%s fails, %v: recovered %+v: %v", name, strategy, g.Log.Entries, g.Damage)
+			}
+		}
+	}
+}
