@@ -17,6 +17,7 @@ func TestBulkBacklogWaitsForTheRestOfItsWindow(t *testing.T) {
 		{name: "half of the window", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {ms, 700 * kB}}, want: Hold},
 		{name: "the whole window", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {ms, 1000 * kB}}, want: Propose},
 		{name: "the publisher has stopped", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {10 * ms, 400 * kB}}, want: Propose},
+		{name: "a message comes too late", proposed: 600 * kB, held: 400 * kB, arrivals: []arrival{{0, 400 * kB}, {10 * ms, 404 * kB}}, want: Propose},
 		{name: "a message after a pause", proposed: 600 * kB, arrivals: []arrival{{60 * ms, 4 * kB}}, want: Propose},
 		{name: "one large message at a time", proposed: 600 * kB, arrivals: []arrival{{ms, 600 * kB}}, want: Propose},
 		{name: "a large window", proposed: 5000 * kB, arrivals: []arrival{{ms, 100 * kB}, {2 * ms, 2000 * kB}}, want: Propose},
@@ -99,6 +100,9 @@ func TestBulkFollowsOnlyADraftOnADiskThatLacksBandwidth(t *testing.T) {
 	expect(false, "with ample bandwidth")
 	disk.SetBulkBytes(2 << 20)
 	expect(true, "after a draft")
+	if p.InBulk(Backlog{Messages: true, Volatile: true}) {
+		t.Error("messages wait in bulk although their acknowledgements need no sync")
+	}
 	p.Proposed(1, 1)
 	expect(false, "after a proposal without a draft")
 }
