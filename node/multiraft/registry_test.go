@@ -50,6 +50,12 @@ func TestRunningGroupsKeepTheOrderOfTheirStarts(t *testing.T) {
 	if got := slices.Collect(r.All()); !slices.Equal(got, []*Group{b, a}) {
 		t.Errorf("running: %v, want %v", got, []*Group{b, a})
 	}
+	for first := range r.All() {
+		if first != b {
+			t.Errorf("a loop that ends early begins with group %d, want %d", first.ID, b.ID)
+		}
+		break
+	}
 }
 
 func TestLoopVisitsEachReplicaThatStillRunsOnce(t *testing.T) {

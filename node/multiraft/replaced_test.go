@@ -96,7 +96,7 @@ func (s *server) wantOutcome(t *testing.T, g *Group, want outcome) {
 	if got := s.outcome(t); got != want {
 		t.Errorf("the files of the old replica are %s, want %s", got, want)
 	}
-	started := g.life.state == groupRunning && g.Replica.ID() == newID
+	started := g.Replica != nil && g.Replica.ID() == newID
 	if started == (want == untouched) {
 		t.Errorf("the new replica has started: %t; the group is %v", started, g.life.state)
 	}

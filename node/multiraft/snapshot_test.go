@@ -112,21 +112,18 @@ func TestOnlyALeaderOutsideARescueAwaitsACommit(t *testing.T) {
 }
 
 func TestLeaderProposesATickOnlyIfItsStreamHasNothingToCommit(t *testing.T) {
-	s := withStream(t)
-	for _, c := range []struct {
-		name    string
-		id      ident.Group
-		entries uint64
-	}{
-		{name: "the catalog", id: CatalogID},
-		{name: "an idle stream", id: meta.FirstGroup, entries: 1},
-		{name: "a stream whose last entry is not committed", id: meta.FirstGroup},
-	} {
-		r := s.byID[c.id].Replica
+	for id, want := range map[ident.Group]uint64{CatalogID: 0, meta.FirstGroup: 1} {
+		s := withStream(t)
+		r := s.byID[id].Replica
 		before := r.LastIndex()
-		awaits := snapEnv{s.Groups}.AwaitCommit(c.id)
-		if s.flush(); !awaits || r.LastIndex()-before != c.entries {
-			t.Errorf("%s awaits a commit: %t; it has proposed %d entries, want %d", c.name, awaits, r.LastIndex()-before, c.entries)
+		for range 2 {
+			if !(snapEnv{s.Groups}).AwaitCommit(id) {
+				t.Errorf("the leader of group %d awaits no commit", id)
+			}
+			s.flush() // the first tick is in the log then, but not committed
+		}
+		if s.carryOut(); r.LastIndex()-before != want {
+			t.Errorf("the leader of group %d has proposed %d entries, want %d", id, r.LastIndex()-before, want)
 		}
 	}
 }

@@ -155,7 +155,8 @@ func (s *inquirer) connect(version rules.Version) {
 // receive hands the Keeper a frame about a tip from the server elsewhere. An answer says that the leader has gone on.
 func (s *inquirer) receive(t *testing.T, kind peerwire.Kind, group ident.Group, tip Tip) {
 	t.Helper()
-	if err := s.keeper.ReceiveTip(&peers.Peer{ID: elsewhere}, &peerwire.Frame{Kind: kind, Group: group, OK: true, Payload: tip.append(nil)}); err != nil {
+	f := &peerwire.Frame{Kind: kind, Group: group, OK: true, Payload: tip.append(nil)}
+	if err := s.keeper.ReceiveTip(&peers.Peer{ID: elsewhere}, f); err != nil {
 		t.Fatal(err)
 	}
 }
