@@ -434,7 +434,7 @@ func TestOnlySmallWillsAreAcceptedAtAStorageLimit(t *testing.T) {
 		op := connectOp(1, "a")
 		op.Login.Will = &Message{Subject: []byte("w"), Payload: make([]byte, size-len("w"))}
 		f := newFixture()
-		if got := f.connect(f.gatewayFor(&Batch{Server: 1}), 1, op.Login, true); got != want {
+		if got := f.connect(f.gatewayFor(&Batch{Server: 1}, nil), 1, op.Login, true); got != want {
 			t.Errorf("a will of %d bytes: %v, want %v", size, got, want)
 		}
 	}

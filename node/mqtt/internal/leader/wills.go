@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/mqtt"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // A gateway discards the will of a client that loses the permission for it. That does not reach a will that waits for its delay, or whose
@@ -68,6 +69,18 @@ func (h *hub) withdrawWillsOf(gateway *mqtt.Gateway) {
 		if s := gateway.Session(conn); s.WillAuthor() != "" && h.forbids(s) {
 			h.withdrawWill(s)
 		}
+	}
+}
+
+// expectClient precedes each Connect of a server. The first one ends the connections of its former run.
+func (h *hub) expectClient(server ident.Server) {
+	a, table := h.attachment(server), h.group.Stream.MQTT()
+	if a == nil || a.hadClient || table == nil {
+		return
+	}
+	a.hadClient = true
+	if former := table.Gateway(mqtt.FormerRun(server)); former != nil {
+		h.withdrawWillsOf(former)
 	}
 }
 
