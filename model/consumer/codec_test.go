@@ -100,6 +100,18 @@ func TestRestoreRefusesImpossibleStates(t *testing.T) {
 	}
 }
 
+func TestRestoreRefusesAnImpossibleCountOfInterruptedDeliveries(t *testing.T) {
+	s, log := sampleState()
+	data := s.AppendState(nil)
+	const delivered = "\x01\x01\xc8\x01\x01" // the first pending message, up to its delivery count of 1
+	for interrupted, valid := range []bool{0: false, 1: true, 2: false} {
+		changed := bytes.Replace(data, []byte(delivered), append([]byte(delivered), encodedInterrupted, byte(interrupted)), 1)
+		if _, err := RestoreState(changed, log, Options{}); valid && err != nil || !valid && !errors.Is(err, ErrMalformed) {
+			t.Errorf("%d of 1 deliveries are interrupted: got %v", interrupted, err)
+		}
+	}
+}
+
 // The reasons follow two parts that are otherwise left out when they are empty.
 func TestProgressEncodesReasonsWithoutDelays(t *testing.T) {
 	pending := []Outstanding{{Seq: 1, ConsumerSeq: 1, Deliveries: 1}, {Seq: 2, ConsumerSeq: 2, Deliveries: 1}}
