@@ -8,14 +8,21 @@ import (
 	"weir/model/jsapi"
 )
 
+// giveBack returns deliveries to the leader, as the server of their reader would.
+func (w *fakeWorld) giveBack(deliveries ...sent) {
+	for _, m := range deliveries {
+		ack, _ := jsapi.ParseAckReply(m.reply)
+		w.dispatcher.TakeBack(w.now, GivenBack{
+			Group: testGroup, Consumer: 1, Token: m.giveBackToken, Inbox: []byte(m.to),
+			Delivery: consumer.Delivery{StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered},
+		})
+	}
+}
+
 // expectTakenBack gives back a delivery that was sent, and checks whether that makes a message due.
 func (w *fakeWorld) expectTakenBack(t *testing.T, m sent, want bool) {
 	t.Helper()
-	ack, _ := jsapi.ParseAckReply(m.reply)
-	w.dispatcher.TakeBack(w.now, GivenBack{
-		Group: testGroup, Consumer: 1, Token: m.giveBackToken, Inbox: []byte(m.to),
-		Delivery: consumer.Delivery{StreamSeq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq, Deliveries: ack.Delivered},
-	})
+	w.giveBack(m)
 	w.commit()
 	if got := w.Consumer(testGroup, 1).NumQueued() > 0; got != want {
 		t.Fatalf("%s is taken back: %t, want %t", m.reply, got, want)
