@@ -140,3 +140,12 @@ func TestMessagesAreKeptOnlyWhileTheLeaderHasASession(t *testing.T) {
 		t.Errorf("messages are kept during the session: %t, and after it: %t", during, after)
 	}
 }
+
+func TestResponseIsPublishedOnlyIfItsClientHasGivenAReplySubject(t *testing.T) {
+	x := start()
+	for _, reply := range []string{"", "r"} {
+		at := address{kind: kindPublish, server: x.fw.Server, boot: x.fw.Boot, group: x.Stream.ID, number: 1, reply: []byte(reply)}
+		x.fw.HandleResponse(x.peer.ID, &peerwire.Frame{Account: []byte("A"), Subject: at.append(nil), Payload: []byte("stored")})
+	}
+	x.Clients.Expect(t, "r stored")
+}

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,6 +94,7 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) 
 func TestStoredMessageDoesNotPassForAConsumerBeyondTheSubscribeRules(t *testing.T) {
 	const config = `"config":{"ack_policy":"none","num_replicas":1,"mem_storage":true,"filter_subject":%q}`
 	throughDomain := &jsapi.StreamSource{Name: "S", External: &jsapi.ExternalStream{APIPrefix: "$JS.hub.API"}}
+	ofUsers := func(n int) string { return "+a.own" + strings.Repeat("\r\n"+readrules.SubscriberField+": +a.own", n-1) }
 
 	// The stream captures "a.>", and may copy the subject "s". The request asks for "a.own", and the response has the filter answered.
 	for _, c := range []struct {
@@ -104,6 +106,8 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondTheSubscribeRules(t *testing.
 		{name: "not allowed", rules: "+a.own", answered: "a.other"},
 		{name: "rules that do not mention the stream", rules: "+inbox", answered: "a.other", followed: true},
 		{name: "not allowed to a link", rules: "+a.>\r\n" + readrules.SubscriberField + ": +a.own", answered: "a.other"},
+		{name: "the most users", rules: ofUsers(readrules.UsersMax), answered: "a.own", followed: true},
+		{name: "too many users", rules: ofUsers(readrules.UsersMax + 1), answered: "a.own"},
 		{name: "invalid rules", rules: "a.own", answered: "a.own"},
 		{name: "denied in a source", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{{Name: "S"}}},
 		{name: "denied in a source that names this domain", rules: "+> -s", answered: "s", sources: []*jsapi.StreamSource{throughDomain}},
