@@ -108,6 +108,10 @@ func (d *Dispatcher) BeginReset(group ident.Group, id uint64) (ended func(applie
 		c.renewGiveBackToken()
 		if applied {
 			c.out.noteReset()
+			// The proposals that are left follow the reset in the log, so their deliveries stand and can be given back.
+			for i := range c.proposals {
+				c.proposals[i].giveBackToken = c.giveBackToken
+			}
 		}
 	}
 }

@@ -44,6 +44,23 @@ func TestGiveBackOfADeliveryThatWaitedForTheDiskDuringAReset(t *testing.T) {
 	w.expectTakenBack(t, w.sent[1], true)
 }
 
+func TestGiveBackOfADeliveryThatWasProposedBehindAReset(t *testing.T) {
+	t.Run("with one attempt", func(t *testing.T) {
+		w := oneAttempt(1, nil)
+		w.proposeReset(0)
+		w.pullNow("1")
+		w.expectTakenBack(t, w.sent[0], true)
+	})
+	t.Run("without acks", func(t *testing.T) {
+		w := unackedWorld(jsapi.ConsumerConfig{DeliverSubject: "in"})
+		w.publishMany(1)
+		w.proposeReset(0)
+		w.giveBack(w.expectOnRoute(t, "1/1")...)
+		w.endTrips(true)
+		w.expectSent(t, "1/1")
+	})
+}
+
 func TestGiveBackAfterAMirrorHasStartedOver(t *testing.T) {
 	w := oneAttempt(1, nil)
 	w.pullNow("1")
