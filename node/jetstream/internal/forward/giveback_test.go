@@ -14,7 +14,8 @@ const firstDelivery = "$JS.ACK.S.C.1.1.1.1.0"
 func TestDeliveryForAnUnknownAccountIsGivenBack(t *testing.T) {
 	x := start()
 	d := bridge.Delivery{GiveBackToken: 7, Reader: x.fw.Server}
-	f := &peerwire.Frame{Group: x.Stream.ID, Account: []byte("A"), Subject: []byte("in"), Reply: []byte(firstDelivery), Queue: d.Append(nil, d.Reader)}
+	f := &peerwire.Frame{Group: x.Stream.ID, Account: []byte("A"), Subject: []byte("in"), Reply: []byte(firstDelivery)}
+	f.Queue = d.Append(nil, d.Reader)
 	if !x.fw.Admits(x.peer.ID, f) {
 		t.Error("a delivery that has a reader is not admitted")
 	}
@@ -44,7 +45,8 @@ func TestDeliveryIsWithheldFromAFetchThatEndedWhileTheServerStoodStill(t *testin
 			x := start()
 			var at address
 			at.parse(x.fw.Relay.KeepLocal(x.Stream.ID, &Message{
-				Request: true, Account: "A", From: 1, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), Reply: []byte("in"), Payload: []byte(c.request),
+				Request: true, Account: "A", From: 1, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), Reply: []byte("in"),
+				Payload: []byte(c.request),
 			}))
 			if c.earlierProcess {
 				at.boot--
