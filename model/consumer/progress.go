@@ -175,7 +175,7 @@ func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 		end = max(end, s.delivered.Stream) // a consumer may wait for a sequence beyond the end of the stream
 	}
 	// So may one that was reset. Only Next says so, because other archives can have consumers that were saved later than the messages.
-	wasReset := p.Next > 0 && p.Next-1 == p.Delivered.Stream && p.Delivered.Consumer == 0 && s.checkReset(p.Next) == nil
+	wasReset := p.Next > 0 && p.Next-1 == p.Delivered.Stream && p.Delivered.Consumer == 0 && s.CheckReset(p.Next) == nil
 	if wasReset && version.Has(rules.RestoreKeepsReset) {
 		end = max(end, p.Delivered.Stream)
 	}

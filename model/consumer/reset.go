@@ -12,7 +12,7 @@ import (
 // counts and activity times, and restarts the consumer sequence. seq must not precede a configured start sequence or time, and must be 0
 // for the policies last, new and last_per_subject. It costs O(pending).
 func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
-	if refused := s.checkReset(seq); refused != nil {
+	if refused := s.CheckReset(seq); refused != nil {
 		return 0, refused
 	}
 	if seq == 0 {
@@ -65,8 +65,8 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.check()
 }
 
-// checkReset validates the target of a Reset. The error texts are those of nats-server.
-func (s *State) checkReset(seq uint64) *jsapi.Error {
+// CheckReset validates the target of a Reset. The error texts are those of nats-server.
+func (s *State) CheckReset(seq uint64) *jsapi.Error {
 	if seq == 0 {
 		return nil
 	}

@@ -44,6 +44,11 @@ func (c *call) reset(r *Request) Outcome {
 			return Handled
 		}
 	}
+	// Deliveries cannot be given back across a proposed reset. If the log then refused the reset, nothing would repeat them.
+	if refused := state.CheckReset(request.Seq); refused != nil {
+		c.refuseReset(refused)
+		return Handled
+	}
 	asked := header.Has(r.Header, header.StreamIdentity)
 	back := command.Command{Kind: command.Reset, Consumer: state.ID(), StreamSeq: request.Seq}
 	c.backend.Propose(entry.Group, &back, func(result *effect.Effect) {
