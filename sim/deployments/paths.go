@@ -285,8 +285,11 @@ func (l *ledger) entitled(who client, s *stream, filters []string) bool {
 	var subjects []string
 	renames := false
 	for _, u := range l.upstream(s) {
-		// The configuration of this site does not say what an external origin holds, except through the filter.
-		if slices.ContainsFunc(originsOf(u.config()), func(origin string) bool { return l.stream(origin).site != u.site }) {
+		// The configuration of this site does not say what an external origin or a copy of one holds, except through the filter.
+		external := func(origin string) bool {
+			return slices.ContainsFunc(l.upstream(l.stream(origin)), func(from *stream) bool { return from.site != u.site })
+		}
+		if slices.ContainsFunc(originsOf(u.config()), external) {
 			for _, c := range u.configs {
 				subjects = append(subjects, c.list("from.filter_subject")...)
 			}
