@@ -22,8 +22,11 @@ func lifeOf(text string) (seconds int64, valid bool) {
 	if text == "" || strings.Trim(text, "0") == "" {
 		return 0, true
 	}
-	n, err := strconv.ParseUint(text, 10, 63)
-	return int64(n), err == nil && text[0] != '+'
+	if n, err := strconv.ParseUint(text, 10, 63); err == nil {
+		return int64(n), true
+	}
+	// Every stream refuses a publish with such text. A copy is stored all the same, and its TTL must not end early.
+	return math.MaxInt64, false
 }
 
 // roundedLife is lifeOf, but rounds as the stream's version does.
