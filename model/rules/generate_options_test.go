@@ -37,7 +37,7 @@ func (g *generator) rareStream(seed uint64) []byte {
 	case 0:
 		o["subjects"], o["mirror"], o["mirror_direct"] = nil, g.rareOrigin(), g.oneIn(2)
 	case 1:
-		o["sources"] = []object{g.rareOrigin()}
+		o["sources"], o["allow_msg_counter"] = []object{g.rareOrigin()}, seed%8 == 1
 	case 2:
 		o["metadata"], o["allow_msg_ttl"], o["max_msgs_per_subject"] = object{jsapi.MetadataKeepTTL: "true"}, true, 1
 	default:
