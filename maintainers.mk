@@ -20,8 +20,8 @@
 # Real servers under load and faults:
 #
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
-#   make upgrade [PREVIOUS=ec7f9bf8]                     build the previous release from git, upgrade its servers under load, and go back
-#   make apps [PREVIOUS=ec7f9bf8]                        run ordinary applications through outages, beside that release and nats-server
+#   make upgrade [PREVIOUS=c3607ef7]                     build the previous release from git, upgrade its servers under load, and go back
+#   make apps [PREVIOUS=c3607ef7]                        run ordinary applications through outages, beside that release and nats-server
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make follow [MESSAGES=500000]                        follow one stream of nats-server under a busy publisher, and print the rate and the pause
 #   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore
@@ -57,7 +57,7 @@
 #   simulation   new seeds for DURATION; it lists the functions that no seed entered, which suggest the next scenario
 
 # The commit of the previous release.
-PREVIOUS ?= ec7f9bf8
+PREVIOUS ?= c3607ef7
 FUZZTIME ?= 60s
 WORKLOADS ?= 1000
 # A directory that `weir sim --site` has written; by default it is built.

@@ -7,7 +7,6 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/event"
@@ -15,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the simulator's previous release can read. That is ec7f9bf8, the last release whose newest version is
+// This file describes what the simulator's previous release can read. That is c3607ef7, the last release whose newest version is
 // rules.Previous. The file uses that release's numbers and none of today's constants, so that a new kind or layout counts as too new without
 // anybody saying so. Only a new field in an old kind needs a case here.
 //
@@ -24,20 +23,20 @@ import (
 var (
 	previousCommands = []command.Kind{
 		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 26, 27, 29, 30, 32, 33, 34, 35, 36, 37, 38, 39, 47,
-		48, 49, 52, 56, 61, 62, 64, 65, 66, 67, 69, 72,
+		48, 49, 52, 56, 61, 62, 64, 65, 66, 67, 69, 72, 76, 79,
 	}
-	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 11, 12, 13, 14, 15}
+	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 11, 12, 13, 14, 15, 16, 17}
 )
 
 const (
-	previousVersion         = 16
+	previousVersion         = 17
 	previousBatchLayout     = 1
 	previousStreamLayout    = 9
 	previousCatalogLayout   = 8
 	previousLastAction      = 4
-	previousLastFrame       = 28
-	previousLastMQTTOp      = 15
-	previousLastMQTTLink    = 11
+	previousLastFrame       = 30
+	previousLastMQTTOp      = 24
+	previousLastMQTTLink    = 16
 	previousLastMQTTControl = 9
 
 	// The section of a consumer continues with a byte of flags. Its highest bit is independent of the others.
@@ -61,7 +60,7 @@ func previousOpens(format string) bool {
 		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
 		"weir data 12\n", "weir data 12, encrypted\n", "weir data 13\n", "weir data 13, encrypted\n",
 		"weir data 14\n", "weir data 14, encrypted\n", "weir data 15\n", "weir data 15, encrypted\n",
-		"weir data 16\n", "weir data 16, encrypted\n",
+		"weir data 16\n", "weir data 16, encrypted\n", "weir data 17\n", "weir data 17, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -74,25 +73,10 @@ func tooNewCommand(c *command.Command) string {
 		return fmt.Sprintf("the MQTT control %d", args.Control[0])
 	}
 	if c.Kind == command.MQTT {
-		if batch, _ := mqtt.ReadBatch(c.Header); batch.Room != (mqtt.Room{}) {
-			return "MQTT operations with bounds on the room for queues"
-		}
 		return tooNewOperation(c.Payload)
 	}
 	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Action > previousLastAction {
 		return fmt.Sprintf("the action %v for a consumer", args.Action)
-	}
-	if args, ok := c.Args.(command.PutConsumerArgs); ok && strings.Contains(string(args.Config), `"weir.hidden_subjects":`) {
-		return "a consumer with hidden subjects"
-	}
-	if args, ok := c.Args.(command.UpdateStreamArgs); ok && strings.Contains(string(args.Proposal), `"keeps_replicas":true`) {
-		return "an update that keeps the number of replicas"
-	}
-	if args, ok := c.Args.(command.RestoreConsumerArgs); ok {
-		progress, _ := consumer.ParseProgress(args.Progress)
-		if slices.ContainsFunc(progress.Pending, func(o consumer.Outstanding) bool { return o.Interrupted > 0 }) {
-			return "a restored consumer with interrupted deliveries"
-		}
 	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
@@ -106,12 +90,6 @@ func tooNewOperation(ops []byte) string {
 		op.Read(&r)
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
-		}
-		if op.Crosses {
-			return "an import for leaf queues"
-		}
-		if op.Delivered {
-			return "the import of a retained message that has been delivered"
 		}
 	}
 	return ""
@@ -175,8 +153,6 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
-	case (f.Kind == peerwire.Request || f.Kind == peerwire.NotLeader) && len(f.Queue) > 0:
-		return "a request with a numbered header"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -5,7 +5,6 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -47,37 +46,13 @@ func TestPreviousReleaseKnowsNoNewFrames(t *testing.T) {
 	}{
 		{peerwire.Frame{Kind: peerwire.Response}, false},
 		{peerwire.Frame{Kind: peerwire.Response, Token: 1}, false},
-		{peerwire.Frame{Kind: peerwire.GiveBack + 1}, true},
+		{peerwire.Frame{Kind: peerwire.TipAnswer + 1}, true},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: command.Append(nil, new(meta.Form()))}, false},
 		{peerwire.Frame{Kind: peerwire.Propose, Payload: raise}, true},
 		{peerwire.Frame{Kind: peerwire.Request, Confirmation: []byte{2, 1}}, false},
 	} {
 		if what := tooNewFrame(&c.frame); (what != "") != c.tooNew {
 			t.Errorf("%v with %d bytes: too new is %q", c.frame.Kind, len(c.frame.Payload), what)
-		}
-	}
-}
-
-func TestPreviousReleaseKnowsNoHiddenSubjects(t *testing.T) {
-	var config jsapi.ConsumerConfig
-	for _, hidden := range [][]string{nil, {"*.*.rpc.>"}} {
-		config.Hide(hidden)
-		put := command.PutConsumerArgs{Name: "c", Config: jsapi.AppendJSON(nil, &config)}.Command()
-		if what := tooNewCommand(&put); (what != "") != (hidden != nil) {
-			t.Errorf("with the hidden subjects %v, what is too new is %q", hidden, what)
-		}
-	}
-}
-
-func TestPreviousReleaseRestoresNoInterruptedDeliveries(t *testing.T) {
-	for interrupted := range uint64(2) {
-		progress := consumer.Progress{
-			Pending:    []consumer.Outstanding{{Seq: 1, ConsumerSeq: 1, Due: 1, Deliveries: 2, Interrupted: interrupted}},
-			Terminated: []uint64{1}, Reasons: map[uint64]string{1: "invalid"},
-		}
-		restore := command.RestoreConsumerArgs{Name: "c", Progress: progress.AppendBinary(nil)}.Command()
-		if what := tooNewCommand(&restore); (what != "") != (interrupted > 0) {
-			t.Errorf("with %d interrupted deliveries, too new is %q", interrupted, what)
 		}
 	}
 }
