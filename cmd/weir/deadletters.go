@@ -35,7 +35,7 @@ dead letters by the sequences that "weir dead-letters list" shows, with --subjec
 The retry has a new Nats-Msg-Id, so that the duplicate window does not drop it. The header Weir-Original-Msg-Id has the original's ID.
 
 The stream stores the retry and removes the dead letter in one write, so you can interrupt the command and run it again. The retry is
-published instead if a source has moved the dead letter to another stream, if the cluster has not finished its upgrade from 0.13.0, or if
+published instead if a source has moved the dead letter to another stream, if the server runs Weir 0.13.0 or older, or if
 the command is connected through nats-server. In these cases, run an interrupted command again within the stream's duplicate window, or up to
 256 messages can be published twice.
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -78,7 +77,7 @@ const unseenOrigin = ", and this server cannot see the subjects of the origin; g
 // subjects that configurations show, but a stream also stores the deliveries that it captures, and whatever its origins have captured. Any
 // subject can be a deliver subject, so refusing the streams that could rename a denied delivery would refuse ordinary ones.
 func (s *Subscriber) HiddenIn(config, old *jsapi.StreamConfig, cluster Cluster) []string {
-	if !s.deniesData || !cluster.Version.Has(rules.StreamsHideSubjects) {
+	if !s.deniesData {
 		return nil
 	}
 	old = cmp.Or(old, &jsapi.StreamConfig{})

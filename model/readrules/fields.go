@@ -5,7 +5,6 @@ import (
 	"iter"
 
 	"weir/model/header"
-	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -51,12 +50,9 @@ func (s *Subscriber) AppendAllowingTo(hdr []byte) []byte {
 	return header.Append(header.Append(hdr, SubscriberField, s.summary), SubscriberField, unrestricting)
 }
 
-// SubscriberValues yields, for each user whose rules a header has, the value that counts at a cluster version. The values alias the header.
-func SubscriberValues(hdr []byte, version rules.Version) iter.Seq[[]byte] {
+// SubscriberValues yields, for each user whose rules a header has, the value that counts. The values alias the header.
+func SubscriberValues(hdr []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		// A client of an older server cannot send its whole rules, and must get the answer that it would get through this one.
-		readsWhole := version.Has(rules.ReadRulesAreExact)
-
 		var last []byte
 		for name, value := range header.Fields(hdr) {
 			if string(name) != SubscriberField {
@@ -65,9 +61,7 @@ func SubscriberValues(hdr []byte, version rules.Version) iter.Seq[[]byte] {
 			if !isWhole(value) && last != nil && !yield(last) {
 				return
 			}
-			if !isWhole(value) || readsWhole {
-				last = value
-			}
+			last = value
 		}
 		if last != nil {
 			yield(last)

@@ -11,12 +11,11 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/model/subject"
 )
 
 func values(hdr []byte) (all []string) {
-	for value := range readrules.SubscriberValues(hdr, rules.Latest) {
+	for value := range readrules.SubscriberValues(hdr) {
 		all = append(all, string(value))
 	}
 	return all
@@ -36,7 +35,7 @@ func TestAHeaderHasTheRulesOfEachUser(t *testing.T) {
 	}
 
 	var again []byte
-	for _, user := range slices.Backward(received(t, hdr, rules.Latest)) {
+	for _, user := range slices.Backward(received(t, hdr)) {
 		again = user.AppendTo(again)
 	}
 	if got := values(again); !slices.Equal(got, []string{want[1], want[0]}) {
@@ -62,8 +61,8 @@ func TestASummaryFitsAndOpensNothing(t *testing.T) {
 		}
 
 		stream := &jsapi.StreamConfig{Name: "S", Subjects: []string{pattern.Draw(t, "subjects")}}
-		exact := received(t, hdr, rules.Latest)[0].Scope(stream, latest).Rules()
-		short := received(t, readrules.OnlySummaries(hdr), rules.Latest)[0].Scope(stream, latest).Rules()
+		exact := received(t, hdr)[0].Scope(stream, latest).Rules()
+		short := received(t, readrules.OnlySummaries(hdr))[0].Scope(stream, latest).Rules()
 		for _, text := range universe("a", "b", "c") {
 			if subject.Matches(text, stream.Subjects[0]) && readrules.Permits(short, text) && !readrules.Permits(exact, text) {
 				t.Fatalf("the summary %q opens %s", summary, text)

@@ -5,7 +5,6 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -20,7 +19,6 @@ import (
 type Cluster struct {
 	// Origins returns the configuration of the stream that a mirror or source copies, or nil if that stream is missing or elsewhere.
 	Origins func(*jsapi.StreamSource) *jsapi.StreamConfig
-	Version rules.Version
 	Scale   consumer.Scale
 }
 

@@ -14,7 +14,6 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 )
 
 func config(t *testing.T, members string) *jsapi.StreamConfig {
@@ -26,18 +25,13 @@ func config(t *testing.T, members string) *jsapi.StreamConfig {
 	return c
 }
 
-// at returns a cluster that knows only the stream ORDERS.
-func at(version rules.Version) readrules.Cluster {
-	origins := func(source *jsapi.StreamSource) *jsapi.StreamConfig {
-		if source.Name != "ORDERS" {
-			return nil
-		}
-		return &jsapi.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}
+// latest is a cluster that knows only the stream ORDERS.
+var latest = readrules.Cluster{Origins: func(source *jsapi.StreamSource) *jsapi.StreamConfig {
+	if source.Name != "ORDERS" {
+		return nil
 	}
-	return readrules.Cluster{Origins: origins, Version: version}
-}
-
-var latest = at(rules.Latest)
+	return &jsapi.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}
+}}
 
 func numbered(format string, n int) (patterns []string) {
 	for i := range n {
@@ -50,13 +44,13 @@ func numbered(format string, n int) (patterns []string) {
 // sent returns rules as the leader gets them.
 func sent(t *testing.T, allow, deny []string, grants ...readrules.Grant) *readrules.Subscriber {
 	t.Helper()
-	return received(t, readrules.NewSubscriber(allow, deny, grants).AppendTo(nil), rules.Latest)[0]
+	return received(t, readrules.NewSubscriber(allow, deny, grants).AppendTo(nil))[0]
 }
 
 // received returns the rules of each user in a header.
-func received(t rapid.TB, hdr []byte, version rules.Version) (users []*readrules.Subscriber) {
+func received(t rapid.TB, hdr []byte) (users []*readrules.Subscriber) {
 	t.Helper()
-	for value := range readrules.SubscriberValues(hdr, version) {
+	for value := range readrules.SubscriberValues(hdr) {
 		user, err := readrules.ParseSubscriber(string(value))
 		if err != nil {
 			t.Fatal(err)
@@ -276,23 +270,6 @@ func TestAUserCannotHaveAnOriginElsewhereRepublishedToItself(t *testing.T) {
 		members := fmt.Sprintf(`%s,"republish":{"src":">","dest":%q}`, c.origin, c.destination)
 		if refusal := user.CheckConfig(config(t, members), nil, latest); strings.HasSuffix(refusal, "a filter") != c.refused {
 			t.Errorf("{%s}: the refusal is %q", members, refusal)
-		}
-	}
-}
-
-// A server of the previous version sends only the summary, and withholds deliveries by the old meaning of a generic entry.
-func TestTheOldRulesHoldUntilTheUpgradeIsFinalized(t *testing.T) {
-	before := rules.Version(rules.ReadRulesAreExact) - 1
-	for stream, user := range map[string]*readrules.Subscriber{
-		`"subjects":["devices.7.state"]`: readrules.NewSubscriber(numbered("devices.%d.state", 300), nil, nil),
-		`"subjects":["a","b"]`:           readrules.NewSubscriber([]string{"a"}, nil, []readrules.Grant{{Stream: "S", Pattern: "b"}}),
-		bucket:                           readrules.NewSubscriber([]string{"*.*.rpc.>"}, nil, nil),
-	} {
-		for _, version := range []rules.Version{before, rules.Latest} {
-			scope := received(t, user.AppendTo(nil), version)[0].Scope(config(t, stream), at(version))
-			if restricted := scope.Rules() != nil; restricted != (version == before) {
-				t.Errorf("at version %d, {%s} is restricted: %t", version, stream, restricted)
-			}
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/model/subject"
 	"weir/spec/splitmix"
 )
@@ -133,7 +132,7 @@ func TestASurveyAgreesWithANaiveModelAtAnySize(t *testing.T) {
 			deny = append(numbered("%036[1]d.%[1]d", 300), deny...)
 		}
 		scale := consumer.Scale(rapid.SampledFrom([]int{0, 13}).Draw(t, "scale"))
-		user := received(t, readrules.NewSubscriber(allow, deny, nil).AtScale(scale).AppendTo(nil), rules.Latest)[0]
+		user := received(t, readrules.NewSubscriber(allow, deny, nil).AtScale(scale).AppendTo(nil))[0]
 
 		captured := rapid.SampledFrom([][]string{nil, {"a.>"}, {"a.*", "b.a.>"}, {"$KV.b.>"}}).Draw(t, "subjects")
 		config, stream := &jsapi.StreamConfig{Name: "S", Subjects: captured}, &stored{configured: captured}

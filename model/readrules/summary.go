@@ -9,8 +9,8 @@ import (
 )
 
 // summary is a form of subscribe rules that fits into EntriesMax and BytesMax. It never allows more than the rules, and never mentions
-// less. A leader goes by it only where the whole rules do not reach it: before an upgrade is finalized, in a domain that runs release
-// 0.13.0, and beyond a link whose max_payload they exceed.
+// less. A leader goes by it only where the whole rules do not reach it: in a domain that runs release 0.13.0, and
+// beyond a link whose max_payload they exceed.
 //
 // For example, the entries "orders.>" and "devices.1.state" to "devices.300.state" become "+orders.> ?devices.*.state ~".
 type summary struct {

@@ -7,7 +7,6 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/mqtt"
-	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -54,12 +53,7 @@ type derivedPattern struct {
 
 func (s *Subscriber) tracer(cluster Cluster) *tracer {
 	t := &tracer{subscriber: s, cluster: cluster, allow: s.allow(), derived: map[derivedPattern]bool{}, traced: map[string][]part{}}
-	if cluster.Version.Has(rules.ReadRulesAreExact) {
-		t.entries = entries{closingDeny: s.namedDeny, mentioning: union(s.namedAllow, s.merged), genericDeny: s.genericDeny, genericAllow: s.genericAllow}
-	} else {
-		// An older server would withhold the keys that this one had promised to its client.
-		t.entries = entries{closingDeny: s.deny(), mentioning: union(t.allow, s.merged)}
-	}
+	t.entries = entries{closingDeny: s.namedDeny, mentioning: union(s.namedAllow, s.merged), genericDeny: s.genericDeny, genericAllow: s.genericAllow}
 	return t
 }
 
@@ -125,7 +119,7 @@ func (t *tracer) noteMention(p part) {
 		return
 	}
 	entries := union(t.mentioning, t.subscriber.namedDeny)
-	if !isKey(p.pattern) || !t.cluster.Version.Has(rules.ReadRulesAreExact) {
+	if !isKey(p.pattern) {
 		entries = union(entries, t.subscriber.genericAllow, t.subscriber.genericDeny)
 	}
 	t.mentioned = entries.find(p.pattern, p.overlaps) != ""

@@ -43,7 +43,7 @@ func settledNames(t *testing.T) (names []string) {
 // When a new version begins, rules.Oldest moves with it, and this test lists the branches that no server can take any more.
 func TestOnlyStateMachinesNameChangesUpToTheOldestVersion(t *testing.T) {
 	settled, module := settledNames(t), os.DirFS("../..")
-	for _, top := range []string{"node", "disk", "transport"} {
+	for _, top := range []string{"node", "disk", "transport", "model/readrules"} {
 		err := fs.WalkDir(module, top, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == readsEveryFormat {
 				return err

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 
-	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
@@ -87,23 +86,6 @@ func (a *meshAccount) Announce(i *subs.Interest) {
 }
 
 func (a *meshAccount) announce(to ident.Server, i *subs.Interest) {
-	a.sendInterest(to, i)
-
-	// A leaf node that is upgraded already announces an importer's members only under their marked name. The consumers of an older server
-	// would find no member of their deliver group, so that server learns both names, as it would over a link of its own.
-	if subs.IsMarked(i.Queue) && ignoresMarks(a.exchange.peers.Get(to)) {
-		unmarked := i.Unmarked()
-		a.sendInterest(to, &unmarked)
-	}
-}
-
-// ignoresMarks reports whether a server runs a release before rules.QueueGroupsPerAccount. A server that is only pinned knows the marks.
-// The result does not change during a session, so an interest is withdrawn under the same names as it was announced.
-func ignoresMarks(p *peers.Peer) bool {
-	return p != nil && !p.Hello.Versions.Held && !rules.Version(p.Hello.Versions.Newest).Has(rules.QueueGroupsPerAccount)
-}
-
-func (a *meshAccount) sendInterest(to ident.Server, i *subs.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
 		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue), Group: i.Stream,

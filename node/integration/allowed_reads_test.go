@@ -8,7 +8,6 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/spec/ident"
@@ -225,20 +224,17 @@ func TestARequestGetsTheSameAnswerThroughEveryServer(t *testing.T) {
 	}
 	reads := map[string][2]string{"D": {"devices.>", own}, "KV_b": {"$KV.b.>", "$KV.b.colour"}, "KV_c": {"$KV.c.>", "$KV.c.shared"}}
 
-	// Until the upgrade is finalized, each of these reads is refused, as it is through a server of the previous release.
-	for _, version := range []rules.Version{rules.Oldest, rules.Latest} {
-		users := usersWith(t, permissions)
-		c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth, config.HoldVersion = users, version })
-		for _, stream := range []string{"D", "KV_b", "KV_c"} {
-			captured, key := reads[stream][0], reads[stream][1]
-			c.expect(0, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"subjects":[%q],"allow_direct":true}`, stream, captured), `"created"`)
-			c.expect(0, key, "shown", `"seq"`)
+	users := usersWith(t, permissions)
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth = users })
+	for _, stream := range []string{"D", "KV_b", "KV_c"} {
+		captured, key := reads[stream][0], reads[stream][1]
+		c.expect(0, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"subjects":[%q],"allow_direct":true}`, stream, captured), `"created"`)
+		c.expect(0, key, "shown", `"seq"`)
 
-			for i := range c.rigs {
-				got := c.as("clerk", i, "$JS.API.DIRECT.GET."+stream+"."+key, "")
-				if served := version.Has(rules.ReadRulesAreExact); strings.Contains(got, "shown") != served || strings.Contains(got, "Violation") == served {
-					t.Errorf("at version %d, server %d answers a get from %s with %q", version, i, stream, got)
-				}
+		for i := range c.rigs {
+			got := c.as("clerk", i, "$JS.API.DIRECT.GET."+stream+"."+key, "")
+			if !strings.Contains(got, "shown") || strings.Contains(got, "Violation") {
+				t.Errorf("server %d answers a get from %s with %q", i, stream, got)
 			}
 		}
 	}

@@ -88,26 +88,17 @@ func TestRestartsUseUpNoAttemptUnderAckAll(t *testing.T) {
 }
 
 func TestBackupKeepsTheAttemptsOfRepeatedMessages(t *testing.T) {
-	for _, c := range []struct {
-		version rules.Version
-		want    []uint64
-	}{
-		{version: rules.Latest, want: []uint64{1, 2, 3, 4, 5, 6}},
-		// The old rules count every delivery, so they get the message without its repeats.
-		{version: rules.Previous, want: []uint64{1, 2, 3, 2, 3}},
-	} {
-		a := newArchiver(t, "all", 3)
-		a.restartAfter(0)
-		a.restartAfter(0)
-		config := a.config("S")
-		data, _ := a.backup("S", nil)
+	a := newArchiver(t, "all", 3)
+	a.restartAfter(0)
+	a.restartAfter(0)
+	config := a.config("S")
+	data, _ := a.backup("S", nil)
 
-		a.rig = newRig(t, func(config *engine.Config) { config.HoldVersion = c.version })
-		a.connect()
-		a.mustRestore(config, data)
-		a.fetch() // the restore is one more repetition
-		a.expectCounts(c.want...)
-	}
+	a.rig = newRig(t, func(*engine.Config) {})
+	a.connect()
+	a.mustRestore(config, data)
+	a.fetch() // the restore is one more repetition
+	a.expectCounts(1, 2, 3, 4, 5, 6)
 }
 
 // The reader may never have got a message that was pending at the backup, and its ack of a newer message would cover that one too.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/event"
 )
@@ -43,7 +42,6 @@ func TestRetryNeedsTheRightToPublishToTheOriginalSubject(t *testing.T) {
 
 	for _, c := range []struct {
 		name, user, link, subject string
-		hold                      rules.Version
 		want                      string
 	}{
 		{name: "allowed", user: "meter", subject: "reading", want: retried},
@@ -52,10 +50,9 @@ func TestRetryNeedsTheRightToPublishToTheOriginalSubject(t *testing.T) {
 		{name: "allowed at a site", user: "meter", link: "meter", subject: "reading", want: retried},
 		{name: "denied at a site", user: "stranger", link: "admin", subject: "reading", want: "Permissions Violation"},
 		{name: "denied to the link", user: "admin", link: "stranger", subject: "reading"}, // a link gets no answer
-		{name: "before the upgrade", user: "admin", subject: "reading", hold: rules.Oldest, want: "cluster version"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newLinkedSites(t, users, c.hold)
+			f := newLinkedSites(t, users, 0)
 			retryAs, from := f.failReading(f.hub.rigs[0]), f.hub.rigs[1]
 			if c.link != "" {
 				from = f.addSite(1, users, event.Uplink{User: c.link})
@@ -71,7 +68,7 @@ func TestRetryNeedsTheRightToPublishToTheOriginalSubject(t *testing.T) {
 	}
 }
 
-// nats-server and the previous release do not check the subjects that the request of their client names.
+// nats-server and Weir 0.13.0 do not check the subjects that the request of their client names.
 func TestRetryIsRefusedToALinkThatChecksNoSubjects(t *testing.T) {
 	f := newLinkedSites(t, usersNamed(t, nil), 0)
 	body, hub := f.failReading(f.hub.rigs[0])("reading"), f.hub.rigs[0]
@@ -84,16 +81,12 @@ func TestRetryIsRefusedToALinkThatChecksNoSubjects(t *testing.T) {
 	}
 }
 
-// A request that leaves a cluster over a link may have come from the client of a server that still runs the previous release.
-func TestRetryIsRefusedToAClusterThatIsBeingUpgraded(t *testing.T) {
-	for hold, want := range map[rules.Version]string{rules.Oldest: "publish the messages instead", rules.Latest: `"weir_refusals":[null]`} {
-		users := usersNamed(t, nil)
-		f := newLinkedSites(t, users, hold)
-		site := f.addSite(0, users, event.Uplink{User: "admin"})
-		body := f.failReading(site)("reading")
-		if got := f.ask(f.hub.rigs[1], "admin", "$JS.site0.API.STREAM.MSG.DELETE.ALL", body); !strings.Contains(got, want) {
-			t.Errorf("at version %d the answer is %q, want %q", hold, got, want)
-		}
+func TestClientOfAHubRetriesTheDeadLetterOfASite(t *testing.T) {
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0)
+	body := f.failReading(f.addSite(0, users, event.Uplink{User: "admin"}))("reading")
+	if got := f.ask(f.hub.rigs[1], "admin", "$JS.site0.API.STREAM.MSG.DELETE.ALL", body); !strings.Contains(got, `"weir_refusals":[null]`) {
+		t.Errorf("the answer is %q", got)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
@@ -52,8 +51,6 @@ func newShop(t *testing.T, servers int, change func(*engine.Config)) *cluster {
 		}
 	})
 }
-
-func pinned(c *engine.Config) { c.HoldVersion = rules.Oldest }
 
 // workersOf returns members of the group "workers" in an account, one on each of the servers.
 func (c *cluster) workersOf(account string, as role, servers ...int) (members []party) {
@@ -183,7 +180,7 @@ func TestConsumerOfNatsServerReachesImportersOnce(t *testing.T) {
 	}
 }
 
-// The previous release checks the whole name of a group against the permissions of a link, and so never chooses a marked one.
+// Weir 0.13.0 checks the whole name of a group against the permissions of a link, and so never chooses a marked one.
 func TestImporterGetsMessagesOfAHubThatAllowsItsGroupByName(t *testing.T) {
 	for _, hub := range []struct {
 		info  string
@@ -240,62 +237,17 @@ func TestImportersSharedSubscriptionGetsMessagesOfAnOlderHub(t *testing.T) {
 	}
 }
 
-func TestAccountsShareQueueGroupsUntilTheUpgradeIsFinalized(t *testing.T) {
-	for name, hasJetStream := range map[string]func(server string) bool{
-		"all with JetStream":  func(string) bool { return true },
-		"none with JetStream": func(string) bool { return false },
-		"n4 without":          func(server string) bool { return server != "n4" },
-	} {
-		c := newShop(t, 4, func(c *engine.Config) {
-			c.JetStream.Enabled = hasJetStream(c.ServerName)
-			if c.ServerName == "n2" {
-				pinned(c)
-			}
-		})
-		shop, billing := c.workersOf("shop", plainClient, 0, 3), c.workersOf("billing", plainClient, 1, 3)
-		publishers := []party{c.join(0, plainClient, loginOf("shop")), c.join(3, plainClient, loginOf("shop"))}
-
-		for _, p := range publishers {
-			p.publish(100, "orders.new")
-		}
-		if s, b := received(shop...), received(billing...); s == 0 || b == 0 || s+b != 200 {
-			t.Errorf("%s: before the upgrade is finalized, the groups get %d and %d of 200 messages", name, s, b)
-		}
-
-		c.rigs[1].node.Engine().SetHoldVersion(0)
-		c.runFor(5 * time.Second)
-		for _, p := range publishers {
-			p.publish(100, "orders.new")
-		}
-		if s, b := received(shop...), received(billing...); s != 200 || b != 200 {
-			t.Errorf("%s: after the upgrade is finalized, the groups get %d and %d of 200 messages", name, s, b)
-		}
-	}
-}
-
-func TestFinalizingLosesNoMessageThatIsOnItsWayToAnImporter(t *testing.T) {
-	c := newShop(t, 2, func(c *engine.Config) {
-		c.JetStream.Enabled = false
-		pinned(c)
-	})
-	billing := c.workersOf("billing", plainClient, 1)
-	site := c.join(1, leafNode, loginOf("shop")+knowsMarks)
-	c.rigs[0].node.Engine().SetHoldVersion(0)
-	c.run(1)
-
-	// Both senders still know the group by the name that it is about to lose.
-	c.join(0, plainClient, loginOf("shop")).publish(10, "orders.new")
-	c.rigs[1].node.Engine().SetHoldVersion(0)
-	c.rigs[1].node.Step(event.Input{Kind: event.Woke})
-	site.publish(10, "orders.new", "workers")
-	if got := received(billing...); got != 20 {
-		t.Errorf("the importer gets %d of 20 messages", got)
+func TestQueueGroupBelongsToItsAccountOnServersWithoutJetStream(t *testing.T) {
+	c := newShop(t, 2, func(c *engine.Config) { c.JetStream.Enabled = false })
+	shop, billing := c.workersOf("shop", plainClient, 0, 1), c.workersOf("billing", plainClient, 1)
+	c.join(0, plainClient, loginOf("shop")).publish(100, "orders.new")
+	if s, b := received(shop...), received(billing...); s != 100 || b != 100 {
+		t.Errorf("the groups get %d and %d of 100 messages", s, b)
 	}
 
-	c.runFor(5 * time.Second)
-	site.publish(10, "orders.new", "workers")
+	c.join(1, leafNode, loginOf("shop")+knowsMarks).publish(10, "orders.new", "workers")
 	if got := received(billing...); got != 0 {
-		t.Errorf("later, the importer gets %d messages that are for the exporter's group", got)
+		t.Errorf("the importer gets %d messages that are for the exporter's group", got)
 	}
 }
 
@@ -310,38 +262,32 @@ func (r *rig) recordSharedGroups() *[]string {
 	return &lines
 }
 
-func TestLogNamesSharedQueueGroupsUntilTheUpgradeIsFinalized(t *testing.T) {
-	for _, finalized := range []bool{false, true} {
-		c := newShop(t, 3, func(c *engine.Config) {
-			if !finalized {
-				pinned(c)
-			}
-		})
-		lines := c.rigs[0].recordSharedGroups()
-		shop, billing, audit := c.join(0, plainClient, loginOf("shop")), c.join(1, plainClient, loginOf("billing")), c.join(2, leafNode, loginOf("audit"))
+func TestLogNamesSharedQueueGroups(t *testing.T) {
+	c := newShop(t, 3, nil)
+	lines := c.rigs[0].recordSharedGroups()
+	shop, billing, audit := c.join(0, plainClient, loginOf("shop")), c.join(1, plainClient, loginOf("billing")), c.join(2, leafNode, loginOf("audit"))
 
-		for _, step := range []struct {
-			member         party
-			subject, group string
-			want           string
-		}{
-			{member: billing, subject: "orders.new", group: "workers"},
-			{member: c.join(0, plainClient, loginOf("billing")), subject: "orders.*", group: "workers"},
-			{member: shop, subject: "refunds", group: "workers"},
-			{member: shop, subject: "orders.old", group: "workers", want: `["billing" "shop"] share the queue group "workers"`},
-			{member: shop, subject: "orders.new", group: "workers"},
-			{member: billing, subject: "orders.new", group: "readers"},
-			{member: audit, subject: "orders.old", group: "readers"},
-			{member: audit, subject: ">", group: "readers", want: `["audit" "billing"] share the queue group "readers"`},
-		} {
-			*lines = nil
-			step.member.subscribe(step.subject, step.group)
-			c.runFor(time.Second)
+	for _, step := range []struct {
+		member         party
+		subject, group string
+		want           string
+	}{
+		{member: billing, subject: "orders.new", group: "workers"},
+		{member: c.join(0, plainClient, loginOf("billing")), subject: "orders.*", group: "workers"},
+		{member: shop, subject: "refunds", group: "workers"},
+		{member: shop, subject: "orders.old", group: "workers", want: `["billing" "shop"] share the queue group "workers"`},
+		{member: shop, subject: "orders.new", group: "workers"},
+		{member: billing, subject: "orders.new", group: "readers"},
+		{member: audit, subject: "orders.old", group: "readers"},
+		{member: audit, subject: ">", group: "readers", want: `["audit" "billing"] share the queue group "readers"`},
+	} {
+		*lines = nil
+		step.member.subscribe(step.subject, step.group)
+		c.runFor(time.Second)
 
-			expected := step.want != "" && !finalized
-			if expected && (len(*lines) != 1 || !strings.Contains((*lines)[0], step.want)) || !expected && len(*lines) > 0 {
-				t.Errorf("finalized %t: after %s joins %s, the log has %q", finalized, step.subject, step.group, *lines)
-			}
+		expected := step.want != ""
+		if expected && (len(*lines) != 1 || !strings.Contains((*lines)[0], step.want)) || !expected && len(*lines) > 0 {
+			t.Errorf("after %s joins %s, the log has %q", step.subject, step.group, *lines)
 		}
 	}
 }

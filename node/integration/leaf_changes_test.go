@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
@@ -57,14 +56,9 @@ func (f *linkedSites) connectValve(r *rig, topic string) (got func() []string) {
 	return func() []string { return regexp.MustCompile(`<\d+>`).FindAllString(r.out[valveConn].String(), -1) }
 }
 
-func withoutQueues(c *engine.Config) { c.HoldVersion = rules.Version(rules.MQTTLeafQueues) - 1 }
-
-// finalizeUnderTraffic finalizes the upgrade of a single server while a device publishes once for each trip over the routes and links.
-func (f *linkedSites) finalizeUnderTraffic(pinned *rig, c *commander) {
-	pinned.node.Engine().SetHoldVersion(0)
-	for range 3 * time.Second / time.Duration(engine.TickNanosDefault) {
-		pinned.sleep(engine.TickNanosDefault)
-	}
+// beginQueuesUnderTraffic is beginQueues while a device publishes once for each trip over the routes and links.
+func (f *linkedSites) beginQueuesUnderTraffic(first *rig, c *commander) {
+	f.beginQueues(first)
 	for range 40 {
 		c.publish(1)
 		for _, r := range slices.Concat(f.hub.rigs, f.sites) {
@@ -82,9 +76,10 @@ func TestNoMessageBetweenSitesIsLostWhileAQueueBegins(t *testing.T) {
 		users := usersNamed(t, nil)
 		f := newLinkedSites(t, users, 0)
 		depot := f.addSite(from, users, event.Uplink{User: "admin"}, func(c *engine.Config) { c.Server = 77 }) // a data directory of its own
-		shop := f.addSite(to, users, event.Uplink{User: "admin"}, withoutQueues)
+		f.withoutQueues()
+		shop := f.addSite(to, users, event.Uplink{User: "admin"})
 		c, got := f.newCommander(depot, "admin"), f.connectValve(shop, "t")
-		f.finalizeUnderTraffic(shop, c)
+		f.beginQueuesUnderTraffic(shop, c)
 
 		firsts := got()
 		if from != to { // the other server's messages may be doubled
@@ -105,8 +100,8 @@ func TestMessagesOfALeafClusterCrossOnceWhileItsQueueBegins(t *testing.T) {
 		// The roles are reversed: the cluster dials the single server.
 		single := newRig(t, func(c *engine.Config) {
 			c.Auth, c.Linked, c.JetStream.Domain, c.Seed = users, true, "single", 100
-			withoutQueues(c)
 		})
+		f.withoutQueues()
 		f.sites = append(f.sites, single)
 		for _, r := range f.hub.rigs {
 			w := leafWire{hub: single, site: r, conn: ident.Conn(500 + len(f.wires))}
@@ -119,7 +114,7 @@ func TestMessagesOfALeafClusterCrossOnceWhileItsQueueBegins(t *testing.T) {
 			from, to = to, from
 		}
 		c, got := f.newCommander(from, "admin"), f.connectValve(to, "t")
-		f.finalizeUnderTraffic(single, c)
+		f.beginQueuesUnderTraffic(single, c)
 		if !slices.Equal(got(), c.sent) {
 			t.Errorf("at server %d (downwards: %v), the device has got %v", server, down, got())
 		}

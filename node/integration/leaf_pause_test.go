@@ -9,21 +9,21 @@ import (
 	"time"
 
 	"weir/node/auth"
-	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/mqtt"
 	"weir/transport/mqttwire"
 	"weir/transport/peerwire"
 )
 
-// commandsWhileFinalizing finalizes the upgrade of a linked site while a client of the other hub server publishes commands, one for each
+// commandsWhileQueuesBegin begins the queues of a linked site while a client of the other hub server publishes commands, one for each
 // trip over the routes. It returns the commands that were sent and those that a device at the site has got, and the servers' log. The
 // commands must be held up for about as long as stall.
-func commandsWhileFinalizing(t *testing.T, linkServer int, stall time.Duration, drops func(int, int, *peerwire.Frame) bool) (sent, got []string, log string) {
+func commandsWhileQueuesBegin(t *testing.T, linkServer int, stall time.Duration, drops func(int, int, *peerwire.Frame) bool) (sent, got []string, log string) {
 	const office, valve = 7, 8
 	users := usersNamed(t, nil)
 	f := newLinkedSites(t, users, 0)
-	site := f.addSite(linkServer, users, event.Uplink{User: "admin"}, withoutQueues)
+	f.withoutQueues()
+	site := f.addSite(linkServer, users, event.Uplink{User: "admin"})
 	site.connectDevice(valve, nil)
 	subscribe := mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("t"), QoS: 1}}}
 	site.node.Step(event.Input{Kind: event.Packets, Conn: valve, Packets: []mqttwire.Packet{subscribe}})
@@ -37,12 +37,7 @@ func commandsWhileFinalizing(t *testing.T, linkServer int, stall time.Duration, 
 	send(mqttwire.Packet{Type: mqttwire.CONNECT, Connect: &mqttwire.Connect{Version: mqttwire.V311, ClientID: []byte("office")}})
 	f.runFor(5 * time.Second)
 
-	// The hub hears of the new version only when the link is next carried.
-	site.node.Engine().SetHoldVersion(0)
-	for range 3 * time.Second / time.Duration(engine.TickNanosDefault) {
-		site.sleep(engine.TickNanosDefault)
-	}
-
+	f.beginQueues(site)
 	f.hub.drops = drops
 	for trip := range 60 {
 		sent = append(sent, fmt.Sprintf("<%d>", trip))
@@ -70,7 +65,7 @@ func commandsWhileFinalizing(t *testing.T, linkServer int, stall time.Duration, 
 
 func TestCommandsCrossOnceWhileAHubClusterCreatesAQueue(t *testing.T) {
 	for linkServer := range 2 { // one of the two leads the sessions
-		if sent, got, log := commandsWhileFinalizing(t, linkServer, 0, nil); !slices.Equal(got, sent) {
+		if sent, got, log := commandsWhileQueuesBegin(t, linkServer, 0, nil); !slices.Equal(got, sent) {
 			t.Errorf("with the link at server %d, the device has got %v\n%s", linkServer, got, log)
 		}
 	}
@@ -86,7 +81,7 @@ func TestPublishersGoOnIfAPauseForAQueueDoesNotEnd(t *testing.T) {
 	}{{"Paused", 13, mqtt.PauseStepMax, true}, {"Resume", 14, mqtt.PauseMax, false}} {
 		t.Run(lost.name, func(t *testing.T) {
 			dropped := 0
-			sent, got, log := commandsWhileFinalizing(t, 0, lost.stall, func(_, _ int, f *peerwire.Frame) bool {
+			sent, got, log := commandsWhileQueuesBegin(t, 0, lost.stall, func(_, _ int, f *peerwire.Frame) bool {
 				drops := f.Kind == peerwire.MQTT && f.Hops == lost.kind
 				if drops {
 					dropped++

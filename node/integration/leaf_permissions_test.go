@@ -26,6 +26,8 @@ type linkedSites struct {
 	sites []*rig
 	wires []leafWire
 	log   strings.Builder
+	// disguise, unless nil, keeps some links from beginning their queues.
+	disguise *disguise
 }
 
 // leafWire joins the two ends of a leaf connection.
@@ -110,6 +112,7 @@ func (f *linkedSites) carry() (moved bool) {
 				if err != nil {
 					f.t.Fatalf("%v in %q", err, rest)
 				}
+				f.disguise.apply(w, ends[0], ops)
 				ends[1].node.Step(event.Input{Kind: event.Ops, Conn: w.conn, Ops: ops})
 				ends[1].settle()
 				rest = rest[used:]
@@ -188,7 +191,6 @@ func TestARequestIsHeldToTheRulesOfEachUserOnItsWay(t *testing.T) {
 		name   string
 		link   auth.PermissionsConfig
 		uplink event.Uplink
-		hold   rules.Version
 		// readable is what an unrestricted user reads through the link. The site's clerk is also denied orders.private.
 		readable []string
 		logs     string
@@ -204,13 +206,9 @@ func TestARequestIsHeldToTheRulesOfEachUserOnItsWay(t *testing.T) {
 		{name: "a rule for queue groups", link: denying("> _weir_.>"), readable: all},
 		{name: "a publish rule", link: auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"orders.>"}}}, readable: all},
 		{name: "deny_imports and deny_exports", uplink: event.Uplink{DenyImports: []string{"orders.>"}, DenyExports: []string{"orders.>"}}, readable: all},
-		{
-			name: "a pinned hub", link: allowing("orders.open"),
-			hold: rules.Oldest, readable: all, logs: "once the upgrade is finalized",
-		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := newLinkedSites(t, usersNamed(t, map[string]auth.PermissionsConfig{"link": c.link}), c.hold)
+			f := newLinkedSites(t, usersNamed(t, map[string]auth.PermissionsConfig{"link": c.link}), 0)
 			f.fillOrders()
 			c.uplink.User = "link"
 
@@ -273,9 +271,9 @@ type echoingSites struct {
 	services []ident.Conn
 }
 
-func newEchoingSites(t *testing.T, hold rules.Version, uplink event.Uplink, hubOptions ...func(*engine.Config)) *echoingSites {
+func newEchoingSites(t *testing.T, uplink event.Uplink, hubOptions ...func(*engine.Config)) *echoingSites {
 	users := usersNamed(t, map[string]auth.PermissionsConfig{"till": {Publish: auth.Rules{Allow: []string{"echo.*", "refunds.allowed.>"}}}})
-	f := &echoingSites{linkedSites: newLinkedSites(t, users, hold, hubOptions...)}
+	f := &echoingSites{linkedSites: newLinkedSites(t, users, 0, hubOptions...)}
 	uplink.User = "admin"
 	f.servers = append(slices.Clone(f.hub.rigs), f.addSite(0, users, uplink), f.addSite(0, users, uplink))
 	for i, r := range f.servers {
@@ -334,7 +332,7 @@ func TestAResponseIsNotStoredWhereItsRequesterMayNotPublish(t *testing.T) {
 	} {
 		for _, storing := range []int{0, 2} {
 			t.Run(fmt.Sprintf("%s, stream on server %d", name, storing), func(t *testing.T) {
-				f := newEchoingSites(t, 0, uplink)
+				f := newEchoingSites(t, uplink)
 				f.must(f.servers[storing], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["refunds.>"]}`)
 				for from, r := range f.servers {
 					for service := range f.servers {
@@ -376,7 +374,7 @@ func TestAResponseIsNotStoredThroughAMappingOfTheHub(t *testing.T) {
 	}
 	for _, storing := range []int{0, 2} {
 		t.Run(fmt.Sprint("stream on server ", storing), func(t *testing.T) {
-			f := newEchoingSites(t, 0, event.Uplink{}, mappings)
+			f := newEchoingSites(t, event.Uplink{}, mappings)
 			f.must(f.servers[storing], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["books.refunds.>"]}`)
 			for from, r := range f.servers {
 				for service := range f.servers {
@@ -447,7 +445,7 @@ func TestAnnouncedStreamsDoNotUseUpTheSubscriptionsOfALink(t *testing.T) {
 }
 
 func TestRequestsWithAnInboxAreAnsweredThroughAnyServer(t *testing.T) {
-	f := newEchoingSites(t, 0, event.Uplink{})
+	f := newEchoingSites(t, event.Uplink{})
 	f.must(f.servers[0], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["refunds.>"]}`)
 	f.must(f.servers[2], "STREAM.CREATE.GONE", `{"name":"GONE","subjects":["replies.>"]}`)
 	f.must(f.servers[2], "STREAM.DELETE.GONE", "")
@@ -465,22 +463,6 @@ func TestRequestsWithAnInboxAreAnsweredThroughAnyServer(t *testing.T) {
 				if got := r.read(till); !strings.Contains(got, "<response>") {
 					t.Errorf("with the inbox %s, the requester gets %q", inbox, got)
 				}
-			}
-		}
-	}
-}
-
-// The previous release cannot guard a reply subject, so no server of a cluster does while that release may be among them.
-func TestAPinnedHubTreatsReplySubjectsAsThePreviousReleaseDoes(t *testing.T) {
-	f := newEchoingSites(t, rules.Oldest, event.Uplink{})
-	f.must(f.servers[2], "STREAM.CREATE.REFUNDS", `{"name":"REFUNDS","subjects":["refunds.>"]}`)
-	for from, r := range f.hub.rigs {
-		for service := range f.servers {
-			reply := fmt.Sprintf("refunds.%d.%d", from, service)
-			namingsOfReplies[0](f, r, fmt.Sprint("echo.", service), reply)
-			f.answer()
-			if !f.holds(f.servers[2], "REFUNDS", reply) {
-				t.Errorf("%s is not stored", reply)
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/rules"
 	"weir/node/engine"
 	"weir/spec/gate"
 	"weir/spec/ident"
@@ -23,13 +22,13 @@ type longRules struct {
 
 const longRulesConn ident.Conn = 7
 
-func newLongRules(t *testing.T, entries int, hold rules.Version) longRules {
+func newLongRules(t *testing.T, entries int) longRules {
 	var devices []string
 	for i := range entries {
 		devices = append(devices, fmt.Sprintf("devices.%0200d.>", i))
 	}
 	users := usersWith(t, allowing(devices...))
-	c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth, config.HoldVersion = users, hold })
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth = users })
 
 	own := strings.TrimSuffix(devices[0], ">") + "state"
 	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["devices.>"],"num_replicas":3,"allow_direct":true}`, `"did_create":true`)
@@ -94,7 +93,7 @@ func TestLongRulesCrossARouteOnce(t *testing.T) {
 	gate.Only(t, "each request has long rules")
 	// Copies of the rules for all these requests would exceed the bounds of the queues.
 	const requests = 400
-	l := newLongRules(t, 1000, 0)
+	l := newLongRules(t, 1000)
 	l.login(2)
 
 	l.sentBytes = 0
@@ -125,7 +124,7 @@ func TestLongRulesCrossARouteOnce(t *testing.T) {
 func TestLongRulesSurviveReturnsAndNewSessions(t *testing.T) {
 	gate.Only(t, "each request has long rules")
 	const requests = 20
-	l := newLongRules(t, 300, 0)
+	l := newLongRules(t, 300)
 	l.login(2)
 	l.expectGets(2, 1)
 
@@ -150,18 +149,5 @@ func TestLongRulesSurviveReturnsAndNewSessions(t *testing.T) {
 	l.rigs[0].forgetRequestConn()
 	l.run(40)
 	l.lead("n1")
-	l.expectGets(2, 2)
-}
-
-func TestAPinnedServerGetsNoNumberedHeader(t *testing.T) {
-	gate.Only(t, "each request has long rules")
-	l := newLongRules(t, 20, rules.Oldest)
-	l.login(2)
-	l.drops = func(_, _ int, f *peerwire.Frame) bool {
-		if f.Kind == peerwire.Request && len(f.Queue) > 0 {
-			t.Errorf("the header of %s is numbered", f.Subject)
-		}
-		return false
-	}
 	l.expectGets(2, 2)
 }

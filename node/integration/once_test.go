@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"weir/model/rules"
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/spec/ident"
@@ -192,13 +191,6 @@ func TestARestoreBringsBackTheInputsOfItsArchive(t *testing.T) {
 	r.write("s.a", onceOf(2), "20003")
 	r.write("s.a", onceOf(3), repeats(3))
 	r.write("s.a", onceOf(11), storedAs(11))
-
-	held := newOnceRig(t, func(c *engine.Config) { c.HoldVersion = rules.Oldest })
-	held.write("s.a", onceOf(1), "20004")
-	held.api("STREAM.DELETE.S", "")
-	if answer := fmt.Sprint(held.restore(onceStream, data)); !strings.Contains(answer, "needs cluster version") {
-		t.Errorf("a restore before the upgrade got %s", answer)
-	}
 }
 
 func TestEachAccountHasItsOwnInputs(t *testing.T) {

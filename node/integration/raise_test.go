@@ -19,7 +19,7 @@ import (
 // oldDirectories have entries with stamps, a version in the log, and the version just below rules.Oldest.
 var oldDirectories = []string{
 	"format4-servers1-killed-0", "format8-servers1-killed-0", "format4-servers3-stopped-0", "format8-servers3-killed-0",
-	"format14-servers3-stopped-0",
+	"format16-servers3-stopped-0",
 }
 
 // eachOldDirectory runs a test on those recordings that have at least so many servers.

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/engine"
 )
@@ -172,13 +171,11 @@ func TestAUsersStreamRepublishesAllOfItsOwnSubjects(t *testing.T) {
 	}
 }
 
-func TestAStreamRecordsDenyRulesOnceTheUpgradeIsFinalized(t *testing.T) {
+func TestAStreamRecordsDenyRules(t *testing.T) {
 	users := usersWith(t, auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"s.b.>", "$SYS.>"}}})
-	for _, version := range []rules.Version{rules.Oldest, rules.Latest} {
-		c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth, config.HoldVersion = users, version })
-		got := c.as("clerk", 1, "$JS.API.STREAM.CREATE.COPY", fmt.Sprintf(`{"name":"COPY",%s,%s}`, capturesRelay, renamesAll))
-		if !strings.Contains(got, `"created"`) || strings.Contains(got, recordsDenied) != version.Has(rules.StreamsHideSubjects) {
-			t.Errorf("at version %d, the answer is %s", version, got)
-		}
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Auth = users })
+	got := c.as("clerk", 1, "$JS.API.STREAM.CREATE.COPY", fmt.Sprintf(`{"name":"COPY",%s,%s}`, capturesRelay, renamesAll))
+	if !strings.Contains(got, `"created"`) || !strings.Contains(got, recordsDenied) {
+		t.Errorf("the answer is %s", got)
 	}
 }

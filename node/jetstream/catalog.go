@@ -4,7 +4,6 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
@@ -35,23 +34,17 @@ func (s *Service) ReadRules(account, stream string, subscriber *readrules.Subscr
 	if entry == nil {
 		return nil
 	}
-	cluster := readrules.Cluster{Origins: api.Origins(catalog, account, s.config.Domain), Version: s.groups.Version(), Scale: s.groups.Scale()}
+	cluster := readrules.Cluster{Origins: api.Origins(catalog, account, s.config.Domain), Scale: s.groups.Scale()}
 	return subscriber.Scope(entry.Config, cluster).Rules()
 }
 
 // RulesScale implements broker.Catalog.
-func (s *Service) RulesScale() consumer.Scale {
-	if !s.groups.Version().Has(rules.ReadRulesAreExact) {
-		return 0 // the leader goes by the summary alone, which must be the one that an older server would send
-	}
-	return s.groups.Scale()
-}
+func (s *Service) RulesScale() consumer.Scale { return s.groups.Scale() }
 
 // CatalogIndex implements broker.Catalog.
 func (s *Service) CatalogIndex() uint64 {
 	if catalog := s.groups.Catalog(); catalog != nil {
-		// The meaning of rules also changes with the cluster version, which can rise without a further entry of the catalog.
-		return catalog.Applied() + uint64(s.groups.Version())
+		return catalog.Applied()
 	}
 	return 0
 }

@@ -14,27 +14,6 @@ import (
 	"weir/transport/wire"
 )
 
-func TestPostsBeginWithTheUpgrade(t *testing.T) {
-	c, _, gateway := heldCluster(t)
-	n := newNative(gateway, "")
-	n.send("SUB > 1")
-	post := func() []string {
-		n.got = nil
-		n.send("PUB $MQTT.msgs.a r|x")
-		c.wait(time.Second)
-		return n.got
-	}
-
-	if got := post(); len(got) != 1 || !strings.HasPrefix(got[0], "$MQTT.msgs.a ") {
-		t.Errorf("before the upgrade the client gets %q, want its own message as it was", got)
-	}
-	c.releaseVersion()
-	c.wait(5 * time.Second)
-	if got := post(); !slices.Contains(got, `r {"stream":"$MQTT_weir","seq":0}`) {
-		t.Errorf("after the upgrade the client gets %q, want a PubAck", got)
-	}
-}
-
 func TestServerWithoutJetStreamRelaysPosts(t *testing.T) {
 	c := newCluster(t, 4, func(config *engine.Config) {
 		config.Cluster.Expected = 3

@@ -32,8 +32,8 @@ func (gs *Groups) fateOf(g *Group) volumes.Fate {
 		return volumes.Keep
 	case g.givenUp(gs.step.Wall):
 		return volumes.Delete // whatever its version, since it may have lacked room since before an upgrade
-	case !g.Stream.Version().Has(rules.LeadersKnowTheirTerms):
-		return volumes.Keep // earlier releases have not marked a divergence
+	case g.Stream.Version() < rules.Oldest:
+		return volumes.Keep // the release that wrote it may not have marked a divergence
 	case g.onVolume().Tip().Last.Index != g.Replica.LastIndex():
 		return volumes.Keep // its log is being restarted
 	}

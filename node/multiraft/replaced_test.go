@@ -189,7 +189,7 @@ func TestReplicaThatCannotStartIsSetAsideIfItHadDiverged(t *testing.T) {
 }
 
 // A follower that has lacked room since before an upgrade has not applied the rise of its stream's version.
-func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasJustGivenUp(t *testing.T) {
+func TestRestartQuarantinesAReplicaBelowTheOldestVersionUnlessItWasJustGivenUp(t *testing.T) {
 	now := withStreamAt(t, rules.Oldest).step.Wall
 	for marks, wantKept := range map[Marks]bool{
 		{}:                                      true,
@@ -202,6 +202,7 @@ func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasJustGivenUp(t 
 	} {
 		catalog := withStreamAt(t, rules.Oldest).catalog
 		entry := catalog.ByGroup(meta.FirstGroup)
+		entry.InitialRules = rules.Oldest - 1
 		own := entry.Replicas[0]
 		metadata := jsapi.AppendJSON(nil, &StreamMetadata{
 			Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: initialVersion, Config: entry.JSON, Marks: marks,
@@ -221,7 +222,7 @@ func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasJustGivenUp(t 
 		s.receiveCatalog(catalog)
 
 		g := s.byID[entry.Group]
-		if g.Stream.Version().Has(rules.LeadersKnowTheirTerms) {
+		if g.Stream.Version() >= rules.Oldest {
 			t.Fatalf("the stream has version %d", g.Stream.Version())
 		}
 		g.Entry.Replicas = []meta.Replica{{ID: 98, Server: own.Server}, {ID: 99, Server: serverID(1)}}
@@ -232,14 +233,6 @@ func TestRestartQuarantinesAReplicaOfThePreviousVersionUnlessItWasJustGivenUp(t 
 		}
 		if kept := len(drops[0].Asides) > 0; kept != wantKept || drops[0].Reap == wantKept {
 			t.Errorf("with the marks %+v, the files are set aside: %t; they are deleted: %t", marks, kept, drops[0].Reap)
-		}
-	}
-}
-
-func TestPinnedServerMakesNoRoom(t *testing.T) {
-	for pin, want := range map[rules.Version]bool{rules.Oldest: false, 0: true} {
-		if got := (snapEnv{withStreamAt(t, pin).Groups}).MayMakeRoom(); got != want {
-			t.Errorf("with the pin %d, a follower may make room: %t, want %t", pin, got, want)
 		}
 	}
 }

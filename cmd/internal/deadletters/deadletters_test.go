@@ -1,6 +1,8 @@
 package deadletters
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +20,6 @@ import (
 	"weir/cmd/internal/connect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/rules"
 	"weir/node/embedded"
 	"weir/spec/gate"
 )
@@ -36,21 +37,21 @@ type world struct {
 	publishes bool
 }
 
-func newWorld(t *testing.T) *world { return newWorldAt(t, rules.Latest) }
+func newWorld(t *testing.T) *world { return startWorld(&world{T: t}) }
 
-// atEachVersion runs a test with a server that stores retries itself, and with one that is pinned to a version at which they are published.
-func atEachVersion(t *testing.T, test func(t *testing.T, w *world)) {
-	for _, version := range []rules.Version{rules.Latest, rules.Oldest} {
-		t.Run(fmt.Sprint("version ", version), func(t *testing.T) { test(t, newWorldAt(t, version)) })
-	}
+// newOlderWorld returns a world whose server does not understand the request for a retry, like Weir 0.13.0.
+func newOlderWorld(t *testing.T) *world { return startWorld(&world{T: t, publishes: true}) }
+
+// withEachServer runs a test with a server that stores retries itself, and with one at which they are published.
+func withEachServer(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Run("stored", func(t *testing.T) { test(t, newWorld(t)) })
+	t.Run("published", func(t *testing.T) { test(t, newOlderWorld(t)) })
 }
 
-func newWorldAt(t *testing.T, version rules.Version) *world {
-	config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nhold_version: %d", version)
-	server, err := embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: config})
-	w := &world{T: t, publishes: !version.Has(rules.StreamsRetryDeadLetters)}
+func startWorld(w *world) *world {
+	server, err := embedded.Start(w.Context(), embedded.Options{StoreDir: w.TempDir(), Config: `listen: "127.0.0.1:-1"`})
 	w.check(err)
-	t.Cleanup(func() { w.check(server.Shutdown()) })
+	w.Cleanup(func() { w.check(server.Shutdown()) })
 
 	w.url = server.ClientURL()
 	w.nc = w.connect()
@@ -67,10 +68,31 @@ func (w *world) check(err error) {
 }
 
 func (w *world) connect(options ...nats.Option) *nats.Conn {
+	if w.publishes {
+		options = append(options, func(o *nats.Options) error {
+			o.CustomDialer = &garbler{dialer: cmp.Or[nats.CustomDialer](o.CustomDialer, &net.Dialer{})}
+			return nil
+		})
+	}
 	nc, err := nats.Connect(w.url, append(options, nats.Timeout(patience), nats.NoReconnect())...)
 	w.check(err)
 	w.Cleanup(nc.Close)
 	return nc
+}
+
+// garbler is a connection that gives the field of a jsapi.RetryRequest a name which no server knows.
+type garbler struct {
+	net.Conn
+	dialer nats.CustomDialer
+}
+
+func (g *garbler) Dial(network, address string) (_ net.Conn, err error) {
+	g.Conn, err = g.dialer.Dial(network, address)
+	return g, err
+}
+
+func (g *garbler) Write(data []byte) (int, error) {
+	return g.Conn.Write(bytes.ReplaceAll(data, []byte(`"weir_retry"`), []byte(`"none_retry"`)))
 }
 
 // api sends a request that must succeed.
@@ -160,7 +182,7 @@ func (w *world) contents() map[string]int {
 }
 
 func TestRetryPassesTheDuplicateWindowAndKeepsTheFirstID(t *testing.T) {
-	atEachVersion(t, retryPassesTheDuplicateWindow)
+	withEachServer(t, retryPassesTheDuplicateWindow)
 }
 
 func retryPassesTheDuplicateWindow(t *testing.T, w *world) {
@@ -187,7 +209,7 @@ func retryPassesTheDuplicateWindow(t *testing.T, w *world) {
 }
 
 func TestFindReadsEachDeadLetterOnceAndRetryKeepsTheirOrder(t *testing.T) {
-	atEachVersion(t, retryKeepsTheOrder)
+	withEachServer(t, retryKeepsTheOrder)
 }
 
 func retryKeepsTheOrder(t *testing.T, w *world) {
@@ -285,7 +307,7 @@ func TestRetryKeepsWhatWouldHarmOrBeLost(t *testing.T) {
 				t.Errorf("the stream has %v, want %v", got, want)
 			}
 		}
-		t.Run(test.name, func(t *testing.T) { atEachVersion(t, run) })
+		t.Run(test.name, func(t *testing.T) { withEachServer(t, run) })
 	}
 }
 
@@ -316,7 +338,7 @@ func (t *tap) Write(data []byte) (int, error) {
 }
 
 func TestRetryDoesNotReplaceAJobThatArrivesAfterItsCheck(t *testing.T) {
-	w := newWorldAt(t, rules.Oldest)
+	w := newOlderWorld(t)
 	w.createJobs(workQueue + `,"max_msgs_per_subject":1`)
 	w.fail("jobs.a")
 
@@ -337,7 +359,7 @@ func TestRetryDoesNotReplaceAJobThatArrivesAfterItsCheck(t *testing.T) {
 // To the server, a killed command is a connection that ends after some byte.
 func TestKilledRetryLosesNothing(t *testing.T) {
 	gate.Only(t, "runs a retry for each point at which it can end")
-	atEachVersion(t, killedRetryLosesNothing)
+	withEachServer(t, killedRetryLosesNothing)
 }
 
 func killedRetryLosesNothing(t *testing.T, w *world) {
@@ -447,7 +469,7 @@ func TestRetryCrossesASource(t *testing.T) {
 	})
 
 	t.Run("that has brought the job", func(t *testing.T) {
-		w := newWorldAt(t, rules.Oldest)
+		w := newOlderWorld(t)
 		w.stream("CREATE", "EVENTS", `"subjects":["jobs.*"]`)
 		const queue = `"retention":"workqueue","subjects":["dead"],"sources":[{"name":"EVENTS"}]`
 		w.createJobs(queue + `,"max_msgs":10`)

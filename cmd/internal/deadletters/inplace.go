@@ -23,8 +23,8 @@ func (r *retry) retriesInPlace(l *Letter) (bool, error) {
 	}
 
 	if r.serverRetries == nil {
-		// No message has the sequence 0, so this only asks. The previous release, a cluster that is pinned to its version, and a server that
-		// cannot see the user's permissions all answer with an error.
+		// No message has the sequence 0, so this only asks. Weir up to 0.13.0, and a server that cannot see the user's permissions,
+		// answer with an error.
 		answers, err := r.exchange([]*nats.Msg{r.retryRequest([]*Letter{{Subject: l.Subject}})})
 		if err != nil {
 			return false, err

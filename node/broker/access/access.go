@@ -18,7 +18,6 @@ package access
 import (
 	"weir/model/consumer"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/internal/step"
@@ -35,8 +34,6 @@ type Host interface {
 	// The result holds until CatalogIndex changes.
 	ReadRules(account, stream string, subscriber *readrules.Subscriber) *readrules.Rules
 	CatalogIndex() uint64
-	// Version returns the cluster version that applies to core NATS.
-	Version() rules.Version
 	// RulesScale returns the argument of readrules.Subscriber.AtScale, which is 0 outside of simulations.
 	RulesScale() consumer.Scale
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".

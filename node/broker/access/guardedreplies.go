@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"weir/model/header"
-	"weir/model/rules"
 	"weir/node/broker/subs"
 	"weir/node/internal/violations"
 )
@@ -23,14 +22,9 @@ import (
 // replyGuard applies those rules on one connection. It has no state of its own.
 type replyGuard struct{ user *user }
 
-// inForce reports false until the upgrade is finalized, because a server of the previous release would admit the same request.
-func (g replyGuard) inForce() bool {
-	return g.user.conn.Host.Version().Has(rules.LinksGuardReplies)
-}
-
 // guards reports whether a subject that the user names for a response must not lead into a stream.
 func (g replyGuard) guards(reply []byte) bool {
-	return subs.MayBeStored(reply) && !g.user.MayPublish(reply) && g.inForce()
+	return subs.MayBeStored(reply) && !g.user.MayPublish(reply)
 }
 
 // storedBeyondLink reports whether a response would be stored beyond a leaf connection, on a subject that the user may not publish to.
@@ -41,7 +35,7 @@ func (g replyGuard) storedBeyondLink(reply []byte) bool {
 
 	// A leaf node answers itself for the streams on its own side.
 	table := g.user.conn.Table
-	stored := func(to []byte) bool { return table.StoredBeyondLink(to, g.user.origin) && g.inForce() }
+	stored := func(to []byte) bool { return table.StoredBeyondLink(to, g.user.origin) }
 	forbiddenMapped := func(mapped []byte) bool { return !g.user.mayPublishMapped(reply, mapped) && stored(mapped) }
 	// A mapping with weights leaves some messages their subject.
 	return !g.user.MayPublish(reply) && stored(reply) || slices.ContainsFunc(table.Guard.Destinations(reply), forbiddenMapped)
@@ -61,10 +55,6 @@ func (g replyGuard) withGuard(to, hdr []byte) []byte {
 func (g replyGuard) enter(m *subs.Message) {
 	guardsTopic := len(m.Header) > 0 && header.Has(m.Header, header.MQTTGuarded)
 	if !m.GuardedReply && !guardsTopic {
-		return
-	}
-	if !g.inForce() {
-		m.GuardedReply = false
 		return
 	}
 

@@ -2,13 +2,11 @@ package access
 
 import (
 	"bytes"
-	"cmp"
 	"strings"
 
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/internal/violations"
@@ -61,20 +59,11 @@ func newReader(u *user) *reader {
 	return &reader{user: u, rules: subscriber, header: subscriber.AppendTo(nil)}
 }
 
-// inForce reports false for a leaf connection until the upgrade is finalized. A server of the previous release would let the same link read.
-func (r *reader) inForce() bool {
-	conn := &r.user.conn
-	return conn.Protocol != LeafNode || conn.Host.Version().Has(rules.LinksCarrySubscribeRules)
-}
-
 // withRules returns the header with which a message is routed. If the message could read a stream, that has the rules of each user on its
 // way so far, and the leader applies them all.
 func (r *reader) withRules(call *jsapi.Call, to, hdr, payload []byte) []byte {
 	switch {
 	case !r.needsRules(call, to, payload):
-		return hdr
-	case !r.inForce():
-		r.warnOfUpgrade(call)
 		return hdr
 	case len(hdr) == 0 && call.Kind == jsapi.CallDirectGet && r.rules.AllowsAnywhere(call.Tail):
 		// Libraries get each key with such a request, and each request that is under way between servers holds a copy of its header.
@@ -93,20 +82,6 @@ func (r *reader) withRules(call *jsapi.Call, to, hdr, payload []byte) []byte {
 		hdr = header.Without(hdr, readrules.Field, readrules.SubscriberField)
 	}
 	return r.rules.AppendTo(hdr)
-}
-
-// warnOfUpgrade tells the operator of a consumer, such as that of a mirror, which a link will no longer get once its rules are in force.
-func (r *reader) warnOfUpgrade(call *jsapi.Call) {
-	conn := &r.user.conn
-	isLocal := !call.HasDomain() || string(call.Prefix) == conn.Table.Guard.DomainAPI()
-	if call.Kind != jsapi.CallConsumerCreate || !isLocal {
-		return
-	}
-
-	filter := cmp.Or(string(call.Tail), ">")
-	if readable := conn.Host.ReadRules(conn.Identity.Account, string(call.Stream), r.rules); readable != nil && !readable.Covers(filter) {
-		conn.Table.Guard.Withheld(violations.LinkWillBeRestricted, call.AppendLocal(nil))
-	}
 }
 
 // needsRules reports whether a message could read a stream, other than through a consumer that the user's publish rules grant by name.
@@ -139,7 +114,7 @@ func (r *reader) screenFor(pattern string) subs.Screen {
 // withholds reports whether a screened subscription must not get a message.
 func (r *reader) withholds(sub *subs.Sub, m *subs.Message, queue string) bool {
 	if sub.Screen == subs.ScreenInboxes && (subject.IsInbox(m.To) || bytes.HasPrefix(m.To, serviceReplyPrefix)) {
-		return r.inForce()
+		return true
 	}
 	return r.hides(m, queue)
 }
@@ -148,7 +123,7 @@ func (r *reader) withholds(sub *subs.Sub, m *subs.Message, queue string) bool {
 func (r *reader) hides(m *subs.Message, queue string) bool {
 	// What comes through an import has a subject of the exporting account, about which the rules say nothing.
 	isDelivery := !bytes.Equal(m.To, m.Subject) || jsapi.IsAck(m.Reply)
-	if !isDelivery || m.Imported || m.Exported || !r.inForce() {
+	if !isDelivery || m.Imported || m.Exported {
 		return false
 	}
 

@@ -8,7 +8,6 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rights"
-	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/broker/subs"
@@ -180,7 +179,7 @@ func (u *user) mapsIntoForbiddenStream(reply []byte) bool {
 func (u *user) mayPublishMapped(sent, mapped []byte) bool {
 	// A leaf node knows no mappings of this server. So its allow list applies before the mapping, and only its deny rules after it.
 	if u.conn.Protocol == LeafNode && u.MayPublish(sent) {
-		return !u.Denies(mapped) || !u.conn.Host.Version().Has(rules.LinksGuardReplies)
+		return !u.Denies(mapped)
 	}
 	return u.MayPublish(mapped)
 }

@@ -52,15 +52,6 @@ func Unmarked[T string | []byte](queue T) T {
 	return queue
 }
 
-// Unmarked returns the interest under the unmarked name of its group. The marks move to the origin, so that the result does not replace the
-// interest of another account's members.
-func (i *Interest) Unmarked() Interest {
-	unmarked := *i
-	unmarked.Queue = Unmarked(i.Queue)
-	unmarked.Origin += i.Queue[len(unmarked.Queue):]
-	return unmarked
-}
-
 // isDelivery reports whether a consumer has sent the message. Clients cannot give their messages such a reply subject.
 func (m *Message) isDelivery() bool { return jsapi.IsAck(m.Reply) }
 
@@ -72,34 +63,13 @@ func NameFor[T string | []byte](m *Message, queue T) T {
 	return queue
 }
 
-// GroupScope says whether the queue groups of a server reach across accounts. All tables of the server share one, which their owner sets.
-type GroupScope struct {
-	// State is the rule that is in force. After a change, the owner calls Table.RenameGroups for each table.
-	State GroupState
-	// Joined is set by the tables when a queue group gains a member in the state SharedGroups.
-	Joined bool
-}
-
-// GroupState is a stage in the upgrade to rules.QueueGroupsPerAccount.
-type GroupState uint8
-
-// The states.
-const (
-	// SeparateGroups is the rule at the top of this file.
-	SeparateGroups GroupState = iota
-	// SharedGroups gives no group a mark, as the previous release does.
-	SharedGroups
-	// RenamedGroups is SeparateGroups for a moment after SharedGroups, while messages for the unmarked names can still be on their way.
-	RenamedGroups
-)
-
 // queueThere returns the queue group of a shadow.
-func (i *imported) queueThere(queue string, state GroupState) string {
+func (i *imported) queueThere(queue string) string {
 	switch {
 	case strings.HasPrefix(queue, SpokeGroupPrefix):
 		// Not even for deliveries may a leaf node of the importer compete with the streams of another account.
 		return queue + "." + i.digits
-	case queue == "" || i.Importer == i.Exporter || state == SharedGroups:
+	case queue == "" || i.Importer == i.Exporter:
 		return queue
 	default:
 		return queue + markPrefix + i.digits
@@ -108,7 +78,7 @@ func (i *imported) queueThere(queue string, state GroupState) string {
 
 // AppendImportedGroups appends those of Message.Groups that are groups of an importing account, under the names that they have there.
 func (t *Table) AppendImportedGroups(dst, groups []byte, exporter *Table) []byte {
-	if t == exporter || t.scope.State == SharedGroups {
+	if t == exporter {
 		return append(dst, groups...)
 	}
 	if len(groups) == 0 || len(t.imports.active) == 0 {
@@ -126,22 +96,4 @@ func (t *Table) AppendImportedGroups(dst, groups []byte, exporter *Table) []byte
 		dst = append(dst, name[:len(name)-markBytes]...)
 	}
 	return dst
-}
-
-// arrivedFor returns the group for which another server has sent a message, or nil.
-func (r *router) arrivedFor(result *Result, queue []byte) *Group {
-	g := result.groupNamed(string(queue))
-	if g == nil && r.scope.State == RenamedGroups && result.marked {
-		return result.acrossAccounts().groupNamed(string(queue)) // the sender has not heard of the new name yet
-	}
-	return g
-}
-
-// namesBeforeRenaming reports whether the far end of a link has sent a message for an importer's group before it has heard of the mark.
-func (r *router) namesBeforeRenaming(result *Result, g *Group, m *Message) bool {
-	if r.scope.State != RenamedGroups || !IsMarked(g.Name) || bytes.Contains(m.Groups, []byte(markPrefix)) {
-		return false
-	}
-	former := g.Name[:len(g.Name)-markBytes]
-	return m.Names(former) && result.groupNamed(former) == nil
 }

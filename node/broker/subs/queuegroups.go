@@ -35,7 +35,7 @@ func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 		}
 	case g.Name == HomeGroup:
 		return !m.SkipHome && r.routeToHome(g.Remotes, m)
-	case m.Names(g.Name) || r.namesBeforeRenaming(result, g, m):
+	case m.Names(g.Name):
 		return r.routeToMember(g, m)
 	}
 	return false

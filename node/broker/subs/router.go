@@ -16,7 +16,6 @@ type router struct {
 	index   *index
 	cluster *ClusterInterest
 	random  Random
-	scope   *GroupScope
 	// work counts deliveries, and what they have caused in other tables.
 	work uint64
 	// selected holds the queue interests of other servers that get the message, for all nested calls of Route.
@@ -152,7 +151,7 @@ func (r *router) deliverLocal(result *Result, in *Outgoing) int {
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := r.arrivedFor(result, queue); g != nil && r.routeToLocalQueue(g, in) {
+		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(g, in) {
 			taken++
 		}
 	}

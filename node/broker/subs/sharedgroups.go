@@ -7,7 +7,7 @@ import (
 	"weir/model/subject"
 )
 
-// SharedGroup is a queue group whose members in several accounts divide the messages of one exporter among them.
+// SharedGroup is a name under which several accounts have a queue group for the same messages of one exporter.
 type SharedGroup struct {
 	Name string
 	// Accounts is sorted, and has at least two entries.
@@ -17,11 +17,10 @@ type SharedGroup struct {
 // groupInterest is what the members of a queue group in one account take from the exporter's table.
 type groupInterest struct{ account, pattern string }
 
-// SharedGroups lists the groups that the exporter, whose table this is, and its importers share in the state SharedGroups, sorted by name.
-// It walks all their tables.
+// SharedGroups lists the groups that the exporter, whose table this is, and its importers share, sorted by name. It walks all their tables.
 //
-// The members of importers count on any server. Those of the exporter count only on this one, because other servers announce them together
-// with the importers' members.
+// The members of importers count on any server. Those of the exporter count only on this one, and are left to the search of their
+// own server otherwise.
 func (t *Table) SharedGroups(exporter string, importers []*Table) (shared []SharedGroup) {
 	interests := map[string]map[groupInterest]bool{}
 	add := func(group string, interest groupInterest) {

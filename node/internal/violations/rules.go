@@ -28,8 +28,6 @@ const (
 		"because its publisher may not publish there; let the publisher use an inbox, or export that subject back to it, as it is after any mapping"
 	ReplyIsStoredBeyondLink Rule = "a reply subject or response topic must not lead into a stream or an imported service on the other side " +
 		"of a leaf connection, because its requester may not publish there; let the requester use an inbox, or allow it to publish to the subject"
-	LinkWillBeRestricted Rule = "this request of a leaf node is still served, but once the upgrade is finalized, the link reads only those " +
-		"subjects of the stream that its user may subscribe to; give the mirror, source or consumer a filter, or widen the link's subscribe rules"
 	ReplyIsRespelled Rule = "a reply subject must not lead into a stream only after its translation into an MQTT topic, because no " +
 		"permission has been checked for the result; let the publisher use an inbox, or write the subject with dots in place of slashes"
 	LoginsNeedAuthUser Rule = "only the auth_users of an authorization callout may see and answer logins; let the service log in as one of them"

@@ -78,21 +78,6 @@ func TestACauseOfManyStreamsIsShownOnceWithTheirCount(t *testing.T) {
 	expect(t, "problems of a stream", own, []string{"no_quorum 0 S007", "replicas_missing 0 S007"})
 }
 
-func TestTheReportOfTheLastReleaseIsUnderstood(t *testing.T) {
-	c := newCluster("new", "old")
-	c.add("S", "old")
-	c.add("T", "old")
-	c.servers["old"].answer = func([]byte) []byte {
-		return []byte(`{"server": {"name": "old", "status": "ok"}, "problems": [{"about": "old", "what": "w", "remedy": "r"}], "streams_total": 2,
-			"streams": [{"account": "A", "name": "S", "leader": "old"}, {"account": "A", "name": "T", "leader": "old"}]}`)
-	}
-	for query, want := range map[string][]string{"": {"S@old", "T@old"}, "?view=stream&account=A&stream=T": {"T@old"}} {
-		s := getState(t, c.console("new"), query)
-		expect(t, query, each(s.Streams, streamAndLeader), want)
-		expect(t, "problems", len(s.Problems), 1)
-	}
-}
-
 func TestNamesStayNamesInCommands(t *testing.T) {
 	for name, want := range map[string]string{"S": "S", "a'$(b)": `'a'\''$(b)'`, "--force": "-- --force", "@file": "-- '@file'"} {
 		expect(t, name, streamCommands(name)[0].Line, "nats stream info "+want)

@@ -35,7 +35,6 @@ func merge(own *Report, others []*Report, s *selection) *state {
 	all := &state{Self: own.Server.Name, Cluster: own.Cluster, Activities: activities(own.placement)}
 	unserved := distinctStreams(reports, unservedSet)
 	for _, r := range reports {
-		r.upgrade(s)
 		all.Servers = append(all.Servers, r.Server)
 		all.Plots = append(all.Plots, r.Plots...)
 		all.addRows(r)
@@ -60,24 +59,6 @@ func merge(own *Report, others []*Report, s *selection) *state {
 	all.addUnknownConsumers(own.unknownConsumers, s)
 	all.keepPage(s)
 	return all
-}
-
-// upgrade adapts the report of a release that knows no views, and always sends its first streams and consumers.
-func (r *Report) upgrade(s *selection) {
-	if r.Server.Started != 0 {
-		return
-	}
-	for i := range r.Streams {
-		r.Streams[i].AccountID = r.Streams[i].Account
-	}
-	for i := range r.Consumers {
-		r.Consumers[i].AccountID = r.Consumers[i].Account
-	}
-	if s.Account != "" || s.Server != "" {
-		r.Streams = slices.DeleteFunc(r.Streams, func(row Stream) bool { return !within(s.Stream, row.Name) })
-		r.Streams, r.StreamsTotal, _ = page(r.Streams, s)
-		r.Consumers, r.ConsumersTotal, _ = page(r.Consumers, s)
-	}
 }
 
 // addRows adds the rows of one server. Several report an account, and a stream that has no leader or whose leader has just changed.

@@ -17,25 +17,21 @@ import (
 func (f *fleet) storedConfig() *jsapi.StreamConfig { return f.catalog.Stream("A", "S").Config }
 
 func TestDeclarationWithoutReplicasKeepsThem(t *testing.T) {
-	for _, finalized := range []bool{false, true} {
-		f := newFleet(3)
-		if finalized {
-			f.raise()
-		}
-		for _, step := range []struct {
-			verb, options string
-			want          int
-		}{
-			{"CREATE", "", 1},
-			{"UPDATE", `,"num_replicas":3`, 3},
-			{"CREATE", "", 3},
-			{"UPDATE", `,"num_replicas":0,"max_msgs":5`, 3},
-			{"UPDATE", `,"num_replicas":1`, 1},
-		} {
-			f.mustRequest(t, "STREAM."+step.verb+".S", `{"name":"S"`+step.options+"}")
-			if got := f.storedConfig().Replicas; got != step.want {
-				t.Errorf("after %+v, the stream has %d replicas", step, got)
-			}
+	f := newFleet(3)
+	f.raise()
+	for _, step := range []struct {
+		verb, options string
+		want          int
+	}{
+		{"CREATE", "", 1},
+		{"UPDATE", `,"num_replicas":3`, 3},
+		{"CREATE", "", 3},
+		{"UPDATE", `,"num_replicas":0,"max_msgs":5`, 3},
+		{"UPDATE", `,"num_replicas":1`, 1},
+	} {
+		f.mustRequest(t, "STREAM."+step.verb+".S", `{"name":"S"`+step.options+"}")
+		if got := f.storedConfig().Replicas; got != step.want {
+			t.Errorf("after %+v, the stream has %d replicas", step, got)
 		}
 	}
 }

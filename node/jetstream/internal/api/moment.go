@@ -9,7 +9,6 @@ import (
 	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/node/jetstream/internal/backup"
 	"weir/spec/ident"
 )
@@ -57,11 +56,6 @@ type momentRound struct {
 
 // manageMoment answers a STREAM.SNAPSHOT that begins, keeps or ends a moment.
 func (c *call) manageMoment(request *archive.Moment) {
-	if err := c.backend.Require(rules.BackupsShareMoment, "a common moment for a backup"); err != nil {
-		c.refuse(err)
-		return
-	}
-
 	switch {
 	case len(request.ID) > momentIDBytesMax:
 		c.refuse(jsapi.CodeBadRequest.Err())

@@ -12,7 +12,6 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/model/rules"
 	"weir/model/stream"
 )
 
@@ -34,10 +33,6 @@ type retry struct {
 
 // retryDeadLetters answers STREAM.MSG.DELETE with a jsapi.RetryRequest.
 func (c *call) retryDeadLetters(letters []jsapi.DeadLetterRef) {
-	if err := c.backend.Require(rules.StreamsRetryDeadLetters, "a retry by the stream"); err != nil {
-		c.refuse(err)
-		return
-	}
 	if c.limited {
 		c.refuse(retryRefused("the request has come through an import or a leaf connection that does not show the right to publish to the " +
 			"original subjects; publish the messages instead"))

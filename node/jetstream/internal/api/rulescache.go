@@ -5,7 +5,6 @@ import (
 
 	"weir/model/cost"
 	"weir/model/readrules"
-	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -28,10 +27,9 @@ type surveyKey struct {
 // cachedSurvey is what one user's rules mean for one stream.
 type cachedSurvey struct {
 	stream ident.Group
-	// survey is nil at first. Its scope is right for the catalog at catalogIndex and for this cluster version.
+	// survey is nil at first. Its scope is right for the catalog at catalogIndex.
 	survey       *readrules.Survey
 	catalogIndex uint64
-	version      rules.Version
 	// The last step of the survey saw the stream in this epoch, at the log index applied. If that step was complete, rules is its result.
 	epoch, applied uint64
 	complete       bool

@@ -54,7 +54,7 @@ func (c *call) admitSubscribers(r *Request) bool {
 	}
 
 	c.client, c.requesters = r.Client, c.oneRequester[:0]
-	for value := range readrules.SubscriberValues(r.Header, c.backend.Version()) {
+	for value := range readrules.SubscriberValues(r.Header) {
 		subscriber, work, err := c.api.readRules.parseSubscriber(value)
 		c.backend.Charge(c.account, work)
 		if err == nil && len(c.requesters) == readrules.UsersMax {
@@ -130,7 +130,7 @@ func (c *call) surveyOf(user *requester, entry *meta.Stream, s Stream) *cachedSu
 	if user.survey == nil || user.survey.stream != entry.Group {
 		user.survey = c.api.readRules.survey(surveyKey{user.subscriber, entry.Group})
 	}
-	cached, catalog, version := user.survey, c.backend.Catalog(), c.backend.Version()
+	cached, catalog := user.survey, c.backend.Catalog()
 
 	// A rescue or a replica that is built anew can have other messages under the sequences that the survey has read.
 	if epoch := s.Epoch().ID; epoch != cached.epoch || s.Applied() < cached.applied {
@@ -139,7 +139,7 @@ func (c *call) surveyOf(user *requester, entry *meta.Stream, s Stream) *cachedSu
 			cached.restart(cached.survey.Scope())
 		}
 	}
-	if cached.survey != nil && cached.catalogIndex == catalog.Applied() && cached.version == version {
+	if cached.survey != nil && cached.catalogIndex == catalog.Applied() {
 		return cached
 	}
 
@@ -152,7 +152,7 @@ func (c *call) surveyOf(user *requester, entry *meta.Stream, s Stream) *cachedSu
 	if cached.survey == nil || !cached.survey.Scope().Equal(scope) {
 		cached.restart(scope)
 	}
-	cached.catalogIndex, cached.version = catalog.Applied(), version
+	cached.catalogIndex = catalog.Applied()
 	return cached
 }
 
@@ -202,7 +202,7 @@ func (c *call) chargeScope(subscriber *readrules.Subscriber, config *jsapi.Strea
 }
 
 func (c *call) readCluster(scale consumer.Scale) readrules.Cluster {
-	return readrules.Cluster{Origins: Origins(c.backend.Catalog(), c.account, c.api.config.Domain), Version: c.backend.Version(), Scale: scale}
+	return readrules.Cluster{Origins: Origins(c.backend.Catalog(), c.account, c.api.config.Domain), Scale: scale}
 }
 
 // Origins returns readrules.Cluster.Origins for the streams of an account. domain is that of this server.

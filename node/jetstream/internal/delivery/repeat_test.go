@@ -143,21 +143,17 @@ func TestNewLeaderKeepsTheDelayOfANak(t *testing.T) {
 }
 
 func TestNewLeaderRepeatsALastAttempt(t *testing.T) {
-	for version, want := range map[rules.Version]string{
-		rules.Latest: "1/2 2/3 3/2 4/2 5/1", rules.Version(rules.RepeatsUseNoAttempt) - 1: "1/2 3/2 4/2 5/1",
-	} {
-		config := pushAll()
-		config.MaxDeliver = 2
-		w := pendingWorld(config)
-		w.rules = version
-		w.nak(2, 0)
-		w.expectSent(t, "2/2")
+	config := pushAll()
+	config.MaxDeliver = 2
+	w := pendingWorld(config)
+	w.rules = rules.Latest
+	w.nak(2, 0)
+	w.expectSent(t, "2/2")
 
-		w.failOver()
-		w.expectSent(t, want)
-		if waiting := w.states[0].NumAckPending() - w.states[0].NumQueued(); waiting != 5 {
-			t.Errorf("version %v: %d messages wait for their acks, want all", version, waiting)
-		}
+	w.failOver()
+	w.expectSent(t, "1/2 2/3 3/2 4/2 5/1")
+	if waiting := w.states[0].NumAckPending() - w.states[0].NumQueued(); waiting != 5 {
+		t.Errorf("%d messages wait for their acks, want all", waiting)
 	}
 }
 

@@ -47,7 +47,7 @@ func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.C
 		p.rules = checked
 	}
 	users := 0
-	for value := range readrules.SubscriberValues(m.Header, cluster.Version) {
+	for value := range readrules.SubscriberValues(m.Header) {
 		subscriber, err := parsed.Parse(value)
 		if users++; err != nil || users > readrules.UsersMax {
 			return nil
@@ -59,7 +59,7 @@ func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.C
 
 // clusterOf returns the argument of permitOf for the streams of an account.
 func (rs *Readers) clusterOf(a *multiraft.Account) readrules.Cluster {
-	return readrules.Cluster{Origins: api.Origins(rs.Groups.Catalog(), a.Name(), rs.Domain), Version: rs.Groups.Version(), Scale: rs.Groups.Scale()}
+	return readrules.Cluster{Origins: api.Origins(rs.Groups.Catalog(), a.Name(), rs.Domain), Scale: rs.Groups.Scale()}
 }
 
 // mayBeRefused reports whether the leader may refuse a request for the subscribe rules that it carries, and should then log the client.

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"weir/model/rules"
 	"weir/node/internal/peers"
 	"weir/node/jetstream/internal/api"
 	"weir/transport/peerwire"
@@ -97,9 +96,9 @@ func (fw *Forwarder) headersOf(p *peers.Peer) *sessionHeaders {
 }
 
 // abbreviateHeader abbreviates a frame, and returns the session that must note it as sent. It returns nil, and leaves the frame alone, if
-// shared or p is nil, or if the receiver would not understand the number.
+// shared or p is nil.
 func (fw *Forwarder) abbreviateHeader(p *peers.Peer, f *peerwire.Frame, shared *api.SharedHeader) *sessionHeaders {
-	if shared == nil || p == nil || !p.Version().Has(rules.ReadRulesAreExact) {
+	if shared == nil || p == nil {
 		return nil
 	}
 	s := fw.headersOf(p)

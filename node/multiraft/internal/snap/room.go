@@ -81,7 +81,7 @@ func (t *Transfers) fetchIfRoom(r *receiving, staged *event.Staged) {
 	// The leader may take longer to verify a large stream than a shortage lasts, and would take as long after the next failed fetch.
 	short = short && (t.step.Mono < s.until || r.relief.state == verified)
 	needed := t.RoomNeeded(r.group) > 0 && t.env.Replica(r.group).NeedsSnapshot(r.manifest.Index)
-	mayMakeRoom := short && needed && !r.repair && t.env.MayMakeRoom()
+	mayMakeRoom := short && needed && !r.repair
 	switch {
 	case mayMakeRoom && staged.Removed > 0 && r.relief.state == unrelieved:
 		t.freeRemoved(r, staged.Removed)

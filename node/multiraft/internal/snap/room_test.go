@@ -76,15 +76,12 @@ func afterFillingTheDisk(t *testing.T) *fakeWorld {
 	return w
 }
 
-// After a rollback, the previous release would take freed blocks for damage.
-func TestRemovedBlocksAreFreedOnlyAfterTheUpgrade(t *testing.T) {
-	for _, pinned := range []bool{true, false} {
-		w := afterFillingTheDisk(t)
-		s := w.servers[1]
-		s.pinned, s.removed = pinned, 3
-		if w.offerAfter(diskBackoff * 1e9); (s.removed > 0) != pinned {
-			t.Errorf("pinned %t: %d of 3 removed blocks are left", pinned, s.removed)
-		}
+func TestRemovedBlocksAreFreed(t *testing.T) {
+	w := afterFillingTheDisk(t)
+	s := w.servers[1]
+	s.removed = 3
+	if w.offerAfter(diskBackoff * 1e9); s.removed > 0 {
+		t.Errorf("%d of 3 removed blocks are left", s.removed)
 	}
 }
 
@@ -177,7 +174,6 @@ func TestReplicaIsGivenUpOnlyIfAllConditionsHoldToTheEnd(t *testing.T) {
 			expired.until = s.now
 			s.transfers.shortages[7] = expired
 		}},
-		{name: "the upgrade is not finalized", before: func(_, s *fakeServer) { s.pinned = true }},
 		{name: "it would not fit", before: func(_, s *fakeServer) { s.fitsAlone = false }},
 		{name: "the disk fills up meanwhile", meanwhile: func(_, s *fakeServer) { s.fitsAlone = false }},
 		{name: "there is no majority", before: func(l, _ *fakeServer) { l.outnumbered = true }},

@@ -9,7 +9,6 @@ import (
 
 	"weir/model/command"
 	"weir/model/fields"
-	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/internal/peers"
 	"weir/spec/ident"
@@ -84,7 +83,7 @@ func (k *Keeper) tickInquiries() {
 		switch q.ticks++; {
 		case q.ticks > inquiryElections*k.config.ElectionTicks:
 			unanswered = append(unanswered, q.group)
-		case due && leader != nil && leader.Version().Has(rules.LeadersKnowTheirTerms):
+		case due && leader != nil:
 			k.peers.Send(leader.ID, &peerwire.Frame{Kind: peerwire.TipQuestion, Group: q.group, Payload: q.tip.append(nil)})
 		}
 	}

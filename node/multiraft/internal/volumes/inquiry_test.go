@@ -188,7 +188,6 @@ func TestUnansweredInquiryEndsWithTheReplicaKept(t *testing.T) {
 		questions int
 	}{
 		{name: "silent", version: rules.Latest, questions: 2 * inquiryElections},
-		{name: "too old for the question", version: rules.Version(rules.LeadersKnowTheirTerms) - 1},
 		{name: "not connected"},
 	} {
 		s := newInquirer()
