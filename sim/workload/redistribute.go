@@ -58,10 +58,6 @@ func (l *Workload) EndRedistribution(done *bool) {
 			again(nil)
 			return
 		}
-		if answer.Type != jsapi.TypePlacement {
-			*done = true // the previous release leads, so nothing has begun
-			return
-		}
 		if answer.PlacementReport == nil {
 			again(nil)
 			return

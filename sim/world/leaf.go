@@ -1,6 +1,7 @@
 package world
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -27,6 +28,9 @@ type Uplink struct {
 	Hub, Connections int
 	// DenyImports and DenyExports are the options of the remote. A change applies from the next connection on.
 	DenyImports, DenyExports []string
+	// WithoutQueues keeps the edge's offer of MQTT queues from the hub, so that each takes the other for a server that has none. It also
+	// applies from the next connection on.
+	WithoutQueues bool
 
 	edge *machine
 	hub  *World
@@ -107,6 +111,7 @@ func (u *Uplink) redial() {
 
 func (u *Uplink) connect(hub *machine) {
 	dialed, accepted := u.edge.newLeafLink(), hub.newLeafLink()
+	accepted.hidesQueues = u.WithoutQueues
 	joinLinks(dialed, accepted, u.Up[u.Hub])
 	joinLinks(accepted, dialed, u.Down[u.Hub])
 	u.link, u.accepted = dialed, append(u.accepted, accepted)
@@ -119,6 +124,13 @@ func (u *Uplink) connect(hub *machine) {
 	}
 	u.edge.step(event.Input{Kind: event.Opened, Conn: dialed.ID, Text: clientAddress, ConnType: auth.LeafNode, Uplink: remote})
 	hub.step(event.Input{Kind: event.Opened, Conn: accepted.ID, Text: clientAddress, ConnType: auth.LeafNode})
+}
+
+// hideQueues gives the field of a CONNECT that offers MQTT queues a name which no server knows.
+func hideQueues(ops []wire.Op) {
+	for i := range ops {
+		ops[i].Args = bytes.Replace(ops[i].Args, []byte(`"weir_queues"`), []byte(`"unknown"`), 1)
+	}
 }
 
 // newLeafLink returns one end of a leaf connection. It has no client.

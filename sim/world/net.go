@@ -20,22 +20,23 @@ type Link struct {
 	// Client is the client at the other end.
 	Client int
 
-	machine    *machine // at the other end
-	gen        uint32
-	nodeOpen   bool // the node's end is open
-	clientOpen bool // the client's end is open
-	toNode     int64
-	toClient   int64
-	parser     *wire.Parser
-	device     *Device // of an MQTT connection, which has packets in the place of parser
-	packets    *mqttwire.Parser
-	leaf       bool // the other end is a server; see Uplink
-	refused    bool
-	parted     bool // the node has half-closed it; see Stopping
-	cut        bool // by a fault
-	orphaned   bool // its machine has lost power, and no reset is on its way yet
-	sends      uint64
-	up, down   *network.Pipe // nil unless the client has lines; see ShapeClient
+	machine     *machine // at the other end
+	gen         uint32
+	nodeOpen    bool // the node's end is open
+	clientOpen  bool // the client's end is open
+	toNode      int64
+	toClient    int64
+	parser      *wire.Parser
+	device      *Device // of an MQTT connection, which has packets in the place of parser
+	packets     *mqttwire.Parser
+	leaf        bool // the other end is a server; see Uplink
+	hidesQueues bool // see Uplink.WithoutQueues
+	refused     bool
+	parted      bool // the node has half-closed it; see Stopping
+	cut         bool // by a fault
+	orphaned    bool // its machine has lost power, and no reset is on its way yet
+	sends       uint64
+	up, down    *network.Pipe // nil unless the client has lines; see ShapeClient
 
 	unreadUntil int64 // see DelayReads
 
@@ -238,6 +239,9 @@ func (m *machine) feed(e *sched.Event) {
 		}
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
+		if l.hidesQueues {
+			hideQueues(ops)
+		}
 		l.natsTap.Arrived(ops, sentAt)
 		if l.leaf && len(ops) == 0 {
 			m.step(event.Input{Kind: event.Receiving, Conn: l.ID})

@@ -117,7 +117,7 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 	for _, s := range sections {
 		kind, layoutMax := s.ID>>56, byte(previousStreamLayout)
 		switch {
-		case len(s.Data) == 0 || s.ID >= event.MembersSection:
+		case len(s.Data) == 0 || s.ID >= event.TermsSection:
 			continue
 		case group == CatalogGroup:
 			layoutMax = previousCatalogLayout

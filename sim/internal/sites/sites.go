@@ -30,6 +30,8 @@ type Config struct {
 	HubServers, EdgeServers int
 	// Shape is that of each direction of every leaf link.
 	Shape network.Shape
+	// WithoutQueues sets world.Uplink.WithoutQueues for every leaf link.
+	WithoutQueues bool
 	// Configure, unless nil, changes the configuration of a server. Its JetStream domain names the site.
 	Configure func(server int, c *engine.Config)
 }
@@ -64,6 +66,9 @@ func Start(outer *world.World, c Config) *Pair {
 	p.Hub = p.add(world.SiteConfig{Name: "hub", Servers: c.HubServers, Configure: c.Configure})
 	p.Edge, p.Uplinks = p.AddLeaf(p.Hub, world.SiteConfig{Name: "edge", Servers: c.EdgeServers, Configure: c.Configure}, c.Shape)
 	p.Hub.recorder.Linked, p.Edge.recorder.Linked = p.Edge.recorder, p.Hub.recorder
+	for _, u := range p.Uplinks {
+		u.WithoutQueues = c.WithoutQueues
+	}
 
 	p.Expect("the start of the servers", func() bool {
 		unlinked := slices.ContainsFunc(p.Uplinks, func(u *world.Uplink) bool { return !u.Connected() })

@@ -173,10 +173,7 @@ func (s *checkedReads) ask(u *checkedUser, request scenario.Request, want string
 
 // cannotCheck reports whether an answer is the refusal of a server that has reason to doubt that the leader checks reads.
 func (s *checkedReads) cannotCheck(u *checkedUser, a *scenario.Answer) bool {
-	if u.Server()+1 == s.env.Plan.Cluster.Bare {
-		return bytes.Contains(visibleBytes(a), []byte("check_reads needs JetStream"))
-	}
-	return scenario.MixedVersions(s.env.Plan) && bytes.Contains(visibleBytes(a), []byte("check_reads needs cluster version"))
+	return u.Server()+1 == s.env.Plan.Cluster.Bare && bytes.Contains(visibleBytes(a), []byte("check_reads needs JetStream"))
 }
 
 // inspect reports each mark in a message that the user's server has forbidden it ever since a time.

@@ -28,9 +28,6 @@ var CountersRow = scenario.Row{
 // outliveOrigin checks that a counter which adds up another keeps all acknowledged additions when that origin is created anew. It waits for
 // the end of the faults, because a delayed deletion could otherwise remove the second origin.
 func outliveOrigin(e *scenario.Env) {
-	if scenario.MixedVersions(e.Plan) { // the previous release takes the additions back
-		return
-	}
 	s := script{client: e.Admin()}
 	s.client.AwaitSteady()
 

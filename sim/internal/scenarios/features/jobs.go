@@ -42,8 +42,6 @@ type Jobs struct {
 	script
 	spec   *plan.Jobs
 	poison Poison
-	// mixesVersions is set if some of the run may go by the rules of the previous release.
-	mixesVersions bool
 	// perSubject is max_msgs_per_subject, or 0.
 	perSubject int
 	// published has the sequences of the jobs whose publishing was acknowledged.
@@ -71,8 +69,7 @@ func StartJobs(client scenario.Client, p *plan.Plan) *Jobs {
 	j := &Jobs{script: script{client: client}, spec: spec, poison: NewPoison(p, spec.Name)}
 	j.acked, j.pins, j.owners = map[uint64]bool{}, make([]string, spec.Workers), map[string]int{}
 	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
-	j.mixesVersions = scenario.MixedVersions(p)
-	if spec.PerSubject > 0 && !j.mixesVersions { // the previous release lets dead letters push each other out
+	if spec.PerSubject > 0 {
 		j.perSubject = spec.PerSubject
 		stream["max_msgs_per_subject"] = spec.PerSubject
 	}
@@ -170,7 +167,7 @@ func (j *Jobs) delivered(worker int, m *scenario.Answer) {
 
 func termReason(seq uint64) string { return fmt.Sprint("job ", seq, " is bad") }
 
-// checkExplanation checks the fields that a dead letter has beyond those of the previous release, which may have stored it.
+// checkExplanation checks the fields of a dead letter that name the ID of its job and the reason of the Term.
 func (j *Jobs) checkExplanation(seq uint64, hdr []byte) {
 	id, reason := response.Field(hdr, "Weir-Dead-Letter-Msg-Id"), response.Field(hdr, "Weir-Dead-Letter-Term-Reason")
 	wanted := ""
@@ -178,7 +175,7 @@ func (j *Jobs) checkExplanation(seq uint64, hdr []byte) {
 		wanted = termReason(seq)
 	}
 	explained := strings.HasPrefix(id, "job-") && reason == wanted
-	j.expect(explained || j.mixesVersions && reason == "", "dead-letter", "%s: the dead letter of job %d has the header %q", j.spec.Name, seq, hdr)
+	j.expect(explained, "dead-letter", "%s: the dead letter of job %d has the header %q", j.spec.Name, seq, hdr)
 }
 
 // awaitDrained judges the run once the consumer has nothing left.
@@ -212,7 +209,7 @@ func (j *Jobs) awaitDrained() {
 
 // retryLetters has the queue retry its dead letters, twice. Each must give way to exactly one job, unless its subject has no room.
 func (j *Jobs) retryLetters(retries []object) {
-	if len(retries) == 0 || j.mixesVersions {
+	if len(retries) == 0 {
 		return
 	}
 	j.query(apiRequest("CONSUMER.DELETE."+j.consumer(), nil), consumerNotFound) // so that no worker takes a retry

@@ -17,7 +17,7 @@ import (
 //   - A value that is then created without a TTL does not get the TTL of the marker.
 var LeasesRow = scenario.Row{
 	Name: "leases", PerMille: 100,
-	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, scenario.MixedVersions},
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(2, 8)) },
 	Start:    startLeases,
 }

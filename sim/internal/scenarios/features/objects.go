@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -51,10 +50,6 @@ type Objects struct {
 	ids int
 	// abandoned has the subjects of failed uploads, whose chunks may arrive after their purge.
 	abandoned map[string]bool
-	// sparesObjects is set if the servers must spare the chunks of every object of the run.
-	sparesObjects bool
-	// mixesVersions is set if some of the run may go by the rules of the previous release.
-	mixesVersions bool
 	// mayArriveLate is set once metadata or the purge of a current object had to be repeated. The first attempt could then take effect
 	// while a rename has left the object without a name.
 	mayArriveLate bool
@@ -90,9 +85,6 @@ func startObjects(e *scenario.Env) scenario.Running {
 	for i := range o.names {
 		o.names[i] = o.nextID()
 	}
-	o.mixesVersions = scenario.MixedVersions(p)
-	// The previous release spares an object for a day, so a clock that leaps can end that time.
-	o.sparesObjects = !o.mixesVersions || plan.ClocksOf(p).Leap(math.MaxInt64) < int64(12*time.Hour)
 	return o.run(o.story)
 }
 
@@ -138,13 +130,13 @@ func (o *Objects) step(r *keyed.Rand) {
 		case 1:
 			o.rename(i, false)
 		case 2:
-			o.rename(i, !o.mixesVersions && !o.mayArriveLate)
+			o.rename(i, !o.mayArriveLate)
 		}
 		o.download(v)
 		return
 	}
 
-	if !o.mixesVersions && r.Chance(250) {
+	if r.Chance(250) {
 		partial := o.upload(r.Below(2))
 		partial.chunks++
 		o.offerInVain(i, partial)
@@ -153,11 +145,11 @@ func (o *Objects) step(r *keyed.Rand) {
 
 	if r.Chance(500) {
 		o.purge(v)
-		o.notePurged(v)
+		o.purged[v.id] = true
 	}
 	o.replace(i, o.upload(r.Between(0, chunksMax)))
 
-	if !o.mixesVersions && v.chunks > 0 && r.Chance(500) {
+	if v.chunks > 0 && r.Chance(500) {
 		v.description = o.nextID()
 		o.offerInVain(i, v)
 	}
@@ -211,7 +203,7 @@ func (o *Objects) replace(i int, v version) {
 	if o.purged[previous.id] {
 		return
 	}
-	if !o.mixesVersions && previous.chunks > 0 {
+	if previous.chunks > 0 {
 		o.offerInVain(i, previous) // an update that overlaps the put
 	}
 	o.purge(previous)
@@ -252,12 +244,9 @@ func (o *Objects) purge(v version) {
 	o.client.Ensure(apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()}))
 }
 
-// notePurged relies on the servers to carry out an accepted purge. Until an upgrade is finalized, they forget one that they have spared.
-func (o *Objects) notePurged(v version) { o.purged[v.id] = !o.mixesVersions }
-
 // purgeCurrent sends the cleanup of an upload whose metadata was stored. Servers may have restarted since, and leaders changed.
 func (o *Objects) purgeCurrent(v version) {
-	if !o.sparesObjects || v.chunks == 0 {
+	if v.chunks == 0 {
 		return
 	}
 	purge := apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()})
@@ -267,7 +256,7 @@ func (o *Objects) purgeCurrent(v version) {
 		result.Purged = scenario.Query[struct{ Purged int }](o.client, purge).Purged
 	}
 	o.expect(result.Purged == 0, "object-destroyed", "a purge has removed %d chunks of the current object %s", result.Purged, v.metadata())
-	o.notePurged(v)
+	o.purged[v.id] = true
 }
 
 // download reads the chunks of a version, and starts over with a new consumer if deliveries were lost.

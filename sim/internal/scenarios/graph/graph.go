@@ -22,7 +22,6 @@ import (
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
-	"weir/sim/internal/scenario"
 )
 
 // Env is what the graph needs of the simulation.
@@ -45,8 +44,6 @@ type Graph struct {
 	clocks  plan.Clocks
 	// scaled is set if the thresholds of the streams are lowered.
 	scaled bool
-	// mixedVersions is set if servers of the previous release take part.
-	mixedVersions bool
 	// owners are ordered so that a stream copies only earlier ones.
 	owners []*owner
 	// messages are all that were sent; a payload is an index into it.
@@ -61,7 +58,6 @@ type Graph struct {
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
 	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), clocks: plan.ClocksOf(p), scaled: p.Node.Scale > 0}
-	g.mixedVersions = scenario.MixedVersions(p)
 	for i := range g.spec.Streams {
 		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i), seen: map[place]*message{}}
 		if i == 0 && g.spec.Via == plan.ViaAccount {

@@ -172,9 +172,7 @@ func (s *stream) addLink(source *sourceConfig, p period) {
 	l := &link{period: p, config: source, copy: s, origin: origin, startSeq: source.StartSeq, inheritedAt: -1, steadySince: p.begun, fedSince: never}
 	for _, earlier := range g.links {
 		if earlier.origin == origin && earlier.copy.owner == s.owner && earlier.mayBegin < p.mayBegin {
-			// Until the upgrade is finalized, the consumer of an external source keeps its ack floor when its filters change.
-			keepsFloor := g.mixedVersions && source.External != nil
-			if earlier.copy != s || keepsFloor {
+			if earlier.copy != s {
 				l.inheritedAt = p.begun
 			}
 			l.inheritedAt = max(l.inheritedAt, earlier.inheritedAt)

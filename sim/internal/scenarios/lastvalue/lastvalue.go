@@ -5,15 +5,13 @@
 // retained messages are right on both sides of the link. Under random faults that holds for QoS 1 and 2.
 // Without them a worker follows, whose jobs must hold up no other messages.
 //
-// In some runs without faults, one site is pinned to a version that has no leaf queues, so that messages cross as session copies.
+// In some runs without faults, the link has no leaf queues, as one to an older server, so that messages cross as session copies.
 package lastvalue
 
 import (
 	"fmt"
 	"time"
 
-	"weir/model/rules"
-	"weir/node/engine"
 	"weir/sim/internal/excuse"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
@@ -52,7 +50,9 @@ func start(e *scenario.Env) scenario.Running {
 	r := &run{rand: e.World.Key().Rand("last-value"), byPayload: map[string]*reading{}}
 	r.Pair = sites.Start(e.World, sites.Config{
 		Key: e.World.Key(), HubServers: keyed.Pick(r.rand, 1, 3, 3), EdgeServers: keyed.Pick(r.rand, 1, 1, 3),
-		Shape: network.Shape{Delay: time.Duration(r.rand.LogBetween(1, 100)) * time.Millisecond}, Configure: pinOneSite(e),
+		Shape: network.Shape{Delay: time.Duration(r.rand.LogBetween(1, 100)) * time.Millisecond},
+		// Nobody acknowledges a session copy, so a fault may lose it.
+		WithoutQueues: !e.HasFaults() && e.World.Key().Rand("without queues").Chance(350),
 	}).For(e)
 
 	if r.HasFaults() {
@@ -71,22 +71,6 @@ func start(e *scenario.Env) scenario.Running {
 		r.runWorkshop(keyed.Pick(r.rand, r.Hub, r.Edge))
 	}
 	return r.Report()
-}
-
-// pinOneSite returns the change of the configuration that leaves the link without queues, or nil for a run that keeps them.
-func pinOneSite(e *scenario.Env) func(int, *engine.Config) {
-	// Nobody acknowledges a session copy, so a fault may lose it.
-	r := e.World.Key().Rand("pinned site")
-	if e.HasFaults() || !r.Chance(350) {
-		return nil
-	}
-
-	pinned := keyed.Pick(r, "hub", "edge")
-	return func(_ int, c *engine.Config) {
-		if c.JetStream.Domain == pinned {
-			c.HoldVersion = rules.Version(rules.MQTTLeafQueues) - 1
-		}
-	}
 }
 
 // setUp gives a site its clients, and returns the dashboard that stays away until the end.

@@ -15,7 +15,7 @@ import (
 // Row is the scenario. Plans with a Scale bring the bounds on copies down to a few messages.
 var Row = scenario.Row{
 	Name: "lists", PerMille: 100,
-	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, scenario.MixedVersions},
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Draw: func(d *scenario.Draw) {
 		d.Values["history"] = keyed.Pick[int64](d.Rand, 0, 1, 1, 3) // 0 stands for an object store
 		d.Script = d.Spread(d.Rand.Between(2, 5))

@@ -22,8 +22,6 @@ type record struct {
 	reads         []read
 	// openPulls are the teller's pull requests that have got no result, and have not explained a withheld delivery yet.
 	openPulls []*act
-	// mixedVersions is set if servers of the previous release take part, which let every user read whole streams.
-	mixedVersions bool
 	// stored are the messages that the owner of each account has found in its stream.
 	stored [accounts][]arrival
 }
@@ -77,9 +75,6 @@ type subscription struct {
 	subject    int
 	connection uint64
 	confirmed  bool
-	// unprotected is set for an inbox to which a server of the previous release may send denied subjects. That release applies deny rules
-	// to deliveries only on a connection that has a subscription which overlaps those rules.
-	unprotected bool
 	// forGet is set for the inbox of a get, to which the rules apply as they were at the time of the request.
 	forGet bool
 	// received are the messages that came, and due those that had to have come, if they were permitted.
@@ -192,7 +187,7 @@ func (r *record) judge(wrong reporter) {
 
 func (r *record) judgeRead(d read, wrong reporter) {
 	sometimes, always := r.holds(d.act, d.until, reads(d.selected))
-	if d.granted && !sometimes && !r.mixedVersions {
+	if d.granted && !sometimes {
 		wrong(d.until, "reload-permits", "node %d let %s read %s from the stream", d.server, userName(d.user), subjectName(d.selected))
 	}
 	if !d.granted && always {
@@ -211,7 +206,7 @@ func (r *record) judgeReceived(sub *subscription, wrong reporter) {
 		published, permitted := false, false
 		for a := range accounts {
 			entered := r.mayHaveEntered(got, a)
-			visible, _ := r.holds(listening, got.at, sub.receives(m.subject, a))
+			visible, _ := r.holds(listening, got.at, sees(m.subject, a))
 			published, permitted = published || entered, permitted || entered && visible
 		}
 

@@ -60,10 +60,10 @@ func TestJudge(t *testing.T) {
 func TestJudgeReads(t *testing.T) {
 	blind := [users]grant{{denySubscribe: [subjects]bool{true}}}
 	for _, c := range []struct {
-		name, want     string
-		deniedAt       int64
-		selected       int
-		granted, mixed bool
+		name, want string
+		deniedAt   int64
+		selected   int
+		granted    bool
 	}{
 		{name: "denied and refused", deniedAt: 20},
 		{name: "denied and granted", want: "reload-permits", deniedAt: 20, granted: true},
@@ -74,11 +74,9 @@ func TestJudgeReads(t *testing.T) {
 		{name: "denied on the way and granted", deniedAt: 35, granted: true},
 		{name: "denied on the way and refused", deniedAt: 35},
 		{name: "refused before the denial", want: "reload-denies", deniedAt: 50, selected: wildcard},
-		{name: "granted beside the previous release", deniedAt: 20, granted: true, mixed: true},
-		{name: "another subject refused beside the previous release", want: "reload-denies", deniedAt: 20, selected: 1, mixed: true},
 	} {
 		r := record{
-			loads: [][]load{{{}, {at: c.deniedAt, grants: blind}}}, mixedVersions: c.mixed,
+			loads: [][]load{{{}, {at: c.deniedAt, grants: blind}}},
 			reads: []read{{act: act{at: 30}, until: 40, selected: c.selected, granted: c.granted}},
 		}
 		got := ""

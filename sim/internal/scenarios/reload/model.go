@@ -58,14 +58,6 @@ func reads(selected int) rule {
 	}
 }
 
-// receives is the rule for getting an account's messages on a subject through a subscription, which may be an inbox.
-func (s *subscription) receives(subject int, in account) rule {
-	if s.unprotected {
-		return memberOf(in)
-	}
-	return sees(subject, in)
-}
-
 // powers are what the configuration lets the agents do in the ledger, beyond using their own keys and sending acks.
 type powers struct {
 	purge, allKeys, pull bool

@@ -103,7 +103,6 @@ func prepare(e *scenario.Env) {
 
 func start(e *scenario.Env) scenario.Running {
 	s := &run{Env: e, file: firstFile(e), record: record{loads: make([][]load, e.World.Machines())}}
-	s.mixedVersions = scenario.MixedVersions(e.Plan)
 	for server := range s.loads {
 		s.loads[server] = []load{{grants: s.file}} // that of prepare
 	}

@@ -115,7 +115,7 @@ func (s *run) openInbox(user, selected int, filtered bool) (sub *subscription, i
 	}
 
 	// The subscription is never confirmed, so no message is due: a fault may end a read at any time.
-	sub = &subscription{act: s.act(user), subject: selected, unprotected: s.mixedVersions && !filtered}
+	sub = &subscription{act: s.act(user), subject: selected}
 	s.subscriptions = append(s.subscriptions, sub)
 	inbox = fmt.Sprint("_INBOX.reader", len(s.subscriptions))
 	s.clients[user].Subscribe(inbox, inbox, func(m *scenario.Answer) {

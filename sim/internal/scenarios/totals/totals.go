@@ -21,10 +21,10 @@ import (
 	"weir/sim/internal/scenario"
 )
 
-// Row is the scenario. The previous release knows neither the header nor moments.
+// Row is the scenario.
 var Row = scenario.Row{
 	Name: "totals", PerMille: 150,
-	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, scenario.MixedVersions},
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Draw:     draw,
 	Start:    start,
 }

@@ -76,9 +76,7 @@ func startReplay(e *scenario.Env) scenario.Running {
 	}
 	r.addReader("pushed", "all", true)
 	r.addReader("pulled", "all", false)
-	if !pinned || r.stream == stream { // at the previous version, a mirror cannot move such a consumer back
-		r.addReader("unacked", "none", r.rand.Chance(500))
-	}
+	r.addReader("unacked", "none", r.rand.Chance(500))
 
 	holder := r.addHolder()
 
