@@ -247,15 +247,6 @@ func (p *Progress) HasDelays() bool {
 	return slices.ContainsFunc(p.Pending, func(o Outstanding) bool { return o.Due != 0 })
 }
 
-// ForgetInterruptions makes the Progress readable without rules.RepeatsUseNoAttempt. It takes the interrupted deliveries out of the delivery
-// counts, where they would use up attempts. One delivery stays, so that no message seems new that a client may have had.
-func (p *Progress) ForgetInterruptions() {
-	for i := range p.Pending {
-		o := &p.Pending[i]
-		o.Deliveries, o.Interrupted = max(o.attempts(), min(o.Deliveries, 1)), 0
-	}
-}
-
 // selected returns those of seqs that are still deliverable and below next.
 func (s *State) selected(seqs []uint64, next uint64) (there []uint64) {
 	before := s.delivered.Stream

@@ -82,12 +82,6 @@ func (c *ConsumerConfig) RequireExtensions(require func(change rules.Change, wha
 			return err
 		}
 	}
-	if _, named := c.Metadata[MetadataHidden]; named {
-		return require(rules.ConsumersHideSubjects, "the metadata "+MetadataHidden)
-	}
-	if to, named := c.Metadata[MetadataDeadLetter]; named && to == "" {
-		return require(rules.UpdatesKeepExtensions, "an empty "+MetadataDeadLetter)
-	}
 	return nil
 }
 
