@@ -49,7 +49,7 @@
 #   windows      under wine 10: the tests of disk/osfs, node/embedded and weirtest, and the hashes of seeds; it fails if there is no wine
 #   portable     the tests of the packages that use the operating system, with the files that macOS compiles
 #   manual       the manual's commands, with the nats tool
-#   race         the concurrent packages, node/embedded and cmd under the race detector
+#   race         the concurrent packages, node/admin, node/embedded and cmd under the race detector
 #   plants       every planted bug from a new seed, the tests that use planted bugs, and the lessons
 #   exhaust      the exhaustive searches of replication
 #   fuzz         every fuzz target for FUZZTIME, by default ten seconds
@@ -76,7 +76,7 @@ check:
 
 race:
 	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
-	$(GO) test -race -timeout 1h ./node/embedded/... ./cmd/...
+	$(GO) test -race -timeout 1h ./node/admin/... ./node/embedded/... ./cmd/...
 	$(GO) test -race -run 'MonitoringWhile|Chromium' ./node/embedded ./node/embedded/internal/console
 
 plants: build

@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/backup"
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
-	"weir/cmd/internal/points"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/backup"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
+	"weir/node/admin/points"
+	"weir/node/admin/terminal"
 )
 
 const backupHelp = `Copies all streams of one account from a running server to a directory or to S3, with their consumers and the MQTT sessions.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"weir/cmd/internal/blob"
-	"weir/cmd/internal/points"
+	"weir/node/admin/blob"
+	"weir/node/admin/points"
 )
 
 // backupLocation holds the flags that say where a backup is, and how it is opened.

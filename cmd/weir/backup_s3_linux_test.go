@@ -24,9 +24,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
 	"weir/cmd/internal/servertest/testbed"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
 )
 
 var (

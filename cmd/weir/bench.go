@@ -18,7 +18,7 @@ import (
 
 	"weir/cmd/internal/servertest/bench"
 	"weir/cmd/internal/servertest/volume"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 )
 
 // benchFlags are the flags of `weir bench`.

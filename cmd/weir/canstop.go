@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 	"weir/node/monitor"
 )
 

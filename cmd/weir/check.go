@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"weir/cmd/internal/connect"
 	"weir/cmd/internal/servertest/check"
 	"weir/cmd/internal/servertest/judge"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/connect"
+	"weir/node/admin/terminal"
 	"weir/node/config"
 	"weir/node/embedded/release"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/servertest/check/faults"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 )
 
 const childHelp = `With --start, the check runs the server itself, as "make power-cut" does. It then sees each write of the server, so --power-cut undoes

@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/connect"
 	"weir/cmd/internal/deadletters"
-	"weir/cmd/internal/terminal"
 	"weir/model/subject"
+	"weir/node/admin/connect"
+	"weir/node/admin/terminal"
 )
 
 const deadLettersHelp = `Lists the messages that consumers have given up, and retries them. The commands connect to a running server as a NATS client

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
+	"weir/node/admin/terminal"
 )
 
 // importFlags are the flags of weir import.

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/pflag"
 
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
-	"weir/cmd/internal/terminal"
 	"weir/disk/textfile"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
+	"weir/node/admin/terminal"
 )
 
 // importAccount has the flags of weir import that can differ between accounts.

@@ -11,7 +11,7 @@ import (
 
 	"weir/cmd/internal/datadir"
 	"weir/cmd/internal/inspect"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 	"weir/node/config/syntax"
 	"weir/spec/ident"
 )

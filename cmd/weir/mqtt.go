@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
-	"weir/cmd/internal/terminal"
 	"weir/model/jsapi"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
+	"weir/node/admin/terminal"
 )
 
 // mqttClient holds the flags and the connection of the subcommands of mqtt.

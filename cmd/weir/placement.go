@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/terminal"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/admin/connect"
+	"weir/node/admin/terminal"
 )
 
 // placementPoll is the interval at which --wait asks again, placementTimeout the time for one answer.

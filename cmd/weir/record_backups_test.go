@@ -20,7 +20,7 @@ import (
 	"weir/cmd/internal/servertest/testbed"
 )
 
-// recordedBackups is what TestRepositoriesOfReleases of cmd/internal/backup reads.
+// recordedBackups is what TestRepositoriesOfReleases of node/admin/backup reads.
 type recordedBackups struct {
 	// Plain and Encrypted are the objects of two repositories with the same points. Key is the key file of the second.
 	Plain, Encrypted map[string][]byte
@@ -35,7 +35,7 @@ func TestRecordBackups(t *testing.T) {
 	if *recordWith == "" || release == "" {
 		t.Skip("needs -record-with and RECORD_RELEASE")
 	}
-	recording := filepath.Join("../internal/backup/testdata/releases", release+".json.gz")
+	recording := filepath.Join("../../node/admin/backup/testdata/releases", release+".json.gz")
 	refuseToReplace(t, recording)
 
 	options := testbed.Options{Nodes: 1, Dir: t.TempDir(), Command: []string{*recordWith}, Name: "C", Prefix: "n", Anonymous: true}

@@ -3,9 +3,9 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/connect"
 	"weir/cmd/internal/rescue"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/connect"
+	"weir/node/admin/terminal"
 )
 
 const rescueHelp = `Lists what has lost its majority, and what a rescue can lose. If you agree, it gives up the missing servers for good, and lets the

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/backup"
-	"weir/cmd/internal/connect"
-	"weir/cmd/internal/importer"
+	"weir/node/admin/backup"
+	"weir/node/admin/connect"
+	"weir/node/admin/importer"
 )
 
 const restoreHelp = `Creates the streams of a restore point on a running server, with their consumers. It takes the newest restore point unless

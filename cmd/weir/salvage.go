@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/datadir"
-	"weir/cmd/internal/points"
 	"weir/cmd/internal/salvage"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/points"
+	"weir/node/admin/terminal"
 )
 
 type salvageFlags struct {

@@ -44,7 +44,7 @@ func checkBounds(t *testing.T, m *module) {
 func namedBounds(m *module) (bounds []string) {
 	for _, s := range m.sources {
 		top, _, _ := strings.Cut(s.dir, "/")
-		if s.test || !slices.Contains([]string{"model", "node", "disk", "transport"}, top) {
+		if s.test || isAdmin(s.dir) || !slices.Contains([]string{"model", "node", "disk", "transport"}, top) {
 			continue
 		}
 		for n := range ast.Preorder(s.file) {

@@ -10,8 +10,8 @@ import (
 
 // subsystems are the directories of node, in the order of ARCHITECTURE.md. Each imports only those after it.
 var subsystems = []string{
-	"integration", "embedded", "host", "adopt", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker", "storage",
-	"internal", "event", "auth",
+	"integration", "admin", "embedded", "host", "adopt", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker",
+	"storage", "internal", "event", "auth",
 }
 
 // behindBridge are the subsystems that see of the broker only the packages in bridge.
@@ -55,6 +55,7 @@ func TestSubsystemsImportDownwardsAndThroughTheBridge(t *testing.T) {
 		{"node/jetstream", "jetstream/internal/api", 0},
 		{"node/replica/raftwire", "multiraft", 1},
 		{"node/broker", "replica", 1},
+		{"node/embedded", "admin/backup", 1},
 		{"node/attic", "event", 1},
 		{"cmd/weir", "host", 0},
 	} {

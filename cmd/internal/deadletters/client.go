@@ -17,8 +17,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"weir/cmd/internal/connect"
 	"weir/model/jsapi"
+	"weir/node/admin/connect"
 )
 
 // Client works on the streams of one account. It reads the configurations of streams and consumers only once, so it serves one command.

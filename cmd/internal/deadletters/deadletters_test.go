@@ -15,10 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/connect"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/node/admin/connect"
 	"weir/node/embedded"
 	"weir/spec/gate"
 )

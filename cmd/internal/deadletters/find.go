@@ -8,9 +8,9 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"weir/cmd/internal/terminal"
 	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/node/admin/terminal"
 )
 
 // readsAhead is how many messages of unknown size are requested at once. Their responses wait in the server's buffer for the connection.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 )
 
 const (

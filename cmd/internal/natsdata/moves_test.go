@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/importer"
+	"weir/node/admin/importer"
 	"weir/spec/gate"
 	"weir/spec/natsserver"
 	"weir/spec/testseed"

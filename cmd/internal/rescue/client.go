@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
-	"weir/cmd/internal/connect"
 	"weir/model/jsapi"
+	"weir/node/admin/connect"
 )
 
 // Cluster is what a rescue asks of the servers.

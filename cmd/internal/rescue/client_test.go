@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"weir/cmd/internal/connect"
+	"weir/node/admin/connect"
 	"weir/sim/weirtest"
 )
 

@@ -6,10 +6,10 @@ import (
 	"io"
 	"time"
 
-	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/admin/points"
 )
 
 const progressInterval = 5 * time.Second

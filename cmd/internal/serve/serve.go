@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"weir/cmd/internal/serve/logfile"
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 	"weir/node/config"
 	"weir/node/embedded"
 	"weir/node/embedded/flags"

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 )
 
 // jsonLine is a line of the log under log_format json.

@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"weir/cmd/internal/terminal"
+	"weir/node/admin/terminal"
 	"weir/node/config"
 )
 

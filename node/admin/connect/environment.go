@@ -1,0 +1,130 @@
+package connect
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/node/admin/terminal"
+)
+
+// OrEnvironment returns the settings with the server in NATS_URL, as the nats tool has it, unless they name a server or a context.
+func (s Settings) OrEnvironment() Settings {
+	if s.Server == "" && s.Context == "" {
+		s.Server = os.Getenv("NATS_URL")
+	}
+	return s
+}
+
+// WithEnvironmentLogin returns resolved settings with the login and the certificates that they leave open taken from the variables of the
+// nats tool. hint belongs at the end of an error about connecting.
+//
+// The variables belong to the servers in NATS_URL, if that is set, and are never sent to another server. A warning then says that they
+// are left out, because a server with a no_auth_user would silently put the command into another account. Likewise, the login of the
+// context in NATS_CONTEXT is used only for the servers of that context, and only if there is no other.
+func (s Settings) WithEnvironmentLogin() (_ Settings, hint string) {
+	s, hint = s.withVariables()
+	name := os.Getenv("NATS_CONTEXT")
+	if name == "" || s.Login != (Login{}) || s.Cert != "" || strings.Contains(s.Server, "@") {
+		return s, hint
+	}
+	saved, err := readContext(name)
+	if err != nil || !includes(cmp.Or(saved.Server, nats.DefaultURL), cmp.Or(s.Server, nats.DefaultURL)) {
+		return s, hint
+	}
+	s.Login, s.Cert, s.Key, s.CA = saved.Login, saved.Cert, saved.Key, cmp.Or(s.CA, saved.CA)
+	return s, hint
+}
+
+// withVariables is WithEnvironmentLogin without NATS_CONTEXT.
+func (s Settings) withVariables() (_ Settings, hint string) {
+	completed := s
+	// The client prefers a user in the URL to any other.
+	if !strings.Contains(s.Server, "@") {
+		completed.Login = s.Login.orEnvironment()
+	}
+	completed.CA = cmp.Or(s.CA, os.Getenv("NATS_CA"))
+	completed.Cert = cmp.Or(s.Cert, os.Getenv("NATS_CERT"))
+	// Other programs use NATS_KEY for other things, and a key is of no use without its certificate.
+	if completed.Cert != "" {
+		completed.Key = cmp.Or(s.Key, os.Getenv("NATS_KEY"))
+	}
+
+	switch owners := os.Getenv("NATS_URL"); {
+	case completed == s:
+		return s, ""
+	case owners == "" || includes(owners, cmp.Or(s.Server, nats.DefaultURL)):
+		return completed, "; the login or the certificates are from the NATS_ variables of the environment"
+	case s.Login == (Login{}) && !strings.Contains(s.Server, "@"):
+		fmt.Fprintln(terminal.Stderr, "weir: the login and the certificates in the environment are not used, because NATS_URL names another server")
+	}
+	return s, ""
+}
+
+// orEnvironment completes a login from the environment. It never combines the name of one user with the password of another.
+func (l Login) orEnvironment() Login {
+	found := Login{
+		User: os.Getenv("NATS_USER"), Password: os.Getenv("NATS_PASSWORD"), Token: os.Getenv("NATS_TOKEN"),
+		Creds: os.Getenv("NATS_CREDS"), NKey: os.Getenv("NATS_NKEY"), JWT: os.Getenv("NATS_JWT"), Seed: os.Getenv("NATS_SEED"),
+	}
+
+	if l != (Login{Password: l.Password}) {
+		if l.User != "" && (found.User == "" || found.User == l.User) {
+			l.Password = cmp.Or(l.Password, found.Password)
+		}
+		return l
+	}
+
+	found.Password = cmp.Or(l.Password, found.Password)
+	if found.User != "" && found.Password == "" {
+		// The nats tool takes a user without a password for a token.
+		found.User, found.Token = "", cmp.Or(found.Token, found.User)
+	}
+	return found
+}
+
+// includes reports whether a list of URLs names every server of another list.
+func includes(list, others string) bool {
+	known := addresses(list)
+	return !slices.ContainsFunc(addresses(others), func(address string) bool { return address == "" || !slices.Contains(known, address) })
+}
+
+// addresses returns HOST:PORT for each URL of a list, so that two spellings of one server are equal. A malformed URL yields "".
+func addresses(urls string) (all []string) {
+	for text := range strings.SplitSeq(urls, ",") {
+		if text = strings.TrimSpace(text); text == "" {
+			continue
+		}
+		if !strings.Contains(text, "://") {
+			text = "nats://" + text
+		}
+		u, err := url.Parse(text)
+		if err != nil {
+			all = append(all, "")
+			continue
+		}
+
+		host := strings.ToLower(u.Hostname())
+		if host == "localhost" {
+			host = "127.0.0.1"
+		}
+		defaultPort := cmp.Or(map[string]string{"ws": "80", "wss": "443"}[u.Scheme], "4222")
+		all = append(all, net.JoinHostPort(host, cmp.Or(u.Port(), defaultPort)))
+	}
+	return all
+}
+
+// IgnoredContext returns, for the end of an error about connecting, a hint if NATS_CONTEXT is set and --context is not.
+func (s Settings) IgnoredContext() string {
+	name := os.Getenv("NATS_CONTEXT")
+	if name == "" || s.Context != "" {
+		return ""
+	}
+	return fmt.Sprintf("; NATS_CONTEXT gives only the login for its own servers, so pass --context %s to use all of that context", name)
+}
