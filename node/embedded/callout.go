@@ -5,31 +5,9 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/model/jsapi"
-	"weir/node/auth"
 	"weir/node/auth/callout"
 	"weir/node/auth/keypair"
-	"weir/node/config"
-	"weir/node/embedded/translate"
 )
-
-// calloutConfig returns the auth callout settings, or nil if there is no callout.
-func calloutConfig(c *config.Config) *auth.Callout {
-	o := c.Authorization.Callout
-	if o == nil {
-		return nil
-	}
-	made := &auth.Callout{
-		Account: o.Account, Issuer: o.Issuer, Key: o.Key, Users: o.Users, Delegated: o.Allowed,
-		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil},
-	}
-	if c.SystemAccount != "" {
-		made.Accounts[c.SystemAccount] = nil // it exists even if it is not configured
-	}
-	for _, a := range c.Accounts {
-		made.Accounts[a.Name] = translate.MemberLimits(a.Limits)
-	}
-	return made
-}
 
 // calloutServer describes this server to auth callout services.
 func (p *process) calloutServer() *callout.Server {

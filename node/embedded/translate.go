@@ -131,7 +131,7 @@ func authConfig(s *settings) auth.Config {
 	a.SystemLogin = systemLogin(c)
 	a.LeafNodes, a.MapLeafNodes = translate.LeafUsers(c), c.LeafNodes.Port != 0 && c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.VerifyMQTT, a.VerifyLeafNodes = c.MQTT.TLS.Verifies(), c.LeafNodes.TLS.Verifies()
-	a.Callout, a.Zone = calloutConfig(c), zone
+	a.Callout, a.Zone = translate.Callout(c), zone
 	return a
 }
 
