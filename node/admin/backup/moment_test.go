@@ -36,7 +36,7 @@ func beforeSecondStream(s *site, store *memoryStore, act func(point uint64)) *Op
 		return do()
 	}
 	options := s.options(time.Nanosecond)
-	options.serial = true
+	options.Serial = true
 	return options
 }
 
@@ -258,7 +258,7 @@ func TestSeveralCommandsEachKeepAMoment(t *testing.T) {
 					return do()
 				}
 				var log strings.Builder
-				err := runAndCollect(s.ctx, r, &Options{Server: s.client, Out: &Output{Writer: &log}, serial: true})
+				err := runAndCollect(s.ctx, r, &Options{Server: s.client, Out: &Output{Writer: &log}, Serial: true})
 				if err != nil || strings.Contains(log.String(), "not of one moment") {
 					t.Errorf("%v: %s", err, &log)
 				}

@@ -217,7 +217,7 @@ func (h *history) run(faulty bool) error {
 
 	options := h.options(h.keep)
 	options.SameOrigin = true // a power cut can coincide with the deletion of all streams
-	options.serial = !h.sideBySide
+	options.Serial = !h.sideBySide
 	err := runAndCollect(h.ctx, h.writer, options)
 	if faulty {
 		return nil

@@ -35,14 +35,15 @@ type Options struct {
 	SameOrigin bool
 	// Unencrypted allows a new backup without a key of a server that encrypts its data.
 	Unencrypted bool
-	Out         *Output
+	// Serial asks for one stream after another, so that a simulated run replays.
+	Serial bool
+	Out    *Output
 
 	// suspects are the streams with an index that a collection could not read. anew are those of which a run sends all messages.
 	suspects, anew []string
 
-	// Tests set a clock, and have one stream saved after another so that a seed replays.
-	now    func() time.Time
-	serial bool
+	// Tests set a clock.
+	now func() time.Time
 }
 
 func (o *Options) clock() time.Time {
@@ -251,7 +252,7 @@ func (r *run) saveAll(ctx context.Context) error {
 	defer endMoment()
 
 	order(r.tasks)
-	for i := 1; r.serial && i < len(r.tasks); i++ {
+	for i := 1; r.Serial && i < len(r.tasks); i++ {
 		r.tasks[i].follow(r.tasks[i-1])
 	}
 
@@ -312,7 +313,7 @@ func (r *run) survey(ctx context.Context) error {
 	slices.Sort(names)
 
 	var group errgroup.Group
-	if r.serial {
+	if r.Serial {
 		group.SetLimit(1)
 	}
 	for _, name := range slices.Compact(names) {
