@@ -66,12 +66,12 @@ func (c *Cluster) noteBarred(to string) {
 		// A site can have several links, one for each account and server. It is enough if one carries the subject.
 		known, carried, far := false, false, 0
 		for _, k := range site.links {
-			near := k.dialed
-			if c.site == 0 {
-				near, far = k.accepted, site.site
+			near, other := k.dialed, k.accepted
+			if c.isHub() {
+				near, other = other, near
 			}
 			if s := near.session(); near.c == c && s != nil {
-				known, carried = true, carried || s.LinkSends(to)
+				known, carried, far = true, carried || s.LinkSends(to), other.c.site
 			}
 		}
 		if known && !carried {

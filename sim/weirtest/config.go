@@ -13,6 +13,7 @@ import (
 	"weir/node/embedded/configfile"
 	"weir/node/embedded/translate"
 	"weir/node/engine"
+	"weir/sim/internal/machines"
 	"weir/transport/wire"
 )
 
@@ -72,6 +73,9 @@ func (c *Cluster) noteViolation(text string) {
 
 // rules are what the servers of a cluster allow their clients.
 type rules struct {
+	// file and settings are what the rules were made from. file is nil without Config.
+	file     *configFile
+	settings machines.Settings
 	// given is the configuration.
 	given config.Config
 	// engine has the settings that all servers share.
@@ -87,7 +91,7 @@ type rules struct {
 }
 
 // loadRules returns the rules of a configuration file, or the defaults of a server if file is nil.
-func (c *Cluster) loadRules(file *configFile) (_ *rules, err error) {
+func (c *Cluster) loadRules(file *configFile, settings machines.Settings) (_ *rules, err error) {
 	given := config.Default()
 	given.JetStream.Limits.MaxConsumers = 0 // a test without a configuration may create any number
 	given.Complete()
@@ -115,7 +119,20 @@ func (c *Cluster) loadRules(file *configFile) (_ *rules, err error) {
 		}
 	}
 
+	if settings.Unnamed && c.options.servers > 1 {
+		return nil, errors.New("the servers of a cluster need names")
+	}
+	if settings.Isolated {
+		blank := config.Default()
+		blank.Complete()
+		given.LeafNodes, given.MQTT, linked = blank.LeafNodes, blank.MQTT, false
+	}
+
 	users := translate.Users(&given)
+	if settings.Callout != nil {
+		given.Authorization.Callout = calloutBeside(users.Users)
+		users.Callout = translate.Callout(&given)
+	}
 	users.LeafNodes = translate.LeafUsers(&given)
 	c.secrets.add("", given.Authorization.Token, given.MQTT.Token)
 	c.secrets.add(given.MQTT.User, given.MQTT.Password)
@@ -135,7 +152,8 @@ func (c *Cluster) loadRules(file *configFile) (_ *rules, err error) {
 		Accounts: translate.Accounts(&given), SystemAccount: given.SystemAccount, Shared: given.Shared(),
 		Limits: translate.ClientLimits(&given), MQTT: translate.MQTT(&given), JetStream: translate.JetStream(&given.JetStream, dataDir),
 	}}
-	r.engine.JetStream.Scale = c.options.scale
+	r.file, r.settings = file, settings
+	r.engine.JetStream.Scale, r.engine.HoldVersion = c.options.scale, settings.HoldVersion
 	if linked {
 		r.engine.Linked, r.engine.LeafNodes = true, translate.LeafNodes(&given)
 		r.engine.JetStream.Enabled = given.JetStream.Enabled || file == nil

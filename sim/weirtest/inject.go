@@ -3,6 +3,8 @@ package weirtest
 import (
 	"slices"
 	"time"
+
+	"weir/sim/internal/machines"
 )
 
 // PowerCut cuts the power of servers, of all at the same moment, and turns it on again. What they had not synced is lost, and their clients
@@ -134,7 +136,7 @@ func (c *Cluster) check(servers []int) {
 func (c *Cluster) checkFault(f Fault) {
 	c.t.Helper()
 	c.check(f.Servers)
-	if (f.Kind == CutLink || f.Kind == StallLink) && c.site == 0 {
+	if (f.Kind == CutLink || f.Kind == StallLink) && c.isHub() {
 		c.t.Fatalf("weirtest: a link belongs to its site, so give the fault %q to c.Site(name), or set its field Site", f.Kind)
 	}
 }
@@ -203,11 +205,11 @@ func (c *Cluster) apply() {
 			}
 		}
 		switch {
-		case in[PowerOff]:
+		case in[PowerOff], c.state == machines.Killed:
 			s.off()
 		case in[SilentPowerOff]:
 			s.offSilently()
-		case in[Shutdown]:
+		case in[Shutdown], c.state == machines.Stopped:
 			s.beginShutdown()
 		default:
 			s.on()

@@ -26,7 +26,7 @@ type remote struct {
 
 // updateRemotes gives the server the remotes of its configuration, and closes the links of those that have changed.
 func (s *server) updateRemotes() {
-	if s.c.site == 0 {
+	if s.c.isHub() {
 		return // the hub's own remotes lead out of the test
 	}
 	given, old := &s.c.rules.Load().given, s.remotes
@@ -50,12 +50,12 @@ func (s *server) updateRemotes() {
 
 // dial connects the remotes that are due, each to the next server of the hub that answers.
 func (s *server) dial() {
-	hub := s.c.hub()
+	hub := s.c.upstream
 	for _, r := range s.remotes {
 		if r.link != nil || r.dialAt > s.c.now || s.shutdown != nil {
 			continue
 		}
-		reachable := !s.suffers(CutLink) && !s.suffers(StallLink)
+		reachable := !s.suffers(CutLink) && !s.suffers(StallLink) && !hub.rules.Load().settings.Isolated
 		for range hub.servers {
 			r.nextHub++
 			if to := hub.servers[r.nextHub%len(hub.servers)]; reachable && to.node != nil && !to.paused && to.shutdown == nil {
@@ -250,7 +250,7 @@ func (s *server) feedLink(l *conn, data []byte) {
 	for len(data) > 0 && s.reads(l) {
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
-		s.receive(l, event.Input{Kind: event.Ops, Conn: l.id, Ops: ops})
+		s.receive(l, event.Input{Kind: event.Ops, Conn: l.id, Ops: ops, Judgement: s.judgeLogin(l, ops)})
 		if err != nil {
 			s.refuse(l, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"weir/node/config"
 	"weir/node/embedded/translate"
 	"weir/node/event"
+	"weir/sim/internal/machines"
 	"weir/sim/internal/sched"
 )
 
@@ -13,12 +14,18 @@ import (
 // the change. A server that is paused or off applies the file when it runs again. A hub and each of its sites are reloaded separately.
 func (c *Cluster) Reload(file string) {
 	c.t.Helper()
-	next, err := c.loadRules(&configFile{name: file})
+	if err := c.reloadWith(&configFile{name: file}, c.rules.Load().settings); err != nil {
+		c.t.Fatalf("weirtest: reload %s: %v", file, err)
+	}
+}
+
+func (c *Cluster) reloadWith(file *configFile, settings machines.Settings) error {
+	next, err := c.loadRules(file, settings)
 	if err == nil {
 		_, err = config.Compare(&c.rules.Load().given, &next.given)
 	}
 	if err != nil {
-		c.t.Fatalf("weirtest: reload %s: %v", file, err)
+		return err
 	}
 	c.do(func() {
 		c.noteFault("reload")
@@ -27,6 +34,7 @@ func (c *Cluster) Reload(file string) {
 			s.push(sched.Event{At: c.now, Kind: evReload})
 		}
 	})
+	return nil
 }
 
 // reload applies the cluster's present rules, as node/host does.
@@ -38,7 +46,8 @@ func (s *server) reload() {
 	removed := slices.DeleteFunc(slices.Clone(s.rules.accounts), func(account string) bool { return slices.Contains(r.accounts, account) })
 	s.rules = r
 	change := translate.Reload(&r.given, r.engine.Accounts)
-	change.Users = r.engine.Auth
+	change.Users, change.HoldVersion = r.engine.Auth, r.engine.HoldVersion
+	change.Judgements = s.judgeAgain(change.Users)
 
 	e.SetLimits(&r.engine.JetStream)
 	e.SetAccounts(r.engine.Accounts, r.engine.Shared)

@@ -13,13 +13,14 @@ func (c *Cluster) settle() {
 	c.t.Helper()
 	c.until(func() string {
 		for _, site := range c.withSites() {
-			if len(site.faults) > 0 {
+			if !site.undisturbed() {
 				continue
 			}
 			if missing := site.unserved(); missing != "" {
 				return site.locate(missing)
 			}
-			if missing := site.unlinked(); missing != "" && len(c.hub().faults) == 0 {
+			hubAnswers := site.upstream.undisturbed() && !site.upstream.rules.Load().settings.Isolated
+			if missing := site.unlinked(); missing != "" && hubAnswers {
 				return site.locate(missing)
 			}
 		}

@@ -122,6 +122,9 @@ func (c *Cluster) findSite(name string) *Cluster {
 
 func (c *Cluster) hub() *Cluster { return c.sites[0] }
 
+// isHub reports whether the cluster accepts links, as the hub and its standbys do.
+func (c *Cluster) isHub() bool { return c.site == 0 || c.options.setup.Standby }
+
 // withSites returns a hub and its sites, or a site alone.
 func (c *Cluster) withSites() []*Cluster {
 	if c.site > 0 {
@@ -153,7 +156,7 @@ func (c *Cluster) place() string {
 // linkByDefault completes the settings of a hub or site that has no configuration file.
 func (c *Cluster) linkByDefault(given *config.Config) {
 	l, off := &given.LeafNodes, wire.Compression{Mode: wire.CompressionOff}
-	if c.site == 0 {
+	if c.isHub() {
 		given.JetStream.Domain, l.Port, l.Compression = "hub", config.DefaultLeafPort, off
 		return
 	}
@@ -163,7 +166,7 @@ func (c *Cluster) linkByDefault(given *config.Config) {
 
 // checkLinks returns an error if a configuration cannot link a site to the hub.
 func (c *Cluster) checkLinks(given *config.Config) error {
-	if c.site == 0 {
+	if c.isHub() {
 		if given.LeafNodes.Port == 0 {
 			return errors.New("the hub has sites, but its configuration accepts no leaf nodes; add leafnodes { port: 7422 }")
 		}
