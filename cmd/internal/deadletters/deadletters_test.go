@@ -17,9 +17,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/connect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/admin/connect"
 	"weir/node/embedded"
 	"weir/spec/gate"
 )
