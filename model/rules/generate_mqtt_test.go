@@ -16,6 +16,9 @@ func (g *generator) mqttCommand() command.Command {
 	if sessions := g.stream.MQTT(); sessions != nil && g.stream.Version().Has(rules.MQTTControls) && g.oneIn(20) {
 		limits := mqtt.Limits{Queued: pick[uint32](g, 2, 100), Expiry: pick[uint32](g, 5, mqtt.NeverExpires)}
 		control := pick(g, limits.Control(), mqtt.EndSession("u"), mqtt.RemoveRetained(mqtt.Filter{Pattern: g.filter()}), sessions.PlanEviction(100, 0).Control)
+		if g.links && g.oneIn(2) {
+			control = g.linkControl(sessions)
+		}
 		return command.MQTTControlArgs{Control: control}.Command()
 	}
 
@@ -39,6 +42,9 @@ func (g *generator) mqttCommand() command.Command {
 }
 
 func (g *generator) mqttOp() mqtt.Op {
+	if g.links && g.oneIn(2) {
+		return g.linkOp()
+	}
 	op := mqtt.Op{Conn: ident.Conn(1 + g.IntN(2)), PacketID: uint16(1 + g.IntN(6)), SessionExpiry: pick[uint32](g, 0, 5, mqtt.NeverExpires)}
 
 	switch n := g.IntN(100); {

@@ -24,9 +24,10 @@ import (
 )
 
 const (
-	recordingsPerVersion = 90
+	recordingsPerVersion = 120
 	firstMQTTRecording   = 40
 	firstRareRecording   = 50
+	firstLinkRecording   = 90
 	entriesPerRecording  = 120
 )
 
@@ -98,14 +99,17 @@ type generator struct {
 	wrongClock bool
 	// rare is set if the log also has the options of generate_options_test.go.
 	rare bool
+	// links is set if the MQTT sessions also get the operations of generate_links_test.go.
+	links bool
 }
 
 // generate records a random log of a version: every fifth of the catalog, and the others of a stream. The logs from firstMQTTRecording on
-// are of MQTT sessions, and those from firstRareRecording on are of streams with rare options.
+// are of MQTT sessions, those from firstRareRecording on of streams with rare options, and those from firstLinkRecording on of leaf queues.
 func generate(t *testing.T, seed uint64, v rules.Version, r release) *recording {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(v))), version: v, release: r, now: 1e18, consumers: map[string]object{}}
 	g.wrongClock = v.Has(rules.ClockCorrections) && seed%2 == 0
-	g.rare = seed >= firstRareRecording
+	g.links = seed >= firstLinkRecording
+	g.rare = seed >= firstRareRecording && !g.links
 	for g.rare && g.config == nil {
 		g.config = g.rareStream(seed)
 	}

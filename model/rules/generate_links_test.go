@@ -1,0 +1,72 @@
+package rules_test
+
+import (
+	"weir/model/marks"
+	"weir/model/mqtt"
+	"weir/spec/ident"
+)
+
+// This file draws what the MQTT sessions get from leaf connections, importing accounts and NATS clients.
+
+// The connections of leaf queues follow those of the two clients. A hub and two leaf nodes take turns at them.
+const firstLeafConn, leafConns = 3, 3
+
+// linkControl returns a control that concerns leaf queues, or nil.
+func (g *generator) linkControl(sessions *mqtt.Table) []byte {
+	if leafs := sessions.Leafs(); len(leafs) > 0 && g.oneIn(3) {
+		return mqtt.EndSession(pick(g, leafs...).ClientID)
+	}
+	return sessions.PlanLeafEviction(100, 0, g.oneIn(2)).Control
+}
+
+func (g *generator) linkOp() mqtt.Op {
+	op := mqtt.Op{Conn: ident.Conn(firstLeafConn + g.IntN(leafConns)), Leaf: &mqtt.LeafArgs{}}
+
+	switch n := g.IntN(100); {
+	case n < 20:
+		op.Kind = pick(g, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.PrepareLeaf, mqtt.IdleLeaf)
+		op.Leaf.Login = g.leafLogin()
+	case n < 28:
+		op.Kind, op.SessionExpiry = mqtt.Disconnect, mqtt.NeverExpires
+	case n < 45:
+		op.Kind, op.Leaf.Whole = mqtt.SelectLeaf, g.oneIn(2)
+		op.Leaf.Interests = []mqtt.Interest{{Pattern: g.filter(), Want: mqtt.Want(g.IntN(8))}}
+		op.Leaf.Received = pick(g, nil, nil, &marks.List{})
+	case n < 55:
+		op.Kind, op.Leaf.Through, op.Leaf.Forbidden = mqtt.AckLeaf, g.Uint64N(20), g.Uint64N(2)
+	case n < 60:
+		op.Kind, op.Message, op.Leaf.Stream = mqtt.Park, g.mqttMessage(), "R"
+	case n < 80:
+		op.Kind, op.Message, op.Unshared = pick(g, mqtt.Cross, mqtt.Cross, mqtt.Cross, mqtt.CrossBy), g.mqttMessage(), g.oneIn(4)
+		op.Crossing = mqtt.Crossing{
+			Offer:   marks.Offer{At: marks.Position{Run: 1 + g.Uint64N(50), Number: g.Uint64N(30)}},
+			Passage: pick(g, 0, 0, mqtt.Passage(g.IntN(16))), Publisher: g.Uint32N(2),
+			Version: mqtt.Version{Stamp: g.now + g.Int64N(4e9) - 2e9},
+		}
+	case n < 90:
+		op.Kind, op.Message, op.Crosses, op.Delivered = mqtt.Import, g.mqttMessage(), g.oneIn(2), g.oneIn(8)
+	default:
+		op.Kind, op.Message, op.AtLeafNode = mqtt.Post, g.mqttMessage(), g.oneIn(4)
+	}
+
+	// Two such messages fill the first window of a leaf queue.
+	if g.oneIn(8) {
+		op.Message.Payload = make([]byte, mqtt.LeafWindowBytesMin/2)
+	}
+	return op
+}
+
+func (g *generator) leafLogin() *mqtt.LeafLogin {
+	if g.oneIn(10) {
+		return &mqtt.LeafLogin{Stream: "R"}
+	}
+
+	login := &mqtt.LeafLogin{Name: pick(g, "a", "b"), System: 1 + g.Uint64N(2), Sends: mqtt.FromLeafNode, Everything: !g.oneIn(4), Isolated: g.oneIn(6)}
+	if g.oneIn(3) {
+		login.Up, login.Sends, login.Remote = true, mqtt.FromHub, 1
+	}
+	if g.oneIn(6) {
+		login.Rules.Deny = []string{pick(g, "s.b", mqtt.RetainedPrefix+">")}
+	}
+	return login
+}
