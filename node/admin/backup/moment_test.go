@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,6 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang"
 	"github.com/nats-io/nats.go"
 
-	"weir/model/rules"
 	"weir/node/admin/connect"
 	"weir/node/admin/importer"
 	"weir/node/admin/points"
@@ -116,11 +116,22 @@ func TestMQTTQueueIsSavedAsOfTheMoment(t *testing.T) {
 	})
 }
 
-func TestPinnedServerHasNoMomentAndTheRunSucceeds(t *testing.T) {
-	config := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nhold_version: %d", rules.Version(rules.BackupsShareMoment)-1)
-	server := must(embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: config}))
+// withoutMoments is a connection that renames the request for a moment, so that the server answers as nats-server does.
+type withoutMoments struct{ net.Conn }
+
+func (c *withoutMoments) Dial(network, address string) (_ net.Conn, err error) {
+	c.Conn, err = net.Dial(network, address)
+	return c, err
+}
+
+func (c *withoutMoments) Write(data []byte) (int, error) {
+	return c.Conn.Write(bytes.ReplaceAll(data, []byte(`"weir_moment"`), []byte(`"none_moment"`)))
+}
+
+func TestRunSucceedsAtAServerWithoutMoments(t *testing.T) {
+	server := must(embedded.Start(t.Context(), embedded.Options{StoreDir: t.TempDir(), Config: `listen: "127.0.0.1:-1"`}))
 	defer func() { check(server.Shutdown()) }()
-	s := &site{ctx: t.Context(), nc: must(nats.Connect(server.ClientURL(), nats.Timeout(time.Minute)))}
+	s := &site{ctx: t.Context(), nc: must(nats.Connect(server.ClientURL(), nats.Timeout(time.Minute), nats.SetCustomDialer(&withoutMoments{})))}
 	defer s.nc.Close()
 	s.client = importer.NewClient(&connect.Conn{Conn: s.nc})
 	s.createTwo(1)
