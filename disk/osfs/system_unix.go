@@ -64,17 +64,17 @@ func syncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// FreeBytes is the space that an unprivileged process may use where the path is. The error is errors.ErrUnsupported for a file system that
-// reports no size, such as ramfs.
-func FreeBytes(path string) (int64, error) {
+// VolumeSpace returns the space that an unprivileged process may use where the path is, and the size of that volume. The error is
+// errors.ErrUnsupported for a file system that reports no size, such as ramfs.
+func VolumeSpace(path string) (free, size int64, _ error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if st.Blocks == 0 {
-		return 0, errors.ErrUnsupported
+		return 0, 0, errors.ErrUnsupported
 	}
-	return int64(st.Bavail) * blockBytes(&st), nil
+	return int64(st.Bavail) * blockBytes(&st), int64(st.Blocks) * blockBytes(&st), nil
 }
 
 // The modes of lock.

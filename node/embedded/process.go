@@ -137,6 +137,7 @@ func (p *process) start(ctx context.Context) (err error) {
 		if p.unused() {
 			return p.discardUnused()
 		}
+		p.saveDefaultLimit()
 		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
 	}
 	p.served = make(chan error, 1)

@@ -69,6 +69,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
 		c.VolumeBytes = volumeBytes(&s.JetStream, s.dataDir)
+		s.resolveDefaultLimit()
 		c.Engine.JetStream = jetStream(&s.JetStream, s.dataDir)
 		c.Storage.Encryption = encryption(&s.Config)
 	}

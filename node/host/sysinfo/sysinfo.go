@@ -55,6 +55,31 @@ func DiskLimit(dir string) int64 {
 	return (free + heldBytes(dir)) / machineShares * machineShare
 }
 
+// fullDiskShare is the part of a default limit from which the data of a directory no longer fits easily. The queues of leaf connections drop
+// messages beyond a third.
+const fullDiskShare = 3
+
+// DiskLimitAfter is DiskLimit for a directory whose default limit was former at an earlier start. The limit does not fall if other files have
+// filled the disk so far that the data would have to give way. It does fall to what a smaller volume can hold.
+func DiskLimitAfter(dir string, former int64) int64 {
+	free, size, err := osfs.VolumeSpace(dir)
+	if err != nil {
+		return DiskLimit(dir) // it does not exist yet, or its file system has no size
+	}
+	return diskSpace{free: free, held: heldBytes(dir), size: size}.limitAfter(former)
+}
+
+// diskSpace describes a volume of a size, on which a directory holds some bytes.
+type diskSpace struct{ free, held, size int64 }
+
+func (d diskSpace) limitAfter(former int64) int64 {
+	limit := (d.free + d.held) / machineShares * machineShare
+	if d.held <= limit/fullDiskShare {
+		return limit
+	}
+	return max(limit, min(former, d.size/machineShares*machineShare))
+}
+
 // VolumeBytes returns the sum of the free space where dir is, or will be, and the size of dir, but no more than ample.
 func VolumeBytes(dir string, ample int64) int64 {
 	free, ok := freeBytes(dir)
