@@ -2,6 +2,9 @@ package jsapi
 
 import "time"
 
+// SessionStream is the name of the stream that holds the MQTT sessions of an account. It does not count towards MaxStreams.
+const SessionStream = "$MQTT_weir"
+
 // Limits holds the server and account limits against which configurations are validated. The zero value describes a standalone server.
 type Limits struct {
 	// DuplicateWindow caps the duplicate window of streams; 0: no cap.

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // TestAcceptedNamesSurviveACheckpoint covers restores, which take the name from a subject. A checkpoint has it in JSON, which cannot
@@ -33,6 +34,23 @@ func TestStreamsBeingRestoredCountAgainstMaxStreams(t *testing.T) {
 	second := Create("A", normalised(t, jsapi.StreamConfig{Name: "T"}).ForRestore("2"), limits)
 	if r := result(t, apply(m, 2, second)); !jsapi.CodeMaximumStreamsLimit.Is(r.Err) {
 		t.Fatalf("second restore: %v", r.Err)
+	}
+}
+
+func TestSessionStreamIsExemptFromMaxStreamsFromVersion18(t *testing.T) {
+	limits := limitsOf(jsapi.Unlimited())
+	limits.Account.MaxStreams = 1
+	for _, names := range [][]string{{"S", jsapi.SessionStream, "T"}, {jsapi.SessionStream, "S", "T"}} {
+		for version, want := range map[rules.Version]int{17: 1, 18: 2} { // order-free: independent cases
+			m := New()
+			apply(m, 1, command.RaiseVersionArgs{To: version}.Command())
+			for i, name := range names {
+				apply(m, int64(i+2), Create("A", normalised(t, jsapi.StreamConfig{Name: name}), limits))
+			}
+			if got := len(m.AllOf("A")); got != want || m.Stream("A", "T") != nil {
+				t.Errorf("version %v has created %d of %q", version, got, names)
+			}
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -15,8 +16,7 @@ func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
 			return refused
 		}
 	}
-	count := m.quotas.streams(id.account, p.Limits.Tier)
-	if limit := p.Limits.Account.MaxStreams; limit > 0 && count >= limit || len(m.order) >= StreamsMax {
+	if m.exceedsMaxStreams(id, &p.Limits) || len(m.order) >= StreamsMax {
 		return jsapi.CodeMaximumStreamsLimit.Err()
 	}
 	if refused := m.quotas.checkReservation(id, nil, p, p.Config.MaxBytes); refused != nil {
@@ -26,6 +26,21 @@ func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
 		return nil
 	}
 	return m.checkOverlap(id.account, 0, p)
+}
+
+// exceedsMaxStreams reports whether the max_streams of an account or tier forbids a new stream. The stream of the MQTT sessions is exempt,
+// because a leaf connection may create it before the application has created its own streams.
+func (m *Machine) exceedsMaxStreams(id key, limits *jsapi.Limits) bool {
+	count := m.quotas.streams(id.account, limits.Tier)
+	if m.rules.Has(rules.SessionStreamUncounted) {
+		if id.name == jsapi.SessionStream {
+			return false
+		}
+		if s := m.byName[key{id.account, jsapi.SessionStream}]; s != nil && (limits.Tier == 0 || limits.Tier == s.Config.Replicas) {
+			count--
+		}
+	}
+	return limits.Account.MaxStreams > 0 && count >= limits.Account.MaxStreams
 }
 
 // checkUpdate validates an update against the limits and the other streams. Reservations are checked only if they grow or change tier.

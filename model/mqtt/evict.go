@@ -5,6 +5,7 @@ import (
 	"container/heap"
 
 	"weir/model/fields"
+	"weir/model/rules"
 )
 
 // In an eviction, the absent session that holds most loses its oldest messages, until another holds more. The table knows nothing of
@@ -174,9 +175,18 @@ func (t *Table) weigh(queue queueCursor) (bytes int64) {
 // PlanEviction plans to free so many bytes, or as many as one command can. The absent sessions together keep spared bytes: if they hold no
 // more, they are not why storage is short. The table does not change.
 func (t *Table) PlanEviction(bytes, spared int64) Eviction {
+	return t.planEviction(bytes, spared, t.absent)
+}
+
+// PlanClientEviction is PlanEviction without the leaf queues.
+func (t *Table) PlanClientEviction(bytes, spared int64) Eviction {
+	return t.planEviction(bytes, spared, func(s *Session) bool { return s.leaf == nil && t.absent(s) })
+}
+
+func (t *Table) planEviction(bytes, spared int64, pays func(*Session) bool) Eviction {
 	p := &planner{table: t, control: controlEvict}
 	for _, s := range t.sessions.items {
-		if s == nil || s.queue.length == 0 && s.flightBytes == 0 || !t.absent(s) {
+		if s == nil || s.queue.length == 0 && s.flightBytes == 0 || !pays(s) {
 			continue
 		}
 
@@ -194,7 +204,7 @@ func (t *Table) PlanEviction(bytes, spared int64) Eviction {
 func (t *Table) PlanShortening(bytes int64, spared int) Eviction {
 	p := &planner{table: t, control: controlShorten}
 	for _, s := range t.sessions.items {
-		if s != nil && !s.ended && s.queue.length > spared && t.KeepsAcknowledged() {
+		if s != nil && !s.ended && s.queue.length > spared && t.has(rules.MQTTKeepsAcknowledged) {
 			p.add(&candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: int64(s.queue.length) * BytesPerMessage, weighed: true})
 		}
 	}

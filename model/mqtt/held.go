@@ -61,6 +61,9 @@ func (t *Table) release(seq uint64) {
 	if h.holders > 1 {
 		h.holders--
 		t.held[seq] = h
+		if h.holders == 1 {
+			t.versions.dequeued(seq)
+		}
 		return
 	}
 

@@ -389,17 +389,24 @@ func drawLeafOp(t *rapid.T) Op {
 	switch rapid.IntRange(0, 11).Draw(t, "kind") {
 	case 0, 1:
 		op := openOp(ident.Conn(rapid.IntRange(int(hubConn), int(depotConn)).Draw(t, "far")))
-		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf}).Draw(t, "open"), conn
+		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf, ProbeLeaf}).Draw(t, "open"), conn
 		op.Leaf.Login.Isolated = rapid.IntRange(0, 5).Draw(t, "isolated") == 0
 		if op.Leaf.Login.Up && rapid.Bool().Draw(t, "rebuilt") {
 			op.Leaf.Login.System = rebuiltSystem
+		}
+		if rapid.Bool().Draw(t, "known") {
+			op.Leaf.Login.Identity = LeafIdentity{
+				Account: 1, User: rapid.Uint64Range(0, 2).Draw(t, "user"), Directory: rapid.Uint64Range(0, 2).Draw(t, "directory"),
+				Named: rapid.Bool().Draw(t, "named"), Restored: rapid.Bool().Draw(t, "restored"),
+			}
 		}
 		return op
 	case 2:
 		return awayOp(conn)
 	case 3:
 		pattern := rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern")
-		op := selectOp(conn, Interest{Pattern: pattern, Want: Want(rapid.IntRange(0, 7).Draw(t, "want"))})
+		op := selectOp(conn, Interest{Pattern: pattern, Want: Want(rapid.IntRange(0, int(wantedAtAll)).Draw(t, "want"))})
+		op.Leaf.SlowStreams = rapid.SampledFrom([]string{"", "S"}).Draw(t, "slow")
 		op.Leaf.Whole = rapid.Bool().Draw(t, "whole")
 		op.Leaf.Received = rapid.SampledFrom([]*marks.List{nil, {}, marksAt(marks.Position{Run: 1, Number: 2})}).Draw(t, "received")
 		return op

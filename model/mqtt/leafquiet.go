@@ -18,7 +18,7 @@ const (
 // promoteQuiet makes deliveries of up to one window of the messages of quiet publishers.
 func (q *leafQueues) promoteQuiet(s *Session) {
 	t, l := q.table, s.leaf
-	quiet := l.quietPublishers()
+	quiet := l.quietPublishers(s.waitsForStream())
 	if len(quiet) == 0 || l.Stream != "" || l.waiting[formerPublisher] > 0 {
 		return
 	}
@@ -34,7 +34,7 @@ func (q *leafQueues) promoteQuiet(s *Session) {
 
 	t.extract(s, func(m Queued) bool {
 		keys := t.exactKeysOf(m.Seq)
-		passes := passable[keys[0]] && passable[keys[1]] && l.overtakingBytes < LeafWindowBytesMin && !m.expired(t.stream.Now())
+		passes := passable[keys[0]] && passable[keys[1]] && s.mayOvertakeMore(LeafWindowBytesMin) && !m.expired(t.stream.Now())
 		if passes && q.send(s, m, true) {
 			return true
 		}
@@ -44,7 +44,8 @@ func (q *leafQueues) promoteQuiet(s *Session) {
 	})
 }
 
-func (l *leafState) quietPublishers() map[Key]bool {
+// quietPublishers returns their keys. While a queue waits for a stream, all publishers count as quiet.
+func (l *leafState) quietPublishers(all bool) map[Key]bool {
 	var busiest int32
 	for key, count := range l.waiting { // order-free: a maximum
 		if !key.ofTopic() {
@@ -54,7 +55,7 @@ func (l *leafState) quietPublishers() map[Key]bool {
 
 	quiet := map[Key]bool{}
 	for key, count := range l.waiting { // order-free: a set
-		if !key.ofTopic() && count <= min(quietMessages, busiest/quietRatio) {
+		if !key.ofTopic() && (all || count <= min(quietMessages, busiest/quietRatio)) {
 			quiet[key] = true
 		}
 	}

@@ -58,3 +58,58 @@ func TestUnreadableDeliveryIsKeptFromVersion7(t *testing.T) {
 		expect(t, fmt.Sprint("deliveries to the next connection at version ", version), len(f.offered(2)), kept)
 	}
 }
+
+func TestMessageForALeafQueueIsStoredOrRefusedFromVersion18(t *testing.T) {
+	for version, want := range map[rules.Version]Outcome{17: Unqueued, 18: Refused} { // order-free: independent cases
+		f := fixtureAt(version)
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "reading", Want: WantedByStream}))
+		f.bound = func(b *Batch) { b.Full = true }
+
+		reading := publishOp(deviceConn, "reading", 1, 1)
+		expect(t, fmt.Sprint("a publish at version ", version), f.do(reading), want)
+		expect(t, fmt.Sprint("an import at version ", version), f.do(Op{Kind: Import, Message: reading.Message, Crosses: true}), want)
+		// Nobody repeats the import.
+		expect(t, fmt.Sprint("the drops at version ", version), f.Leafs()[0].Dropped, bit(want == Refused))
+
+		f.do(awayOp(hubConn))
+		expect(t, fmt.Sprint("a publish that no queue wants at version ", version), f.do(publishOp(deviceConn, "local", 1, 1)), Done)
+	}
+}
+
+func TestSuccessorOfAQueuedValueCrossesAsAMessageFromVersion18(t *testing.T) {
+	for _, successor := range []string{"online", ""} {
+		for version, want := range map[rules.Version]Passage{17: Resync, 18: 0} { // order-free: independent cases
+			f := fixtureAt(version)
+			will := retainOp("status", "offline")
+			will.Message.QoS = 1
+			f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "status", Want: WantedByStream}), awayOp(hubConn))
+			f.do(will, retainOp("status", successor), openOp(hubConn), openOp(shopConn), awayOp(hubConn), openOp(hubConn))
+
+			s := f.Gateway(1).Session(hubConn)
+			offered := s.Offered(0)
+			if len(offered) != 2 || offered[1].Seq != f.last {
+				t.Fatalf("at version %v, the hub is offered %v, want the will and its successor", version, offered)
+			}
+			expect(t, fmt.Sprint("the passage at version ", version), f.CrossingOf(s, &offered[1], []byte("status")).Passage, want)
+		}
+	}
+}
+
+func TestQueuedRemovalsAreRememberedFromVersion18(t *testing.T) {
+	const excess = 3
+	for version, want := range map[rules.Version]int{17: RemovalsMax, 18: RemovalsMax + excess} { // order-free: independent cases
+		f := fixtureAt(version)
+		f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn))
+		var removals []Op
+		for i := range RemovalsMax + excess {
+			removals = append(removals, retainOp(fmt.Sprint("t.", i), ""))
+		}
+		f.do(removals...)
+		expect(t, fmt.Sprint("the queued removals at version ", version), len(f.versions.removals), want)
+
+		f.drainLeaf(shopConn)
+		f.do(retainOp("t", "1"))
+		expect(t, fmt.Sprint("the removals that have crossed at version ", version), len(f.versions.removals), RemovalsMax)
+		expect(t, "the oldest is forgotten", f.versions.current([]byte("t.0")) == nil, true)
+	}
+}

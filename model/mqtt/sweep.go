@@ -1,6 +1,9 @@
 package mqtt
 
-import "weir/model/fields"
+import (
+	"weir/model/fields"
+	"weir/model/rules"
+)
 
 // An expired message frees its storage at once, but keeps its place in a queue, and its memory, until it reaches the front. Behind a message
 // without a lifetime, expired ones could fill a queue and have publishes refused for good. So the leader has the queues swept in turn while
@@ -26,7 +29,7 @@ type Sweep struct {
 // PlanSweep plans to sweep the queues from a slot on. The table does not change.
 func (t *Table) PlanSweep(from int) (plan Sweep) {
 	expired := len(t.lifetimes.items) - len(t.lifetimes.free) - len(t.removalTimers)
-	if expired < sweptFrom || expired < len(t.held)/sweptShare || !t.KeepsAcknowledged() {
+	if expired < sweptFrom || expired < len(t.held)/sweptShare || !t.has(rules.MQTTKeepsAcknowledged) {
 		return Sweep{Next: from}
 	}
 

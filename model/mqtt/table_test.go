@@ -293,7 +293,7 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 		}
 		source, _ := s.nextSource()
 		hasRoom := source != nil && s.admits(1) || source == s && len(s.memberships) == 0 && s.admits(s.queue.first.QoS)
-		hasRoom = hasRoom && !a.leafs.keepsBack(s, &source.queue.first)
+		hasRoom = hasRoom && !a.leafs.keepsBack(s, &source.queue.first) && !a.leafs.keepsOverflow(s, &source.queue.first)
 		if s.gateway != nil && hasRoom && s.offered == len(s.flight) && s.advanceAt == 0 {
 			t.Fatalf("a message waits for session %q, which has room", s.clientID)
 		}

@@ -105,7 +105,11 @@ func (f *fixture) lasting() (lines []string) {
 			add(s.expiry, s.lastNumber, slices.Sorted(maps.Keys(s.unreleased)))
 		}
 		for _, sub := range s.subscriptions {
-			add(sub.Filter, sub.Options, sub.Reader.withoutDigests())
+			options := sub.Options
+			if s.leaf != nil {
+				options.Identifier &^= uint32(WantedLater) // it ends with the connection
+			}
+			add(sub.Filter, options, sub.Reader.withoutDigests())
 		}
 		for _, d := range s.flight {
 			if d.QoS > 0 {

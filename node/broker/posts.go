@@ -9,5 +9,8 @@ type postTaker Account
 func (p *postTaker) TakePost(m *subs.Message) bool {
 	sessions := p.broker.handlers.MQTT
 	keepsSessions := sessions != nil && p.jetStream && p.broker.config.Sessions.Info.JetStream
-	return keepsSessions && sessions.TakePost((*Account)(p), m)
+	if keepsSessions {
+		sessions.TakePost((*Account)(p), m)
+	}
+	return keepsSessions
 }

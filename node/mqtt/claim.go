@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"weir/model/mqtt"
-	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/internal/mapping"
 	"weir/transport/mqttwire"
@@ -40,7 +39,7 @@ func (c *client) claim() *mqtt.Claim {
 func (c *client) mayHaveOwnSession() bool {
 	user, lasting := c.session.Session().Identity().SessionUser()
 	fits := len(c.session.ClientID()) <= mqtt.OwnerClientIDBytesMax
-	return user != "" && lasting && fits && c.service.Groups.Version().Has(rules.MQTTSessionPerUser)
+	return user != "" && lasting && fits
 }
 
 // contested refuses the client, or has its Connect submitted again, which then approves the session's subscriptions or asks for another

@@ -36,6 +36,9 @@ func (gs *Groups) Room(g *Group) (server, account Room) {
 		replicas := int64(max(s.counted.Replicas, 1))
 		account = Room{Limit: ofAccount / replicas, Free: (ofAccount - int64(g.Account.used[s.tier][storage])) / replicas}
 	}
+	if free := int64(gs.usage.freeLinkReserve(g)); free > 0 {
+		server.Free, account.Free = max(server.Free, 0)+free, max(account.Free, 0)+free
+	}
 	return server, account
 }
 

@@ -64,6 +64,7 @@ func (u *usage) update(g *Group) {
 		if g.Replica != nil {
 			now.Bytes = bytesAfter(g.maxBytes(), now.Bytes, g.Replica.Proposals.Storing())
 		}
+		now.Bytes = u.countedBytes(g, now.Bytes)
 	}
 	tier := 0
 	if g.Account.tiers != nil {
@@ -120,7 +121,7 @@ func (u *usage) check(g *Group, growth stream.Growth) *jsapi.Error {
 	if !ok {
 		return jsapi.CodeNoLimits.Err()
 	}
-	if limits == nil {
+	if free := u.freeLinkReserve(g); limits == nil || free > 0 && growth.Bytes <= free {
 		return nil
 	}
 
@@ -212,7 +213,7 @@ func (u *usage) broadcast(tick uint64) {
 	for _, g := range u.queue {
 		g.usage.queued = false
 		if u.groups.has(g) && g.Leads() {
-			u.payload = quota.Report{Group: g.ID, Index: g.Stream.Applied(), Bytes: g.Stream.Bytes()}.Append(u.payload)
+			u.payload = quota.Report{Group: g.ID, Index: g.Stream.Applied(), Bytes: u.countedBytes(g, g.Stream.Bytes())}.Append(u.payload)
 		}
 	}
 	clear(u.queue)

@@ -120,7 +120,7 @@ func (r *catalogRun) normalize(c *jsapi.StreamConfig) *jsapi.Limits {
 }
 
 func (r *catalogRun) create() {
-	account, c := pick(r, "A", "A", "B"), &jsapi.StreamConfig{Name: pick(r, "S", "T", "U"), Replicas: 1}
+	account, c := pick(r, "A", "A", "B"), &jsapi.StreamConfig{Name: pick(r, "S", "T", "U", jsapi.SessionStream), Replicas: 1}
 	for range r.IntN(6) {
 		r.change(c)
 	}

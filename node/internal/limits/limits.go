@@ -62,6 +62,7 @@ const (
 	MQTTWindow
 	MQTTDeparted
 	MQTTPosts
+	MQTTLinkFilters
 
 	// Count is the number of limits.
 	Count = iota
@@ -118,6 +119,8 @@ var descriptions = [Count]struct{ name, effect string }{
 		"if it waits for a batch, raise max_ack_pending_bytes or max_ack_pending; if it ignores a topic that it no longer wants, unsubscribe it"},
 	MQTTDeparted: {"mqtt_departed", "messages of MQTT clients that have hung up before CONNACK are dropped because too many wait for a leader"},
 	MQTTPosts:    {"mqtt_posts", "publishes of NATS clients to $MQTT.msgs or $MQTT.rmsgs get no PubAck, because the sessions lack a leader or are too slow; see /healthz"},
+	MQTTLinkFilters: {"mqtt_link_filters", "a leaf connection has too many MQTT filters to name each, so it asks for wider ones, " +
+		"and carries and queues messages that nobody here wants; deny those topics on the link, or let devices subscribe with wildcards"},
 }
 
 // String returns the name that the log, /metrics and the manual use.

@@ -72,7 +72,7 @@ func (d *diagnosis) checkLeafQueues(g *Group, sessions *mqtt.Table) {
 		if backlog > 0 && !s.Connected && !s.Leaf.Dialed && successor != nil && successor.Number > s.Number {
 			d.addStrandedQueue(g, s, successor)
 			listed++
-		} else if backlog > 0 && (pressing || overdue || s.Connected && s.Leaf.Awaited != "") {
+		} else if backlog > 0 && (pressing || overdue || s.Connected && s.Leaf.Awaited != "" || s.Leaf.SlowStreams != "") {
 			d.addLeafBacklog(g, s)
 			listed++
 		}
@@ -113,7 +113,7 @@ func (d *diagnosis) pressingLeafQueue(g *Group, queues []mqtt.SessionInfo) (leng
 func (d *diagnosis) addStrandedQueue(g *Group, s, successor *mqtt.SessionInfo) {
 	d.add(monitor.Problem{
 		Kind: monitor.ProblemLeafBacklog, Account: g.Entry.Account, Session: s.ClientID, Command: "weir mqtt sessions",
-		What: fmt.Sprintf("%.256q is linked with another data directory or user, and has the new queue %.256q; it does not get the %s in its former queue",
+		What: fmt.Sprintf("%.256q is linked with an empty data directory, or with a user that may not have its queue, and has the new queue %.256q; it does not get the %s in its former queue",
 			s.Leaf.Name, successor.ClientID, english.Plural(s.Queued+s.InFlight, "MQTT message", "")),
 		Remedy: "If the site was restored or replaced, publish those messages again as far as it needs them, and drop the former queue with " +
 			"weir mqtt end. If these are two sites, give them different names.",
@@ -127,6 +127,15 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	case s.Leaf.Stream != "":
 		p.What = fmt.Sprintf("the stream %s does not take %s from leaf connections", s.Leaf.Stream, backlog)
 		p.Remedy = "Make room in that stream, or give it a leader. It then gets the messages in order."
+		if !s.Leaf.OfImporter() {
+			p.What += "; further messages wait at their senders"
+			d.add(p)
+			return
+		}
+	case s.Leaf.SlowStreams != "":
+		p.What = fmt.Sprintf("the stream %.512q at %.256q is full or far behind, so the link keeps a backlog of %s, and sessions on its subjects wait too",
+			s.Leaf.SlowStreams, s.Leaf.Name, backlog)
+		p.Remedy = "Make room in that stream, or give it a leader. The backlog crosses when the stream has taken the messages that wait there."
 	case s.Connected && s.Leaf.Awaited != "":
 		p.What = fmt.Sprintf("%.256q has been replaced by a system without a stream for %.256q, so the link keeps a backlog of %s",
 			s.Leaf.Name, s.Leaf.Awaited, backlog)

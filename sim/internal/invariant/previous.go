@@ -38,6 +38,7 @@ const (
 	previousLastMQTTOp      = 24
 	previousLastMQTTLink    = 16
 	previousLastMQTTControl = 9
+	previousWants           = 7
 
 	// The section of a consumer continues with a byte of flags. Its highest bit is independent of the others.
 	consumerSection, previousConsumerFlags = 6, 6
@@ -90,6 +91,16 @@ func tooNewOperation(ops []byte) string {
 		op.Read(&r)
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
+		}
+		if op.Arrival != (mqtt.Arrival{}) {
+			return "an import that has come from a leaf queue"
+		}
+		if args := op.Leaf; args != nil && args.Login != nil && args.Login.Identity != (mqtt.LeafIdentity{}) {
+			return "the login of a leaf queue with an identity"
+		}
+		later := func(i mqtt.Interest) bool { return i.Want > previousWants }
+		if args := op.Leaf; args != nil && (args.SlowStreams != "" || slices.ContainsFunc(args.Interests, later)) {
+			return "filters for a stream that is far behind"
 		}
 	}
 	return ""

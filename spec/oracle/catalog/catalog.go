@@ -36,7 +36,7 @@ func (c *Catalog) Stream(account, name string) *meta.Stream {
 // Create adds a stream with a normalized configuration.
 func (c *Catalog) Create(account string, config *jsapi.StreamConfig, limits *jsapi.Limits, view *meta.View) jsapi.Code {
 	s := &meta.Stream{Account: account, Name: config.Name, Config: config, Group: meta.FirstGroup + ident.Group(c.groups), Version: 1}
-	peers := filter(c.Streams, func(o *meta.Stream) bool { return sharesLimits(s, o, limits) })
+	peers := filter(c.Streams, func(o *meta.Stream) bool { return sharesLimits(s, o, limits) && o.Name != jsapi.SessionStream })
 	switch old := c.Stream(account, config.Name); {
 	case c.mirrorsItself(s):
 		return jsapi.CodeStreamInvalidConfig
@@ -46,7 +46,7 @@ func (c *Catalog) Create(account string, config *jsapi.StreamConfig, limits *jsa
 		return jsapi.CodeStreamNameExist
 	case limits.Clustered && c.overlaps(s):
 		return jsapi.CodeStreamSubjectOverlap
-	case limits.Account.MaxStreams > 0 && len(peers) >= limits.Account.MaxStreams:
+	case limits.Account.MaxStreams > 0 && len(peers) >= limits.Account.MaxStreams && s.Name != jsapi.SessionStream:
 		return jsapi.CodeMaximumStreamsLimit
 	case !c.affordable(s, limits):
 		return exhausted(config)

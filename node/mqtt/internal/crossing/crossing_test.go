@@ -230,3 +230,54 @@ func TestFeedStoresOnceAndInOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestTooManyFiltersLoseTheirMostVariedToken(t *testing.T) {
+	others := []string{"$SYS.broker", "devices.all", "readings.>"}
+	for format, want := range map[string]string{
+		"devices.%d.command":     "devices.*.command",
+		"%d.config.set":          "*.config.set",
+		"devices.%d.ids.%[1]d.>": "devices.*.ids.*.>",
+		"%d.ids.%[1]d":           "*.ids.*",
+	} {
+		var f Filters
+		f.Reset()
+		for _, pattern := range others {
+			f.Set(Catalog, pattern, mqtt.WantedByStream)
+		}
+		reports := 0
+		for i := range 3 * FiltersMax {
+			if f.Set(Sessions, fmt.Sprintf(format, i), mqtt.WantedBySession) {
+				reports++
+			}
+		}
+
+		frame, _ := f.Take()
+		var got []string
+		for _, i := range frame.Interests {
+			got = append(got, i.Pattern)
+		}
+		if all := slices.Sorted(slices.Values(append(others, want))); !slices.Equal(got, all) || reports != 1 {
+			t.Errorf("%s: the other end is asked for %.200q after %d reports, want %q", format, got, reports, all)
+		}
+	}
+}
+
+func TestFiltersWithoutACommonShapeAreCovered(t *testing.T) {
+	var f Filters
+	f.Reset()
+	var patterns []string
+	for i := range 2 * FiltersMax {
+		patterns = append(patterns, fmt.Sprint("$", i, ".x"))
+		f.Set(Sessions, patterns[i], mqtt.WantedBySession)
+	}
+
+	frame, _ := f.Take()
+	if err := new(Selection).Apply(&frame); err != nil {
+		t.Fatal(err)
+	}
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(frame.Interests, func(i mqtt.Interest) bool { return subject.Subset(pattern, i.Pattern) }) {
+			t.Fatalf("the other end does not know %s", pattern)
+		}
+	}
+}

@@ -3,6 +3,7 @@
 //
 //	frames.go   what the ends say to each other
 //	filters.go  what an end asks of the other, within a bound
+//	widen.go    how too many filters become fewer
 //	window.go   how much a sender has under way
 //	inbox.go    the messages that a receiver has not acknowledged yet
 //	feed.go     their way into one stream, or into the sessions
@@ -30,7 +31,7 @@ type Kind uint8
 const (
 	// Greeting is the first frame, and is sent again whenever it changes: Hello.
 	Greeting Kind = iota + 1
-	// Wanted says what its sender wants: Interests, Whole, Received.
+	// Wanted says what its sender wants: Interests, Whole, Received, SlowStreams.
 	Wanted
 	// Message carries a message: Item. One without a subject only takes up its number.
 	Message
@@ -66,9 +67,11 @@ type Hello struct {
 	Carries bool
 	// Elsewhere is set by a server without JetStream if another server of its cluster has JetStream.
 	Elsewhere bool
+	// Restored is as in mqtt.LeafIdentity. KeepsOverflow is set by an end that may be sent mqtt.WantedLater. Weir 0.14.0 sends neither.
+	Restored, KeepsOverflow bool
 }
 
-// whyBytesMax bounds Hello.Why, which monitoring shows.
+// whyBytesMax bounds Hello.Why and Frame.SlowStreams, which monitoring shows.
 const whyBytesMax = 512
 
 // Frame is one thing that an end tells the other.
@@ -77,10 +80,11 @@ type Frame struct {
 	Hello     Hello
 	Interests []mqtt.Interest
 	Whole     bool
-	// Received is as in mqtt.LeafArgs.
-	Received *marks.List
-	Item     Item
-	Through  marks.Position
+	// Received and SlowStreams are as in mqtt.LeafArgs.
+	Received    *marks.List
+	SlowStreams string
+	Item        Item
+	Through     marks.Position
 	// Forbidden is as in mqtt.LeafArgs.
 	Forbidden uint64
 }
@@ -113,9 +117,12 @@ func (w *Writer) Add(f *Frame) {
 		w.head = fields.AppendText(append(w.head, byte(h.Readiness)), h.Why[:min(len(h.Why), whyBytesMax)])
 		w.head = binary.AppendUvarint(w.head, h.System)
 		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.Everything), h.Carries)
-		w.head = fields.AppendBool(w.head, h.Elsewhere)
+		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.Elsewhere), h.Restored), h.KeepsOverflow)
 	case Wanted:
 		w.head = mqtt.AppendReceived(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Whole), f.Received)
+		if f.SlowStreams != "" {
+			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), whyBytesMax)])
+		}
 	case Message:
 		w.addItem(&f.Item)
 		payload = f.Item.Payload
@@ -188,11 +195,20 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 			Readiness: Readiness(body.Byte()), Why: string(body.Bytes()), System: body.Uvarint(),
 			HasSessions: body.Bool(), Everything: body.Bool(), Carries: body.Bool(), Elsewhere: body.Bool(),
 		}
+		if body.Len() > 0 {
+			f.Hello.Restored, f.Hello.KeepsOverflow = body.Bool(), body.Bool()
+		}
 		if f.Hello.Readiness > Unable || len(f.Hello.Why) > whyBytesMax {
 			body.Fail()
 		}
 	case Wanted:
 		f.Interests, f.Whole, f.Received = mqtt.ReadInterests(&body), body.Bool(), mqtt.ReadReceived(&body)
+		if body.Len() > 0 {
+			f.SlowStreams = string(body.Bytes())
+		}
+		if len(f.SlowStreams) > whyBytesMax {
+			body.Fail()
+		}
 	case Message:
 		r.readItem(&body, &f.Item)
 	case Ack:

@@ -40,17 +40,10 @@ func (h *hub) boundMemory(b *mqtt.Batch, stores bool, imports int) {
 	}
 
 	refusing, pool, most := h.memoryBounds()
-	if table.LeavesRoom() {
-		b.Memory, b.Room.Memory, b.Room.LongestElsewhere = refusing, pool, int64(h.others().queued)
-	}
-	switch {
-	case !table.KeepsAcknowledged(): // until the upgrade is finalized, a batch can only refuse all publishes
-		b.Full = b.Full || stores && imports == 0 && table.QueueMemory() >= most
-	case stores && imports > 0:
+	b.Memory, b.Room.Memory, b.Room.LongestElsewhere = refusing, pool, int64(h.others().queued)
+	if stores && imports > 0 {
 		h.arrears.bytes = max(min(h.arrears.bytes+int64(imports)*mqtt.BytesPerMessage, table.QueueMemory()-most), 0)
 		h.shorten()
-	default:
-		b.Memory = refusing
 	}
 }
 

@@ -115,7 +115,7 @@ func (h *hub) storageBound() mqtt.StorageBound {
 // boundStorage applies the storage limits to a batch that may store so many bytes, unless no queue can be full by then.
 func (h *hub) boundStorage(b *mqtt.Batch, bytes int64) {
 	stream := h.group.Stream
-	if stream.MQTT() == nil || !stream.MQTT().LeavesRoom() || h.group.Account == nil {
+	if stream.MQTT() == nil || h.group.Account == nil {
 		return
 	}
 	if bound := h.storageBound(); bound.Reached(int64(stream.Bytes()) + h.room.storing + bytes) {
@@ -129,7 +129,7 @@ func (h *hub) aboveCeiling(coming int64) int64 {
 	stream, r := h.group.Stream, &h.room
 	bound := h.storageBound()
 	held, excess := stream.MQTT().QueueStorage(), int64(stream.Bytes())+coming-bound.Ceiling
-	if bound == (mqtt.StorageBound{}) || excess <= 0 || !stream.MQTT().LeavesRoom() {
+	if bound == (mqtt.StorageBound{}) || excess <= 0 {
 		r.level = 0
 		return math.MinInt64
 	}
@@ -185,7 +185,11 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 	if !drops {
 		extra = int64(stream.MQTT().Slots()) // publishers would take any more, and a plan costs a step for each slot
 	}
-	plan := stream.MQTT().PlanEviction(short.bytes+min(extra, spared), spared+short.coming)
+	planEviction := stream.MQTT().PlanEviction
+	if diskFull {
+		planEviction = stream.MQTT().PlanClientEviction
+	}
+	plan := planEviction(short.bytes+min(extra, spared), spared+short.coming)
 	if plan.Control == nil || r.evictions > 0 && plan.Bytes <= r.freeing {
 		h.pausePlanning(plan.Steps)
 		return

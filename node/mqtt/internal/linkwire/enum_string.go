@@ -55,14 +55,15 @@ func _() {
 	_ = x[DeliverLeaf-12]
 	_ = x[Wanted-13]
 	_ = x[Parked-14]
+	_ = x[ParkedLong-15]
 }
 
-const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDeliveredDeliverLeafWantedParked"
+const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDeliveredDeliverLeafWantedParkedParkedLong"
 
-var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87, 98, 104, 110}
+var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87, 98, 104, 110, 120}
 
 func (i EventKind) String() string {
-	if i < 1 || i > 14 {
+	if i < 1 || i > 15 {
 		return "EventKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1

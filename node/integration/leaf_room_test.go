@@ -1,0 +1,210 @@
+package integration
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/auth"
+	"weir/node/broker/exports"
+	"weir/node/engine"
+	"weir/node/event"
+	"weir/node/monitor"
+	"weir/node/multiraft"
+	"weir/transport/mqttwire"
+)
+
+func listensForMQTT(c *engine.Config) { c.MQTT.MaxAckPending = 1024 }
+
+// limitedTo sets max_file_store.
+func limitedTo(bytes int64) func(*engine.Config) {
+	return func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = bytes }
+}
+
+// stored returns the number of messages in a stream.
+func (f *linkedSites) stored(r *rig, stream string) (messages int) {
+	f.t.Helper()
+	fmt.Sscan(regexp.MustCompile(`"messages":(\d+)`).FindStringSubmatch(f.must(r, "STREAM.INFO."+stream, ""))[1], &messages)
+	return messages
+}
+
+// publishSized is publish at QoS 1 with a longer payload.
+func (c *commander) publishSized(bytes int) {
+	c.sent = append(c.sent, fmt.Sprintf("<%d>", len(c.sent)))
+	payload := fmt.Appendf(nil, "%-*s", bytes, c.sent[len(c.sent)-1])
+	c.rig.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, ID: uint16(len(c.sent)), QoS: 1, Topic: []byte("t"), Payload: payload})
+}
+
+func TestOverflowOfAStreamStaysAtTheSite(t *testing.T) {
+	const meterMessages, hubBytes = 120, 2 << 20 // the queue of the stream may hold half of the readings
+	for _, hold := range []rules.Version{0, rules.Oldest} {
+		users := usersNamed(t, nil)
+		f := newLinkedSites(t, users, 0, limitedTo(hubBytes))
+		hub := f.hub.rigs[0]
+		site := f.addSite(0, users, event.Uplink{User: "admin"}, func(c *engine.Config) { c.HoldVersion = hold })
+		f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"],"storage":"memory","discard":"new","max_msgs":1}`)
+		f.must(hub, "STREAM.CREATE.OTHER", `{"name":"OTHER","subjects":["readings.>"]}`)
+		meter := f.newCommander(site, "admin")
+		f.connectDevice(site, valveConn, "admin")
+		for range meterMessages {
+			meter.publishSized(32 << 10)
+			f.runFor(time.Duration(engine.TickNanosDefault))
+		}
+		site.publishReadings(valveConn, "alarm")
+		f.runFor(time.Second)
+
+		// A site of the previous release loses nothing either, but is not told which messages to keep.
+		if hold == 0 && f.stored(hub, "OTHER") != 1 {
+			t.Error("the message of another device waits for the stream")
+		}
+		names := func(p monitor.Problem) bool {
+			return p.Kind == monitor.ProblemLeafBacklog && strings.Contains(p.What, `the stream "R"`)
+		}
+		if problems := monitor.Problems(source{site}); slices.ContainsFunc(problems, names) != (hold == 0) {
+			t.Errorf("pinned to %v, the site has the problems %v", hold, problems)
+		}
+
+		f.must(hub, "STREAM.UPDATE.R", `{"name":"R","subjects":["t"],"storage":"memory","discard":"new"}`)
+		f.runFor(5 * time.Second)
+		if readings, alarms := f.stored(hub, "R"), f.stored(hub, "OTHER"); readings != meterMessages || alarms != 1 {
+			t.Errorf("pinned to %v, the hub has %d readings and %d alarms:\n%s", hold, readings, alarms, &f.log)
+		}
+	}
+}
+
+func TestFullSubjectOfAWorkQueueIsWaitedFor(t *testing.T) {
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0)
+	hub, site := f.hub.rigs[0], f.addSite(0, users, event.Uplink{User: "admin"})
+	f.must(hub, "STREAM.CREATE.JOBS",
+		`{"name":"JOBS","subjects":["t"],"retention":"workqueue","discard":"new","discard_new_per_subject":true,"max_msgs_per_subject":1}`)
+	c := f.newCommander(site, "admin")
+	c.publish(1)
+	c.publish(1)
+	f.runFor(2 * time.Second)
+
+	f.must(hub, "STREAM.MSG.DELETE.JOBS", `{"seq":1}`)
+	f.runFor(2 * time.Second)
+	if !f.holds(hub, "JOBS", "t") {
+		t.Errorf("the second job is lost:\n%s", &f.log)
+	}
+}
+
+func TestFullSiteStoresInTheReserveOrRefuses(t *testing.T) {
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0)
+	hub, site := f.hub.rigs[0], f.addSite(0, users, event.Uplink{User: "admin"}, limitedTo(64<<10))
+	f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"]}`)
+	c, got := f.newCommander(site, "admin"), f.connectValve(hub, "state")
+	f.must(site, "STREAM.CREATE.FILL", `{"name":"FILL"}`)
+	for !strings.Contains(f.ask(site, "admin", "FILL", strings.Repeat("x", 32<<10)), `"error"`) {
+	}
+
+	heal := f.cutLink()
+	c.publish(1)
+	f.runFor(time.Second)
+	heal(event.Uplink{User: "admin"})
+	expectStored := func(when string) {
+		t.Helper()
+		if stored := f.stored(hub, "R"); stored != 1 {
+			t.Errorf("%s, the hub has %d readings", when, stored)
+		}
+	}
+	expectStored("after an outage")
+
+	// Retained values use the reserve up.
+	retain := func(topic string, payload []byte) {
+		site.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, Retain: true, Topic: []byte(topic), Payload: payload})
+		f.runFor(time.Duration(engine.TickNanosDefault))
+	}
+	for i := range multiraft.LinkReserveBytes / (512 << 10) {
+		retain(fmt.Sprint("large/", i), make([]byte, 512<<10))
+	}
+	for size := 256 << 10; size > 0; size /= 2 {
+		retain(fmt.Sprint("small/", size), make([]byte, size))
+	}
+	retain("state", []byte("<0>"))
+	f.runFor(time.Second)
+	if want := []string{"<0>"}; !slices.Equal(got(), want) {
+		t.Errorf("a subscriber at the hub has got %v of a value that the site has refused", got())
+	}
+
+	site.read(commanderConn)
+	c.publish(1)
+	f.runFor(time.Second)
+	if answer := site.read(commanderConn); answer != "" {
+		t.Errorf("a reading that cannot be stored is answered with %q", answer)
+	}
+	expectStored("without storage")
+}
+
+func TestNoQueueBeginsWhileTheHubHasNoRoomForSessions(t *testing.T) {
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0, limitedTo(jsapi.NoCapacity))
+	hub, site := f.hub.rigs[0], f.addSite(0, users, event.Uplink{User: "admin"}, listensForMQTT)
+	f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"],"storage":"memory"}`)
+	c := f.newCommander(site, "admin")
+	for range 2 {
+		c.publish(1)
+		f.runFor(time.Second)
+		if stored := f.stored(hub, "R"); stored != len(c.sent) {
+			t.Errorf("the hub has %d of %d readings", stored, len(c.sent))
+		}
+		f.cutLink()(event.Uplink{User: "admin"})
+	}
+}
+
+func TestHubWithoutClientsGetsOnlyWhatItsStreamsWant(t *testing.T) {
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0, func(c *engine.Config) { c.LeafNodes.Isolate = true })
+	hub, site := f.hub.rigs[0], f.addSite(0, users, event.Uplink{User: "admin"}, listensForMQTT)
+	f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"]}`)
+	c := f.newCommander(site, "admin")
+	site.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, Retain: true, Topic: []byte("local"), Payload: []byte("on")})
+	c.publish(1)
+	f.runFor(time.Second)
+	if readings, values := f.stored(hub, "R"), f.stored(hub, mqtt.StreamName); readings != 1 || values != 0 {
+		t.Errorf("the hub has %d readings and %d values", readings, values)
+	}
+}
+
+func TestImportedMessageOfASiteEntersTheQueueOfAnotherSite(t *testing.T) {
+	hubUsers, err := auth.New(auth.Config{NoAuthUser: "admin", Users: []auth.User{
+		{Name: "admin", Password: "p", Account: "PLANT"}, {Name: "office", Password: "p", Account: "OFFICE"},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := newLinkedSites(t, hubUsers, 0, func(c *engine.Config) {
+		unlimited := jsapi.Unlimited()
+		c.Accounts = []engine.Account{{Name: "PLANT", JetStream: &unlimited}, {Name: "OFFICE", JetStream: &unlimited}}
+		c.Shared = []exports.Account{
+			{Name: "PLANT", Exports: []exports.Export{{Kind: exports.Stream, Subject: "t"}}},
+			{Name: "OFFICE", Imports: []exports.Import{{Kind: exports.Stream, Account: "PLANT", Subject: "t"}}},
+		}
+	})
+	users := usersNamed(t, nil)
+	office := f.addSite(1, users, event.Uplink{User: "office"}, func(c *engine.Config) { c.Server = 77 })
+	factory := f.addSite(0, users, event.Uplink{User: "admin"})
+	got, c := f.connectValve(office, "t"), f.newCommander(factory, "admin")
+	for _, qos := range []uint8{1, 0, 1, 0} {
+		c.publish(qos)
+		f.runFor(time.Second)
+	}
+
+	toFactory := f.wires[1]
+	heal := f.cutLink()
+	f.wires = append(f.wires, toFactory)
+	c.publish(1)
+	f.runFor(time.Second)
+	heal(event.Uplink{User: "office"})
+	if !slices.Equal(got(), c.sent) {
+		t.Errorf("the device at the office has got %v", got())
+	}
+}

@@ -1,0 +1,83 @@
+package leader
+
+import (
+	"math"
+	"slices"
+
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/mqtt/internal/linkwire"
+)
+
+// The messages from leaf connections that a stream does not take are parked in a queue for that stream. Their senders have been told to
+// delete them, so that queue must not overflow. It is only a buffer, and the leader tells the gateways how full it is:
+//
+//	the queue has reached   it is     and the gateways
+//	a quarter of its bound  long      ask the senders to keep the stream's subjects, until the queue is empty
+//	half of its bound       stalled   park no more, so that a link which still brings such messages waits
+//
+// The queues of all streams share one bound. With 1,200 MB of room, leaf queues may hold 400 MB. The queue of one stream is then long from 100
+// MB on, and each of two queues from 50 MB on.
+
+// parkedStreams follows the queues of the streams of one account.
+type parkedStreams struct {
+	// now has the latest measurement. Its slices are never changed in place, so attachments may keep them.
+	now linkwire.ParkedStreams
+	// next is scratch space.
+	next linkwire.ParkedStreams
+}
+
+// measureParked brings leafUpkeep.parked up to date, and reports whether it has changed.
+func (h *hub) measureParked() (changed bool) {
+	p, table := &h.leafs.parked, h.group.Stream.MQTT()
+	next := &p.next
+	next.All, next.Long, next.Stalled = next.All[:0], next.Long[:0], next.Stalled[:0]
+	for queue := range table.Parked() {
+		next.All = append(next.All, queue.Stream)
+	}
+
+	for queue := range table.Parked() {
+		quarters := h.quartersUsed(queue, int64(len(next.All)))
+		if (quarters >= 1 || slices.Contains(p.now.Long, queue.Stream)) && h.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
+			next.Long = append(next.Long, queue.Stream)
+		}
+		if quarters >= 2 {
+			next.Stalled = append(next.Stalled, queue.Stream)
+		}
+	}
+
+	if changed = !next.Equal(&p.now); changed {
+		p.now, p.next = p.next, linkwire.ParkedStreams{}
+	}
+	return changed
+}
+
+// quartersUsed returns how many quarters of its bound a queue has used, by its length, its storage or its memory. sharers is the number of queues.
+func (h *hub) quartersUsed(queue mqtt.ParkedQueue, sharers int64) int64 {
+	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
+	if h.group.Account != nil {
+		storage = h.leafRoom() / leafRoomShare
+	}
+	if h.leader.Step.Budget > 0 {
+		bound, _, _ := h.memoryBounds()
+		memory = bound.Bytes
+	}
+
+	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
+	messages := int64(queue.Messages)
+	return max(quarters(messages, int64(queue.Bound)), quarters(queue.Bytes, storage/sharers), quarters(messages*mqtt.BytesPerMessage, memory/sharers))
+}
+
+// addParked tells the gateway of a change in the queues of streams. That precedes the confirmation of the operations that have caused it.
+func (a *attachment) addParked() {
+	if a.hub.group.Stream.MQTT() == nil {
+		return
+	}
+	if a.hub.measureParked() {
+		a.hub.markBusy() // for the attachments that have had their turn
+	}
+	if now := &a.hub.leafs.parked.now; !now.Equal(&a.leafs.parked) {
+		a.leafs.parked = *now
+		a.add(now.Event())
+	}
+}
