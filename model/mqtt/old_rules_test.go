@@ -113,3 +113,16 @@ func TestQueuedRemovalsAreRememberedFromVersion18(t *testing.T) {
 		expect(t, "the oldest is forgotten", f.versions.current([]byte("t.0")) == nil, true)
 	}
 }
+
+func TestFullQueueOfAStreamRefusesFromVersion18(t *testing.T) {
+	for _, test := range []struct {
+		version rules.Version
+		stream  string
+		want    Outcome
+	}{{17, "S", Done}, {18, "S", Refused}, {18, "S" + OfAccount + "B", Done}} {
+		f := fixtureAt(test.version)
+		f.queuedMax = 2
+		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
+		expect(t, fmt.Sprint("the third message of ", test), f.do(openOp(shopConn), park, park, park), test.want)
+	}
+}

@@ -17,6 +17,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/multiraft"
+	"weir/spec/ident"
 	"weir/transport/mqttwire"
 )
 
@@ -75,6 +76,39 @@ func TestOverflowOfAStreamStaysAtTheSite(t *testing.T) {
 		if readings, alarms := f.stored(hub, "R"), f.stored(hub, "OTHER"); readings != meterMessages || alarms != 1 {
 			t.Errorf("pinned to %v, the hub has %d readings and %d alarms:\n%s", hold, readings, alarms, &f.log)
 		}
+	}
+}
+
+// After an outage, each site sends a whole window at once. Together, those exceed what the hub may keep for the stream.
+func TestWindowsOfSeveralSitesDoNotOverflowTheQueueOfAStream(t *testing.T) {
+	const sites, perSite = 4, 24
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0, limitedTo(64<<10))
+	hub := f.hub.rigs[0]
+	declare := func(verb string, maxMsgs int) {
+		f.must(hub, "STREAM."+verb+".R", fmt.Sprintf(`{"name":"R","subjects":["t"],"storage":"memory","discard":"new","max_msgs":%d}`, maxMsgs))
+	}
+	declare("CREATE", sites*perSite)
+
+	var meters []*commander
+	for i := range sites {
+		site := f.addSite(0, users, event.Uplink{User: "admin"}, func(c *engine.Config) { c.Server += ident.Server(77 + i) })
+		meters = append(meters, f.newCommander(site, "admin"))
+	}
+	// The first burst widens the windows, and fills the stream.
+	for range 2 {
+		for _, meter := range meters {
+			for range perSite {
+				meter.publishSized(32 << 10)
+			}
+		}
+		f.runFor(2 * time.Second)
+	}
+
+	declare("UPDATE", -1)
+	f.runFor(10 * time.Second)
+	if stored := f.stored(hub, "R"); stored != 2*sites*perSite {
+		t.Errorf("the hub has %d of %d readings:\n%s", stored, 2*sites*perSite, &f.log)
 	}
 }
 

@@ -127,7 +127,7 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	case s.Leaf.Stream != "":
 		p.What = fmt.Sprintf("the stream %s does not take %s from leaf connections", s.Leaf.Stream, backlog)
 		p.Remedy = "Make room in that stream, or give it a leader. It then gets the messages in order."
-		if !s.Leaf.OfImporter() {
+		if !mqtt.OfImporter(s.Leaf.Stream) {
 			p.What += "; further messages wait at their senders"
 			d.add(p)
 			return

@@ -16,6 +16,8 @@ import (
 //	a quarter of its bound  long      ask the senders to keep the stream's subjects, until the queue is empty
 //	half of its bound       stalled   park no more, so that a link which still brings such messages waits
 //
+// The gateways learn that a commit late, and many links may bring a window at once. So beyond three quarters, the leader refuses to park.
+//
 // The queues of all streams share one bound. With 1,200 MB of room, leaf queues may hold 400 MB. The queue of one stream is then long from 100
 // MB on, and each of two queues from 50 MB on.
 
@@ -66,6 +68,37 @@ func (h *hub) quartersUsed(queue mqtt.ParkedQueue, sharers int64) int64 {
 	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
 	messages := int64(queue.Messages)
 	return max(quarters(messages, int64(queue.Bound)), quarters(queue.Bytes, storage/sharers), quarters(messages*mqtt.BytesPerMessage, memory/sharers))
+}
+
+// parkedFor returns the stream for which an operation parks a message, or "".
+func parkedFor(op *mqtt.Op) string {
+	if op.Kind == mqtt.Park {
+		return op.Leaf.Stream
+	}
+	return ""
+}
+
+// overfillsParked reports whether so many more bytes for the queue of a stream have to be refused. stream is a result of parkedFor.
+func (h *hub) overfillsParked(stream string, bytes int64) bool {
+	if stream == "" || mqtt.OfImporter(stream) {
+		return false
+	}
+
+	waiting, sharers := mqtt.ParkedQueue{Bound: mqtt.LeafQueueMax}, int64(1)
+	for queue := range h.group.Stream.MQTT().Parked() {
+		if queue.Stream == stream {
+			waiting = queue
+		} else {
+			sharers++
+		}
+	}
+	// An empty queue takes a message of any size.
+	waiting.Bytes += h.room.storing
+	if waiting.Bytes == 0 {
+		return false
+	}
+	waiting.Bytes += bytes
+	return h.quartersUsed(waiting, sharers) >= 3
 }
 
 // addParked tells the gateway of a change in the queues of streams. That precedes the confirmation of the operations that have caused it.
