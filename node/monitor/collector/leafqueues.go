@@ -125,8 +125,8 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	p := monitor.Problem{Kind: monitor.ProblemLeafBacklog, Account: g.Entry.Account, Session: s.ClientID, Command: "weir mqtt sessions"}
 	switch {
 	case s.Leaf.Stream != "":
-		p.What = fmt.Sprintf("the stream %s does not take %s from leaf connections", s.Leaf.Stream, backlog)
-		p.Remedy = "Make room in that stream, or give it a leader. It then gets the messages in order."
+		p.What = fmt.Sprintf("the stream %q does not take %s from leaf connections", s.Leaf.Stream, backlog)
+		p.Remedy = "Make room in that stream, or start its servers. It then gets the messages in order."
 		if !mqtt.OfImporter(s.Leaf.Stream) {
 			p.What += "; further messages wait at their senders"
 			d.add(p)
@@ -135,7 +135,7 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	case s.Leaf.SlowStreams != "":
 		p.What = fmt.Sprintf("the stream %.512q at %.256q is full or far behind, so the link keeps a backlog of %s, and sessions on its subjects wait too",
 			s.Leaf.SlowStreams, s.Leaf.Name, backlog)
-		p.Remedy = "Make room in that stream, or give it a leader. The backlog crosses when the stream has taken the messages that wait there."
+		p.Remedy = "Make room in that stream, or start its servers. The backlog crosses when the stream has taken the messages that wait there."
 	case s.Connected && s.Leaf.Awaited != "":
 		p.What = fmt.Sprintf("%.256q has been replaced by a system without a stream for %.256q, so the link keeps a backlog of %s",
 			s.Leaf.Name, s.Leaf.Awaited, backlog)
