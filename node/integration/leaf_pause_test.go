@@ -74,7 +74,7 @@ func TestCommandsCrossOnceWhileAHubClusterCreatesAQueue(t *testing.T) {
 func TestPublishersGoOnIfAPauseForAQueueDoesNotEnd(t *testing.T) {
 	for _, lost := range []struct {
 		name string
-		// kind is that of node/mqtt/internal/linkwire.
+		// kind is that of node/mqtt/internal/gatewaywire.
 		kind  uint64
 		stall time.Duration
 		warns bool

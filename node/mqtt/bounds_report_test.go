@@ -49,7 +49,7 @@ func TestAWindowThatIsFullByCountIsReportedAfterThirtySecondsWithoutAnAck(t *tes
 
 func TestDepartedDevicesKeepOnlyTheirBudget(t *testing.T) {
 	const memory, size = 64 << 20, 200_000
-	fitting := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 1
+	fitting := budget.Budget(memory).Fit(budget.MQTTPending, memory)/size + 1
 	s := storyOn(t, 3, func(c *engine.Config) { c.MemoryBytes = memory })
 	s.play("first connect", "wait 2s")
 	s.named["L"] = s.leader()
@@ -73,7 +73,7 @@ func TestDepartedDevicesKeepOnlyTheirBudget(t *testing.T) {
 
 func TestDepartedDevicesLoseNothingToASlowSync(t *testing.T) {
 	const memory, size = 64 << 20, 200_000
-	devices := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 4
+	devices := budget.Budget(memory).Fit(budget.MQTTPending, memory)/size + 4
 	s := storyOn(t, 1, func(c *engine.Config) { c.MemoryBytes = memory })
 	s.play("w connect", "w sub meter", "stall L")
 	for i := range devices {
@@ -87,7 +87,7 @@ func TestDepartedDevicesLoseNothingToASlowSync(t *testing.T) {
 // These devices do not wait for CONNACK either, but they stay connected, so the budget of departed devices is not for them.
 func TestConnectedDevicesLoseNothingToAShortOutage(t *testing.T) {
 	const memory, size = 64 << 20, 900_000
-	devices := budget.Budget(memory).Fit(budget.MQTTLink, memory)/size + 3
+	devices := budget.Budget(memory).Fit(budget.MQTTPending, memory)/size + 3
 	s := storyOn(t, 3, func(c *engine.Config) { c.MemoryBytes = memory })
 	s.play("first connect", "wait 2s")
 	s.named["L"] = s.leader()

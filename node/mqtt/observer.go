@@ -11,7 +11,7 @@ func (s *Service) Effect(g *multiraft.Group, f *effect.Effect) {
 	case f.Kind != effect.MQTTWill:
 		s.leader.Effect(g, f)
 	case f.Seq != 0 && s.leader.Serves(g.ID):
-		s.willLink(g).routeWill(f.Seq)
+		s.willAccount(g).routeWill(f.Seq)
 	}
 }
 

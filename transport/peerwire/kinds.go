@@ -68,7 +68,7 @@ const (
 	// Piece is a part of a large frame: Payload, Last, Token (the same for all its pieces).
 	Piece Kind = 24
 	// MQTT is a message between a server with MQTT clients and the leader of their sessions: Account, Group, Hops, Token, Index, Header,
-	// Payload (all defined by node/mqtt/internal/linkwire).
+	// Payload (all defined by node/mqtt/internal/gatewaywire).
 	MQTT Kind = 25
 	// Positions lists committed entries: Payload (group, time of its creation, term and index, as uvarints). With OK they are those of the
 	// sender's voters at the start of the session, otherwise those of unreplicated streams anywhere.

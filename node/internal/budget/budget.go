@@ -36,7 +36,7 @@ const (
 	Block       Share = 32   // a stream's newest block, whose table stays in memory
 	RouteQueue  Share = 16   // Raft messages that wait for a route
 	RouteWindow Share = 48   // bytes in flight on a route
-	MQTTLink    Share = 16   // operations of an account's MQTT clients that the leader has not confirmed
+	MQTTPending Share = 16   // operations of an account's MQTT clients that the leader has not confirmed
 	Deliveries  Share = 256  // output for a client, from which consumers wait
 	SpareBuffer Share = 4096 // an output buffer that is kept for reuse
 )

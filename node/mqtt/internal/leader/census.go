@@ -56,8 +56,8 @@ func (h *holding) add(other holding, sign int) {
 }
 
 // others returns what the sessions of all other accounts hold on this server. It counts them again if that is due.
-func (h *hub) others() holding {
-	l := h.leader
+func (ls *ledStream) others() holding {
+	l := ls.leader
 	c := &l.census
 	if l.Step.Mono >= c.nextAt {
 		pause := int64(censusInterval) + int64(l.Groups.ReplicaCount())*int64(pausePerStep)
@@ -72,6 +72,6 @@ func (h *hub) others() holding {
 	}
 
 	others := c.total
-	others.add(c.tables[h.group.Stream.MQTT()], -1)
+	others.add(c.tables[ls.group.Stream.MQTT()], -1)
 	return others
 }

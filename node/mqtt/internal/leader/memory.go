@@ -12,13 +12,13 @@ import (
 // is dropped for the size alone, so a restart with a lower limit costs no message.
 
 // memoryBounds returns the bounds from which queues are full, and the QueueMemory from which the table pays for imports.
-func (h *hub) memoryBounds() (refusing mqtt.MemoryBound, pool mqtt.Pool, most int64) {
-	l, others := h.leader, h.others()
+func (ls *ledStream) memoryBounds() (refusing mqtt.MemoryBound, pool mqtt.Pool, most int64) {
+	l, others := ls.leader, ls.others()
 	share, atMost := l.Step.Budget.Part(budget.MQTTQueues), l.Step.Budget.Part(budget.MQTTQueuesAtMost)
 
 	// Even if all spared queues fill up, they take only half of the room between the two marks. The pool ends there too.
 	half := (atMost - share) / 2
-	spared := half / mqtt.BytesPerMessage / int64(max(others.sessions+h.group.Stream.MQTT().Stats().Sessions, 1))
+	spared := half / mqtt.BytesPerMessage / int64(max(others.sessions+ls.group.Stream.MQTT().Stats().Sessions, 1))
 	refusing = mqtt.MemoryBound{Bytes: max(share-others.memory, 1), Spared: int(min(spared, mqtt.FullQueue))}
 	return refusing, mqtt.Pool{End: max(share+half-others.memory, 0), Size: half}, atMost - others.memory
 }
@@ -33,29 +33,29 @@ type arrears struct {
 
 // boundMemory applies the memory limit to a batch with so many imports. stores says that it has messages, and that storage admits them.
 // Any other batch gets the bound too, because it may publish wills. With max_queued, the operator has chosen how long queues may get.
-func (h *hub) boundMemory(b *mqtt.Batch, stores bool, imports int) {
-	l, table := h.leader, h.group.Stream.MQTT()
-	if l.Step.Budget <= 0 || table == nil || l.drops(h.group) {
+func (ls *ledStream) boundMemory(b *mqtt.Batch, stores bool, imports int) {
+	l, table := ls.leader, ls.group.Stream.MQTT()
+	if l.Step.Budget <= 0 || table == nil || l.drops(ls.group) {
 		return
 	}
 
-	refusing, pool, most := h.memoryBounds()
-	b.Memory, b.Room.Memory, b.Room.LongestElsewhere = refusing, pool, int64(h.others().queued)
+	refusing, pool, most := ls.memoryBounds()
+	b.Memory, b.Room.Memory, b.Room.LongestElsewhere = refusing, pool, int64(ls.others().queued)
 	if stores && imports > 0 {
-		h.arrears.bytes = max(min(h.arrears.bytes+int64(imports)*mqtt.BytesPerMessage, table.QueueMemory()-most), 0)
-		h.shorten()
+		ls.arrears.bytes = max(min(ls.arrears.bytes+int64(imports)*mqtt.BytesPerMessage, table.QueueMemory()-most), 0)
+		ls.shorten()
 	}
 }
 
 // shorten proposes that the longest queues pay the arrears.
-func (h *hub) shorten() {
-	a, now := &h.arrears, h.leader.Step.Mono
-	if a.bytes == 0 || a.proposed || now < a.planAt || !h.controllable() {
+func (ls *ledStream) shorten() {
+	a, now := &ls.arrears, ls.leader.Step.Mono
+	if a.bytes == 0 || a.proposed || now < a.planAt || !ls.controllable() {
 		return
 	}
 
-	table := h.group.Stream.MQTT()
-	refusing, _, most := h.memoryBounds()
+	table := ls.group.Stream.MQTT()
+	refusing, _, most := ls.memoryBounds()
 	a.bytes = max(min(a.bytes, table.QueueMemory()-most), 0) // a session may have ended meanwhile
 	plan := table.PlanShortening(a.bytes, refusing.Spared)
 	if plan.Control == nil {
@@ -64,5 +64,5 @@ func (h *hub) shorten() {
 	}
 
 	a.bytes, a.proposed = max(a.bytes-plan.Bytes, 0), true
-	h.control(plan.Control, func() { a.proposed = false })
+	ls.control(plan.Control, func() { a.proposed = false })
 }

@@ -6,7 +6,7 @@ import (
 
 	"weir/model/mqtt"
 	"weir/model/rules"
-	"weir/node/mqtt/internal/linkwire"
+	"weir/node/mqtt/internal/gatewaywire"
 )
 
 // The messages from leaf connections that a stream does not take are parked in a queue for that stream. Their senders have been told to
@@ -24,14 +24,14 @@ import (
 // parkedStreams follows the queues of the streams of one account.
 type parkedStreams struct {
 	// now has the latest measurement. Its slices are never changed in place, so attachments may keep them.
-	now linkwire.ParkedStreams
+	now gatewaywire.ParkedStreams
 	// next is scratch space.
-	next linkwire.ParkedStreams
+	next gatewaywire.ParkedStreams
 }
 
 // measureParked brings leafUpkeep.parked up to date, and reports whether it has changed.
-func (h *hub) measureParked() (changed bool) {
-	p, table := &h.leafs.parked, h.group.Stream.MQTT()
+func (ls *ledStream) measureParked() (changed bool) {
+	p, table := &ls.leafs.parked, ls.group.Stream.MQTT()
 	next := &p.next
 	next.All, next.Long, next.Stalled = next.All[:0], next.Long[:0], next.Stalled[:0]
 	for queue := range table.Parked() {
@@ -39,8 +39,8 @@ func (h *hub) measureParked() (changed bool) {
 	}
 
 	for queue := range table.Parked() {
-		quarters := h.quartersUsed(queue, int64(len(next.All)))
-		if (quarters >= 1 || slices.Contains(p.now.Long, queue.Stream)) && h.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
+		quarters := ls.quartersUsed(queue, int64(len(next.All)))
+		if (quarters >= 1 || slices.Contains(p.now.Long, queue.Stream)) && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
 			next.Long = append(next.Long, queue.Stream)
 		}
 		if quarters >= 2 {
@@ -49,19 +49,19 @@ func (h *hub) measureParked() (changed bool) {
 	}
 
 	if changed = !next.Equal(&p.now); changed {
-		p.now, p.next = p.next, linkwire.ParkedStreams{}
+		p.now, p.next = p.next, gatewaywire.ParkedStreams{}
 	}
 	return changed
 }
 
 // quartersUsed returns how many quarters of its bound a queue has used, by its length, its storage or its memory. sharers is the number of queues.
-func (h *hub) quartersUsed(queue mqtt.ParkedQueue, sharers int64) int64 {
+func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, sharers int64) int64 {
 	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
-	if h.group.Account != nil {
-		storage = h.leafRoom() / leafRoomShare
+	if ls.group.Account != nil {
+		storage = ls.leafRoom() / leafRoomShare
 	}
-	if h.leader.Step.Budget > 0 {
-		bound, _, _ := h.memoryBounds()
+	if ls.leader.Step.Budget > 0 {
+		bound, _, _ := ls.memoryBounds()
 		memory = bound.Bytes
 	}
 
@@ -79,13 +79,13 @@ func parkedFor(op *mqtt.Op) string {
 }
 
 // overfillsParked reports whether so many more bytes for the queue of a stream have to be refused. stream is a result of parkedFor.
-func (h *hub) overfillsParked(stream string, bytes int64) bool {
+func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
 	if stream == "" || mqtt.OfImporter(stream) {
 		return false
 	}
 
 	waiting, sharers := mqtt.ParkedQueue{Bound: mqtt.LeafQueueMax}, int64(1)
-	for queue := range h.group.Stream.MQTT().Parked() {
+	for queue := range ls.group.Stream.MQTT().Parked() {
 		if queue.Stream == stream {
 			waiting = queue
 		} else {
@@ -93,23 +93,23 @@ func (h *hub) overfillsParked(stream string, bytes int64) bool {
 		}
 	}
 	// An empty queue takes a message of any size.
-	waiting.Bytes += h.room.storing
+	waiting.Bytes += ls.room.storing
 	if waiting.Bytes == 0 {
 		return false
 	}
 	waiting.Bytes += bytes
-	return h.quartersUsed(waiting, sharers) >= 3
+	return ls.quartersUsed(waiting, sharers) >= 3
 }
 
 // addParked tells the gateway of a change in the queues of streams. That precedes the confirmation of the operations that have caused it.
 func (a *attachment) addParked() {
-	if a.hub.group.Stream.MQTT() == nil {
+	if a.stream.group.Stream.MQTT() == nil {
 		return
 	}
-	if a.hub.measureParked() {
-		a.hub.markBusy() // for the attachments that have had their turn
+	if a.stream.measureParked() {
+		a.stream.markBusy() // for the attachments that have had their turn
 	}
-	if now := &a.hub.leafs.parked.now; !now.Equal(&a.leafs.parked) {
+	if now := &a.stream.leafs.parked.now; !now.Equal(&a.leafs.parked) {
 		a.leafs.parked = *now
 		a.add(now.Event())
 	}

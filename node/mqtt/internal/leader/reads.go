@@ -36,10 +36,10 @@ func (a *attachment) inMemory(d *mqtt.Delivery) (m msgstore.Msg, ok bool) {
 	if d.Received {
 		return msgstore.Msg{}, true
 	}
-	if m, ok = a.hub.leader.Groups.Cached(a.hub.group, d.Seq); ok {
+	if m, ok = a.stream.leader.Groups.Cached(a.stream.group, d.Seq); ok {
 		return m, true
 	}
-	_, stored := a.hub.group.Index.Lookup(d.Seq)
+	_, stored := a.stream.group.Index.Lookup(d.Seq)
 	return msgstore.Msg{}, !stored
 }
 
@@ -56,7 +56,7 @@ func (a *attachment) read(conn ident.Conn, next []mqtt.Delivery) (count int) {
 	a.fetch(b, &next[0])
 	for count = 1; count < min(len(next), batchDeliveries); count++ {
 		d := &next[count]
-		known, _ := a.hub.group.Stream.Get(d.Seq)
+		known, _ := a.stream.group.Stream.Get(d.Seq)
 		if a.bytesAhead+known.Size > aheadBytes {
 			break
 		}
@@ -73,8 +73,8 @@ func (a *attachment) read(conn ident.Conn, next []mqtt.Delivery) (count int) {
 func (a *attachment) fetch(b *readBatch, d *mqtt.Delivery) {
 	number, first := d.Number, b.open == 0
 	b.open++
-	a.hub.leader.Groups.Fetch(a.hub.group, d.Seq, func(m *msgstore.Msg, err error) {
-		if a.dropped || !a.hub.current() {
+	a.stream.leader.Groups.Fetch(a.stream.group, d.Seq, func(m *msgstore.Msg, err error) {
+		if a.dropped || !a.stream.current() {
 			return
 		}
 		if err == nil {
@@ -110,7 +110,7 @@ func (a *attachment) addRead(conn ident.Conn, number uint64, read *msgstore.Msg)
 		}
 		a.events = a.appendDelivery(a.events, conn, s, d, &m)
 		a.cursors[conn] = cursor{sent: d.Number, waits: true}
-		a.hub.markBusy()
+		a.stream.markBusy()
 	}
 }
 
@@ -129,7 +129,7 @@ func (a *attachment) endBatch(b *readBatch) {
 
 	if b.failed {
 		a.unreadable = append(a.unreadable, b.conn)
-		a.hub.leader.armCheck()
+		a.stream.leader.armCheck()
 		return
 	}
 	a.makeReady(b.conn)

@@ -30,7 +30,7 @@ const (
 	pausePerStep = 10 * time.Microsecond
 )
 
-// room is what a hub knows of the storage that its proposals will take and free.
+// room is what the leader knows of the storage that its proposals will take and free.
 type room struct {
 	// commands has the bytes that each proposed command may store, in order, and storing their sum. applied removes the first.
 	commands []int64
@@ -76,58 +76,58 @@ func shortageOf(r multiraft.Room, coming int64) shortage {
 }
 
 // full makes room for so many bytes if it may, and reports whether they have to be refused. imported says that they are those of imports.
-func (h *hub) full(bytes uint64, imported bool) bool {
-	groups := h.leader.Groups
-	h.makeRoom(int64(bytes), imported)
-	if groups.CheckPublishable(h.group) != nil || h.disksFull() {
+func (ls *ledStream) full(bytes uint64, imported bool) bool {
+	groups := ls.leader.Groups
+	ls.makeRoom(int64(bytes), imported)
+	if groups.CheckPublishable(ls.group) != nil || ls.disksFull() {
 		return true
 	}
 
-	switch grown := h.leader.growths[h.group.ID]; {
-	case grown == nil || grown.evicted == 0 && h.room.freeing == 0:
-	case imported || h.leader.drops(h.group):
-		if h.room.freeing > 0 && h.admits(int64(bytes)-h.room.freeing) { // an eviction precedes the messages in the log
+	switch grown := ls.leader.growths[ls.group.ID]; {
+	case grown == nil || grown.evicted == 0 && ls.room.freeing == 0:
+	case imported || ls.leader.drops(ls.group):
+		if ls.room.freeing > 0 && ls.admits(int64(bytes)-ls.room.freeing) { // an eviction precedes the messages in the log
 			return false
 		}
-	case !h.admits(h.room.storing + int64(bytes)):
+	case !ls.admits(ls.room.storing + int64(bytes)):
 		// A server takes messages until it is over its limit. The next import would have to evict for that excess too, again and again.
 		return true
 	}
-	return groups.CheckStorageLimits(h.group, bytes) != nil
+	return groups.CheckStorageLimits(ls.group, bytes) != nil
 }
 
 // storageBound returns what the limits of this server, of the account and of the stream leave for the queues.
-func (h *hub) storageBound() mqtt.StorageBound {
-	table, others := h.group.Stream.MQTT(), h.others()
+func (ls *ledStream) storageBound() mqtt.StorageBound {
+	table, others := ls.group.Stream.MQTT(), ls.others()
 	stats := table.Stats()
 	limit := func(r multiraft.Room, others holding) mqtt.StorageLimit {
 		return mqtt.StorageLimit{
-			Limit: r.Limit, Free: r.Free, Others: *others.storage(h.group),
+			Limit: r.Limit, Free: r.Free, Others: *others.storage(ls.group),
 			Sessions: stats.Sessions + others.sessions, Connected: stats.Connected + others.connected,
 		}
 	}
 
-	server, account := h.leader.Groups.Room(h.group)
-	_, own := multiraft.StreamRoom(h.group.Stream)
+	server, account := ls.leader.Groups.Room(ls.group)
+	_, own := multiraft.StreamRoom(ls.group.Stream)
 	return table.StorageBound(limit(server, others), limit(account, holding{}), limit(own, holding{}))
 }
 
 // boundStorage applies the storage limits to a batch that may store so many bytes, unless no queue can be full by then.
-func (h *hub) boundStorage(b *mqtt.Batch, bytes int64) {
-	stream := h.group.Stream
-	if stream.MQTT() == nil || h.group.Account == nil {
+func (ls *ledStream) boundStorage(b *mqtt.Batch, bytes int64) {
+	stream := ls.group.Stream
+	if stream.MQTT() == nil || ls.group.Account == nil {
 		return
 	}
-	if bound := h.storageBound(); bound.Reached(int64(stream.Bytes()) + h.room.storing + bytes) {
+	if bound := ls.storageBound(); bound.Reached(int64(stream.Bytes()) + ls.room.storing + bytes) {
 		b.Room.Storage = bound
 	}
 }
 
 // aboveCeiling returns how many of the coming bytes would take the queues beyond their ceiling. Other streams can lower the ceiling below
 // what the queues hold already. The queues then keep that much, and only stop growing.
-func (h *hub) aboveCeiling(coming int64) int64 {
-	stream, r := h.group.Stream, &h.room
-	bound := h.storageBound()
+func (ls *ledStream) aboveCeiling(coming int64) int64 {
+	stream, r := ls.group.Stream, &ls.room
+	bound := ls.storageBound()
 	held, excess := stream.MQTT().QueueStorage(), int64(stream.Bytes())+coming-bound.Ceiling
 	if bound == (mqtt.StorageBound{}) || excess <= 0 {
 		r.level = 0
@@ -141,20 +141,20 @@ func (h *hub) aboveCeiling(coming int64) int64 {
 }
 
 // admits reports whether so many more bytes are within the limits of this server and of the account.
-func (h *hub) admits(bytes int64) bool {
-	server, account := h.leader.Groups.Room(h.group)
+func (ls *ledStream) admits(bytes int64) bool {
+	server, account := ls.leader.Groups.Room(ls.group)
 	return server.Admits(bytes) && account.Admits(bytes)
 }
 
 // makeRoom proposes an eviction if storage would be short after so many more bytes, and sessions may pay for them. imported is as for full.
-func (h *hub) makeRoom(bytes int64, imported bool) {
-	l, r, stream := h.leader, &h.room, h.group.Stream
-	if !evictable(h.group) || l.Step.Mono < r.planAt {
+func (ls *ledStream) makeRoom(bytes int64, imported bool) {
+	l, r, stream := ls.leader, &ls.room, ls.group.Stream
+	if !evictable(ls.group) || l.Step.Mono < r.planAt {
 		return
 	}
 
-	grown, coming := l.observe(h.group), r.storing+bytes
-	drops, diskFull := l.drops(h.group), h.diskStaysFull()
+	grown, coming := l.observe(ls.group), r.storing+bytes
+	drops, diskFull := l.drops(ls.group), ls.diskStaysFull()
 	if !drops && diskFull {
 		grown.grewAt = l.Step.Mono // nothing can grow now, and the import that needs the room may come much later
 	}
@@ -162,10 +162,10 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 		return
 	}
 
-	short := l.shortage(h.group, coming, drops)
+	short := l.shortage(ls.group, coming, drops)
 	short.bytes = min(short.bytes, grown.excess(coming))
 	if !drops {
-		short.bytes = max(short.bytes, h.aboveCeiling(coming))
+		short.bytes = max(short.bytes, ls.aboveCeiling(coming))
 	}
 	if diskFull {
 		short.headroom = min(short.headroom, diskHeadroomBytes) // a limit may be far above the size of the disk
@@ -175,7 +175,7 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 	// A plan starts from the applied state, so it includes those that are under way. Another is of use only if it can go further.
 	covered := short.bytes <= r.freeing || r.evictions > 0 && bytes == 0
 	spared := short.headroom / sparedShare
-	if covered || int64(stream.Bytes()) <= spared || !h.controllable() {
+	if covered || int64(stream.Bytes()) <= spared || !ls.controllable() {
 		return
 	}
 
@@ -191,7 +191,7 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 	}
 	plan := planEviction(short.bytes+min(extra, spared), spared+short.coming)
 	if plan.Control == nil || r.evictions > 0 && plan.Bytes <= r.freeing {
-		h.pausePlanning(plan.Steps)
+		ls.pausePlanning(plan.Steps)
 		return
 	}
 
@@ -199,7 +199,7 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 	r.evictions++
 	r.freeing = plan.Bytes
 	r.diskFullAt = 0
-	h.control(plan.Control, func() {
+	ls.control(plan.Control, func() {
 		r.evictions--
 		r.freeing = max(r.freeing-plan.Bytes, 0)
 		if r.evictions == 0 {
@@ -209,8 +209,8 @@ func (h *hub) makeRoom(bytes int64, imported bool) {
 	})
 }
 
-func (h *hub) pausePlanning(steps int) {
-	h.room.planAt = h.leader.Step.Mono + int64(steps)*int64(pausePerStep)
+func (ls *ledStream) pausePlanning(steps int) {
+	ls.room.planAt = ls.leader.Step.Mono + int64(steps)*int64(pausePerStep)
 }
 
 // shortage returns the worst shortage among the limits of a stream, of its account and of this server. Without withHeadroom, its bytes are
@@ -235,9 +235,9 @@ func (l *Leader) shortage(g *multiraft.Group, coming int64, withHeadroom bool) s
 	return worst
 }
 
-func (h *hub) diskStaysFull() bool {
-	l, r := h.leader, &h.room
-	if !h.disksFull() {
+func (ls *ledStream) diskStaysFull() bool {
+	l, r := ls.leader, &ls.room
+	if !ls.disksFull() {
 		r.diskFullAt = 0
 		return false
 	}

@@ -20,84 +20,84 @@ import (
 
 // ReviewWills follows a change of the users of some accounts, or of all if that is nil.
 func (l *Leader) ReviewWills(accounts []string) {
-	for _, id := range slices.Sorted(maps.Keys(l.hubs)) {
-		if h := l.hub(id); h != nil && (accounts == nil || slices.Contains(accounts, h.group.Entry.Account)) {
-			h.reviewWills(true)
+	for _, id := range slices.Sorted(maps.Keys(l.streams)) {
+		if ls := l.led(id); ls != nil && (accounts == nil || slices.Contains(accounts, ls.group.Entry.Account)) {
+			ls.reviewWills(true)
 		}
 	}
 }
 
 // reviewWills finds the forbidden wills, and withdraws those without a connection. After a reload it also looks at the others, whose
 // connections may end before their own servers have reloaded.
-func (h *hub) reviewWills(reloaded bool) {
-	table := h.group.Stream.MQTT()
+func (ls *ledStream) reviewWills(reloaded bool) {
+	table := ls.group.Stream.MQTT()
 	if table == nil {
 		return
 	}
 
-	h.forbiddenWills = nil
+	ls.forbiddenWills = nil
 	for s := range table.AuthoredWills() {
-		if (reloaded || !s.Connected()) && h.forbids(s) {
-			h.forbiddenWills = append(h.forbiddenWills, s.ClientID())
+		if (reloaded || !s.Connected()) && ls.forbids(s) {
+			ls.forbiddenWills = append(ls.forbiddenWills, s.ClientID())
 		}
 	}
-	h.watchWills()
+	ls.watchWills()
 }
 
 // watchWills withdraws the forbidden wills whose connections have ended. A will stays listed until it is gone, since a proposal can fail.
-func (h *hub) watchWills() {
-	table := h.group.Stream.MQTT()
-	h.forbiddenWills = slices.DeleteFunc(h.forbiddenWills, func(clientID string) bool {
+func (ls *ledStream) watchWills() {
+	table := ls.group.Stream.MQTT()
+	ls.forbiddenWills = slices.DeleteFunc(ls.forbiddenWills, func(clientID string) bool {
 		s := table.Session(clientID)
 		switch {
 		case s == nil || s.WillAuthor() == "":
 			return true
 		case s.Connected():
 			return false
-		case !h.forbids(s): // it is the will of a later connection
+		case !ls.forbids(s): // it is the will of a later connection
 			return true
 		}
-		h.withdrawWill(s)
-		h.leader.armCheck()
+		ls.withdrawWill(s)
+		ls.leader.armCheck()
 		return false
 	})
 }
 
 // withdrawWillsOf precedes the command that ends the connections of a gateway, and so publishes their wills.
-func (h *hub) withdrawWillsOf(gateway *mqtt.Gateway) {
+func (ls *ledStream) withdrawWillsOf(gateway *mqtt.Gateway) {
 	for _, conn := range gateway.Conns() {
-		if s := gateway.Session(conn); s.WillAuthor() != "" && h.forbids(s) {
-			h.withdrawWill(s)
+		if s := gateway.Session(conn); s.WillAuthor() != "" && ls.forbids(s) {
+			ls.withdrawWill(s)
 		}
 	}
 }
 
 // expectClient precedes each Connect of a server. The first one ends the connections of its former run.
-func (h *hub) expectClient(server ident.Server) {
-	a, table := h.attachment(server), h.group.Stream.MQTT()
+func (ls *ledStream) expectClient(server ident.Server) {
+	a, table := ls.attachment(server), ls.group.Stream.MQTT()
 	if a == nil || a.hadClient || table == nil {
 		return
 	}
 	a.hadClient = true
 	if former := table.Gateway(mqtt.FormerRun(server)); former != nil {
-		h.withdrawWillsOf(former)
+		ls.withdrawWillsOf(former)
 	}
 }
 
-func (h *hub) forbids(s *mqtt.Session) bool {
-	return h.leader.ForbidsWill(h.group.Entry.Account, s.WillAuthor(), s.Will())
+func (ls *ledStream) forbids(s *mqtt.Session) bool {
+	return ls.leader.ForbidsWill(ls.group.Entry.Account, s.WillAuthor(), s.Will())
 }
 
-func (h *hub) withdrawWill(s *mqtt.Session) {
-	if !h.controllable() {
+func (ls *ledStream) withdrawWill(s *mqtt.Session) {
+	if !ls.controllable() {
 		return
 	}
 
 	clientID, to := s.ClientID(), s.Will().Subject
-	h.leader.Groups.Propose(h.group, new(command.MQTTControlArgs{Control: s.WithdrawWill()}.Command()), func(result *effect.Effect) {
+	ls.leader.Groups.Propose(ls.group, new(command.MQTTControlArgs{Control: s.WithdrawWill()}.Command()), func(result *effect.Effect) {
 		if result != nil && result.Count > 0 {
-			h.leader.Step.Log(event.Warn, fmt.Sprintf("MQTT: the will of client %.256q of account %q is discarded, because its user may "+
-				"no longer publish it to %.256q", clientID, h.account, to))
+			ls.leader.Step.Log(event.Warn, fmt.Sprintf("MQTT: the will of client %.256q of account %q is discarded, because its user may "+
+				"no longer publish it to %.256q", clientID, ls.account, to))
 		}
 	})
 }

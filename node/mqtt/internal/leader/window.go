@@ -60,19 +60,19 @@ func (a *attachment) noteIfWindowFull(conn ident.Conn, s *mqtt.Session) {
 	if a.fullWindows == nil {
 		a.fullWindows = map[ident.Conn]watchedWindow{}
 	}
-	a.fullWindows[conn] = watchedWindow{fullWindow: window, since: a.hub.leader.Step.Mono}
-	a.hub.leader.armCheck()
+	a.fullWindows[conn] = watchedWindow{fullWindow: window, since: a.stream.leader.Step.Mono}
+	a.stream.leader.armCheck()
 }
 
 func (a *attachment) reportStalledWindows() {
-	l := a.hub.leader
+	l := a.stream.leader
 	for _, conn := range slices.Sorted(maps.Keys(a.fullWindows)) {
 		watched, s := a.fullWindows[conn], a.session(conn)
 		switch {
 		case fullWindowOf(s) != watched.fullWindow:
 			delete(a.fullWindows, conn)
 		case time.Duration(l.Step.Mono-watched.since) >= watched.stalledAfter:
-			l.Step.Reached(limits.MQTTWindow, a.hub.group.Entry.Account, s.ClientID())
+			l.Step.Reached(limits.MQTTWindow, a.stream.group.Entry.Account, s.ClientID())
 			delete(a.fullWindows, conn)
 		default:
 			l.armCheck()

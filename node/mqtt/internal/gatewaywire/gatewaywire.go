@@ -1,9 +1,9 @@
-// Package linkwire encodes what a gateway and the leader of an account's MQTT sessions say to each other.
+// Package gatewaywire encodes what a gateway and the leader of an account's MQTT sessions say to each other.
 //
 // A gateway attaches to the leader, and then sends operations; the leader answers with events. An attachment is identified by the gateway's
 // number for the attempt and by the leader's term. Each side ignores what belongs to another, so nothing that was delayed in an earlier
 // attachment has an effect.
-package linkwire
+package gatewaywire
 
 import (
 	"encoding/binary"

@@ -12,7 +12,7 @@ import (
 	"weir/model/mqtt"
 	"weir/model/stream"
 	"weir/node/event"
-	"weir/node/mqtt/internal/linkwire"
+	"weir/node/mqtt/internal/gatewaywire"
 	"weir/node/multiraft"
 	"weir/spec/ident"
 )
@@ -20,8 +20,8 @@ import (
 // AbsenceMax is how long a gateway may be without a working attachment before it is expelled. It covers the election of a leader.
 const AbsenceMax = 5 * time.Second
 
-// hub serves one session stream for one term.
-type hub struct {
+// ledStream is the leader's state for one session stream. It lasts for one term.
+type ledStream struct {
 	leader      *Leader
 	group       *multiraft.Group
 	account     []byte
@@ -29,7 +29,7 @@ type hub struct {
 	attachments []*attachment
 	// absent has the monotonic time since which each gateway that has connections is absent.
 	absent map[ident.Server]int64
-	// entryWork estimates the commands since the hub last ended an entry.
+	// entryWork estimates the commands since the leader last ended an entry.
 	entryWork cost.Work
 	busy      bool // in Leader.busy
 
@@ -46,28 +46,28 @@ type hub struct {
 	limiting, relieving bool
 }
 
-// current reports whether the term of the hub goes on.
-func (h *hub) current() bool { return h.group.Leads() && h.group.Replica.Term() == h.term }
+// current reports whether this server still leads the stream in the same term.
+func (ls *ledStream) current() bool { return ls.group.Leads() && ls.group.Replica.Term() == ls.term }
 
 // writable reports whether operations can be proposed.
-func (h *hub) writable() bool {
-	groups := h.leader.Groups
-	return !h.group.Stream.Config().Restoring() && groups.CheckWritable(h.group) == nil
+func (ls *ledStream) writable() bool {
+	groups := ls.leader.Groups
+	return !ls.group.Stream.Config().Restoring() && groups.CheckWritable(ls.group) == nil
 }
 
-func (h *hub) markBusy() {
-	if !h.busy {
-		h.busy = true
-		h.leader.busy = append(h.leader.busy, h)
+func (ls *ledStream) markBusy() {
+	if !ls.busy {
+		ls.busy = true
+		ls.leader.busy = append(ls.leader.busy, ls)
 	}
 }
 
-// attachment returns that of a server, or nil. The hub may be nil.
-func (h *hub) attachment(server ident.Server) *attachment {
-	if h == nil {
+// attachment returns the attachment of a server's gateway, or nil. ls may be nil.
+func (ls *ledStream) attachment(server ident.Server) *attachment {
+	if ls == nil {
 		return nil
 	}
-	for _, a := range h.attachments {
+	for _, a := range ls.attachments {
 		if a.server == server {
 			return a
 		}
@@ -76,19 +76,19 @@ func (h *hub) attachment(server ident.Server) *attachment {
 }
 
 // attach replaces the attachment of a gateway. It is sent everything that it may have missed.
-func (h *hub) attach(server ident.Server, attempt uint64, b *mqtt.Batch) {
-	if former := h.attachment(server); former != nil {
-		h.drop(former)
+func (ls *ledStream) attach(server ident.Server, attempt uint64, b *mqtt.Batch) {
+	if former := ls.attachment(server); former != nil {
+		ls.drop(former)
 	}
-	if table := h.group.Stream.MQTT(); table != nil {
+	if table := ls.group.Stream.MQTT(); table != nil {
 		if earlier := table.Gateway(server); earlier != nil && earlier.Epoch != b.Epoch { // its first operation ends the earlier epoch
-			h.withdrawWillsOf(earlier)
-			h.carryAbsence(table, server)
+			ls.withdrawWillsOf(earlier)
+			ls.carryAbsence(table, server)
 		}
 	}
-	a := &attachment{hub: h, server: server, attempt: attempt, epoch: b.Epoch, noticed: b.Noticed, progressed: true, cursors: map[ident.Conn]cursor{}}
-	h.attachments = append(h.attachments, a)
-	h.markBusy()
+	a := &attachment{stream: ls, server: server, attempt: attempt, epoch: b.Epoch, noticed: b.Noticed, progressed: true, cursors: map[ident.Conn]cursor{}}
+	ls.attachments = append(ls.attachments, a)
+	ls.markBusy()
 	if gateway := a.gateway(); gateway != nil {
 		for _, conn := range gateway.Conns() {
 			if s := gateway.Session(conn); len(s.Offered(0)) > 0 || s.IsLeafQueue() {
@@ -99,38 +99,38 @@ func (h *hub) attach(server ident.Server, attempt uint64, b *mqtt.Batch) {
 }
 
 // carryAbsence lets the absence of a restarted server run on for its former clients, in case the table keeps them.
-func (h *hub) carryAbsence(table *mqtt.Table, server ident.Server) {
+func (ls *ledStream) carryAbsence(table *mqtt.Table, server ident.Server) {
 	former := mqtt.FormerRun(server)
 	if gateway := table.Gateway(former); gateway != nil && gateway.Connected() > 0 {
 		return // they are from an earlier restart, and a crash loop must not postpone their wills
 	}
 
-	if since, absent := h.absent[server]; absent {
-		h.absent[former] = since
+	if since, absent := ls.absent[server]; absent {
+		ls.absent[former] = since
 	} else {
-		delete(h.absent, former)
+		delete(ls.absent, former)
 	}
 }
 
 // drop forgets an attachment.
-func (h *hub) drop(a *attachment) {
+func (ls *ledStream) drop(a *attachment) {
 	a.dropped = true
-	h.attachments = slices.DeleteFunc(h.attachments, func(other *attachment) bool { return other == a })
-	h.leader.armCheck()
+	ls.attachments = slices.DeleteFunc(ls.attachments, func(other *attachment) bool { return other == a })
+	ls.leader.armCheck()
 }
 
 // detach is drop, and tells the gateway.
-func (h *hub) detach(a *attachment) {
-	h.drop(a)
-	h.leader.Send(a.server, &linkwire.Message{Kind: linkwire.Detached, Account: h.account, Group: h.group.ID, Attempt: a.attempt})
+func (ls *ledStream) detach(a *attachment) {
+	ls.drop(a)
+	ls.leader.Send(a.server, &gatewaywire.Message{Kind: gatewaywire.Detached, Account: ls.account, Group: ls.group.ID, Attempt: a.attempt})
 }
 
 // commandBytes is the size from which a command takes no further operation.
 const commandBytes = 64 << 10
 
 // propose proposes operations, in commands that each take about a slice to apply at most. Nothing is proposed from one on that is malformed.
-func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
-	op, table := &h.leader.op, h.group.Stream.MQTT()
+func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
+	op, table := &ls.leader.op, ls.group.Stream.MQTT()
 	for len(ops) > 0 {
 		r := fields.NewReader(ops)
 		var work cost.Work
@@ -145,9 +145,9 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		for r.Len() > 0 && work < cost.Slice && end < commandBytes {
 			op.Read(&r)
 			if r.Failed() {
-				return linkwire.Malformed("operation")
+				return gatewaywire.Malformed("operation")
 			}
-			size, imported := h.storedSize(op), op.Kind == mqtt.Import || op.Kind == mqtt.Cross
+			size, imported := ls.storedSize(op), op.Kind == mqtt.Import || op.Kind == mqtt.Cross
 			if size > 0 && stored > 0 && (imported != (imports > 0) || parkedFor(op) != parksFor) {
 				break
 			}
@@ -158,7 +158,7 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 				imports++
 			}
 			if op.Kind.Connects() {
-				h.expectClient(b.Server)
+				ls.expectClient(b.Server)
 			}
 			count++
 			crosses, selects = crosses || op.Kind == mqtt.Cross, selects || op.Kind.Selects()
@@ -170,40 +170,40 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			if table != nil {
 				work += table.Estimate(op)
 			}
-			if b.Server == h.leader.Self {
+			if b.Server == ls.leader.Self {
 				from = op.Conn
 			}
 		}
 		*op = mqtt.Op{}
-		if b.Full = h.overfillsParked(parksFor, int64(stored)); !b.Full {
-			h.boundLeafQueues(int64(stored))
-			b.Full = stored > 0 && (h.full(expected, imports > 0) || h.fullForLeafQueues(stored-expected))
+		if b.Full = ls.overfillsParked(parksFor, int64(stored)); !b.Full {
+			ls.boundLeafQueues(int64(stored))
+			b.Full = stored > 0 && (ls.full(expected, imports > 0) || ls.fullForLeafQueues(stored-expected))
 		}
 		b.Memory, b.Room = mqtt.MemoryBound{}, mqtt.Room{}
-		h.boundStorage(&b, int64(stored))
-		h.boundMemory(&b, stored > 0 && !b.Full, imports)
+		ls.boundStorage(&b, int64(stored))
+		ls.boundMemory(&b, stored > 0 && !b.Full, imports)
 		if b.Full {
 			expected = 0
 		}
 		var done func(*effect.Effect)
 		if !lazy {
-			done = h.room.expect(int64(expected))
+			done = ls.room.expect(int64(expected))
 		}
 		proposed := ops[:end]
 		if crosses && !selects && table != nil {
-			proposed = h.withoutIgnored(&b, proposed)
+			proposed = ls.withoutIgnored(&b, proposed)
 		}
 		if b.Full {
-			h.proposeCommand(&b, withoutPayloads(proposed), from, done)
+			ls.proposeCommand(&b, withoutPayloads(proposed), from, done)
 		} else {
-			h.proposeCommand(&b, proposed, from, done)
+			ls.proposeCommand(&b, proposed, from, done)
 			// Only the table knows what will be stored. One byte makes the command wait for room in the log, as any publish does.
-			h.group.Replica.Proposals.Reserve(min(stored, 1))
+			ls.group.Replica.Proposals.Reserve(min(stored, 1))
 		}
 		if selects {
-			h.leafs.changing = h.group.Replica.Proposals.Newest()
+			ls.leafs.changing = ls.group.Replica.Proposals.Newest()
 		}
-		h.addWork(work)
+		ls.addWork(work)
 		b.First += count
 		ops = ops[end:]
 	}
@@ -225,7 +225,7 @@ func withoutPayloads(ops []byte) (short []byte) {
 }
 
 // storedSize returns the bytes that an operation may have the stream store, at once or as a will.
-func (h *hub) storedSize(op *mqtt.Op) uint64 {
+func (ls *ledStream) storedSize(op *mqtt.Op) uint64 {
 	var m *mqtt.Message
 	switch op.Kind {
 	case mqtt.Publish, mqtt.Import, mqtt.Post, mqtt.Cross, mqtt.Park:
@@ -236,29 +236,29 @@ func (h *hub) storedSize(op *mqtt.Op) uint64 {
 	if m == nil {
 		return 0
 	}
-	return h.group.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload) + uint64(len(stream.MQTTPrefix))
+	return ls.group.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload) + uint64(len(stream.MQTTPrefix))
 }
 
 // proposeCommand proposes one command, of which from is a local client that has sent it, or 0. Without done it may wait for others.
-func (h *hub) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, done func(*effect.Effect)) {
-	l := h.leader
+func (ls *ledStream) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, done func(*effect.Effect)) {
+	l := ls.leader
 	l.header = b.Append(l.header[:0])
 	c := command.Command{Kind: command.MQTT, Header: l.header, Payload: ops}
 	if done == nil {
 		// The client has answered, with a PUBCOMP for example, and may send nothing more. The next sync must not wait for it.
-		h.group.Replica.Proposals.Returned(from)
-		l.Groups.ProposeSoon(h.group, &c, nil)
+		ls.group.Replica.Proposals.Returned(from)
+		l.Groups.ProposeSoon(ls.group, &c, nil)
 	} else {
-		l.Groups.ProposeAwaited(h.group, from, &c, done)
+		l.Groups.ProposeAwaited(ls.group, from, &c, done)
 	}
 }
 
 // addWork ends the entry once its commands take a slice to apply.
-func (h *hub) addWork(work cost.Work) {
-	h.entryWork += work
-	if h.entryWork >= cost.Slice {
-		h.entryWork = 0
-		h.group.Replica.Proposals.EndEntry()
+func (ls *ledStream) addWork(work cost.Work) {
+	ls.entryWork += work
+	if ls.entryWork >= cost.Slice {
+		ls.entryWork = 0
+		ls.group.Replica.Proposals.EndEntry()
 	}
 }
 
@@ -266,65 +266,65 @@ func (h *hub) addWork(work cost.Work) {
 func ignoreResult(*effect.Effect) {}
 
 // flush sends events, and deliveries for about so much work.
-func (h *hub) flush(budget cost.Work) {
-	h.reportWanted()
-	for _, a := range h.attachments {
+func (ls *ledStream) flush(budget cost.Work) {
+	ls.reportWanted()
+	for _, a := range ls.attachments {
 		a.enablePositions()
-		a.flush(budget / cost.Work(len(h.attachments)))
+		a.flush(budget / cost.Work(len(ls.attachments)))
 		if len(a.ready) > 0 || len(a.positions.questions) > 0 {
-			h.markBusy()
+			ls.markBusy()
 		}
 	}
 }
 
 // check expels the gateways that have been absent for too long, and retries what could not be read.
-func (h *hub) check() {
-	l, table := h.leader, h.group.Stream.MQTT()
+func (ls *ledStream) check() {
+	l, table := ls.leader, ls.group.Stream.MQTT()
 	if table == nil {
 		return
 	}
-	for _, a := range h.attachments {
+	for _, a := range ls.attachments {
 		a.retryReads()
 		a.reportStalledWindows()
 	}
-	h.adviseLosses()
-	h.logFullQueues(table)
-	h.watchWills()
+	ls.adviseLosses()
+	ls.logFullQueues(table)
+	ls.watchWills()
 	for _, gateway := range table.Gateways() {
-		present := gateway.Connected() == 0 || h.present(gateway)
+		present := gateway.Connected() == 0 || ls.present(gateway)
 		if gateway.Connected() > 0 && (!present || gateway.Server != l.Self) {
 			l.armCheck()
 		}
-		since, absent := h.absent[gateway.Server]
+		since, absent := ls.absent[gateway.Server]
 		switch {
 		case present:
-			delete(h.absent, gateway.Server)
+			delete(ls.absent, gateway.Server)
 		case !absent:
-			h.absent[gateway.Server] = l.Step.Mono
-		case time.Duration(l.Step.Mono-since) >= AbsenceMax && h.writable():
-			delete(h.absent, gateway.Server)
-			h.expel(gateway)
+			ls.absent[gateway.Server] = l.Step.Mono
+		case time.Duration(l.Step.Mono-since) >= AbsenceMax && ls.writable():
+			delete(ls.absent, gateway.Server)
+			ls.expel(gateway)
 		}
 	}
 }
 
-func (h *hub) present(gateway *mqtt.Gateway) bool {
-	a := h.attachment(gateway.Server)
+func (ls *ledStream) present(gateway *mqtt.Gateway) bool {
+	a := ls.attachment(gateway.Server)
 	if a == nil || a.epoch != gateway.Epoch {
 		return false
 	}
-	p := h.leader.Peers.Get(gateway.Server)
-	return gateway.Server == h.leader.Self || p != nil && !p.Silent
+	p := ls.leader.Peers.Get(gateway.Server)
+	return gateway.Server == ls.leader.Self || p != nil && !p.Silent
 }
 
-func (h *hub) expel(gateway *mqtt.Gateway) {
+func (ls *ledStream) expel(gateway *mqtt.Gateway) {
 	server := gateway.Server
-	if restarted := mqtt.FormerRun(server); restarted == h.leader.Self || h.leader.Groups.Catalog().Server(restarted) != nil {
+	if restarted := mqtt.FormerRun(server); restarted == ls.leader.Self || ls.leader.Groups.Catalog().Server(restarted) != nil {
 		server = restarted
 	}
-	h.leader.Step.Log(event.Info, fmt.Sprintf("MQTT: %d connections of account %q count as broken, because server %s has not kept them for %v",
-		gateway.Connected(), h.account, server.Short(), AbsenceMax))
-	h.withdrawWillsOf(gateway)
-	h.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, ignoreResult)
-	h.addWork(cost.Slice)
+	ls.leader.Step.Log(event.Info, fmt.Sprintf("MQTT: %d connections of account %q count as broken, because server %s has not kept them for %v",
+		gateway.Connected(), ls.account, server.Short(), AbsenceMax))
+	ls.withdrawWillsOf(gateway)
+	ls.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, ignoreResult)
+	ls.addWork(cost.Slice)
 }
