@@ -53,7 +53,7 @@ func (s *Service) accountFor(a *multiraft.Account) *account {
 	acct = &account{service: s}
 	acct.Gateway = gateway.New(&s.local, a, acct)
 	acct.imports = imports.New(&s.local, acct.Gateway, s.leafEnds.SpreadUnqueued)
-	acct.leafQueues = s.leafEnds.NewAccount(acct.Gateway, acct.imports)
+	acct.leafQueues = s.leafEnds.Bind(acct.Gateway, acct.imports)
 	acct.Core.Routes().Subscribe(&subs.Sub{Receiver: acct, Pattern: acct.Inbox + "*", NoImports: true})
 	s.accounts[a.Name()] = acct
 	return acct
@@ -76,7 +76,7 @@ func (acct *account) Deliver(_ *subs.Sub, m *subs.Message) bool {
 
 // block makes a client wait until the gateway is attached, has room and is not paused.
 func (acct *account) block(c *client) {
-	if acct.UnconfirmedBytes() >= acct.BytesMax() {
+	if acct.Ops.Bytes() >= acct.BytesMax() {
 		acct.service.Step.Reached(limits.MQTTPending, acct.Account.Name())
 	}
 	if !c.blocked {
@@ -87,16 +87,16 @@ func (acct *account) block(c *client) {
 }
 
 func (acct *account) admitsClients() bool {
-	return acct.IsAttached() && acct.HasRoom() && !acct.Paused()
+	return acct.IsAttached() && acct.HasRoom() && !acct.Pauses.Active()
 }
 
 // needed reports whether anything waits for an attachment.
 func (acct *account) needed() bool {
 	holds, ofHolds := acct.leafQueues.Busy()
-	if acct.clients > 0 || acct.Unconfirmed() > ofHolds || len(acct.posts.waiting) > 0 {
+	if acct.clients > 0 || acct.Ops.Len() > ofHolds || len(acct.posts.waiting) > 0 {
 		return true
 	}
-	// A hold does not bring back a stream that has been deleted; see leafqueue.Ends.cannotCreate.
+	// A hold does not bring back a stream that has been deleted; see leafqueue.Account.whyNoSessionStream.
 	return holds+ofHolds > 0 && acct.service.hasSessions(acct.Core)
 }
 
@@ -111,7 +111,7 @@ func (acct *account) flush() {
 	s := acct.service
 	s.Accounts.WorkFor(acct.Account)
 	acct.dirty = false
-	if acct.Paused() && acct.AdvancePauses() {
+	if acct.Pauses.Active() && acct.Pauses.Advance() {
 		s.leafEnds.ReviewAfter(0) // Service.Flush reviews the ends before it comes here again
 	}
 	acct.imports.Drain()
@@ -126,7 +126,7 @@ func (acct *account) flush() {
 		}
 		acct.blocked = nil
 	}
-	if acct.IsAttached() && len(acct.blocked) > 0 || len(acct.unmatched.waiting) > 0 || acct.Paused() {
+	if acct.IsAttached() && len(acct.blocked) > 0 || len(acct.unmatched.waiting) > 0 || acct.Pauses.Active() {
 		acct.Wake() // the broker does not say when it has room again, nor the catalog when it changes
 	}
 	acct.armTick()
@@ -148,13 +148,10 @@ func (acct *account) tick() {
 	acct.releaseUnmatched(nil)
 	acct.expirePosts()
 	acct.repeatStoringWills()
-	acct.ExpireFlush()
 	acct.resumeTakeovers()
 	acct.endGraces()
-	acct.RepeatQuestions()
 	acct.repeatOverdue()
-	acct.FollowLeader()
-	acct.Wake()
+	acct.Tick()
 
 	longest := s.Step.Mono - int64(s.timeout())
 	if acct.LastWorked() > longest {
@@ -186,7 +183,7 @@ func (acct *account) Attached() {
 // withdrawConnects replaces each pending Connect that has been abandoned by an operation without effect, before they are sent again.
 func (acct *account) withdrawConnects() {
 	var withdrawn []*client
-	acct.Replace(func(kind mqtt.OpKind, from gateway.Submitter) *mqtt.Op {
+	acct.Ops.Replace(func(kind mqtt.OpKind, from gateway.Submitter) *mqtt.Op {
 		c, _ := from.(*client)
 		if !kind.Connects() || !c.abandoned() {
 			return nil

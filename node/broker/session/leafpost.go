@@ -45,5 +45,5 @@ func (l *leaf) post(sent []byte, m *subs.Message) bool {
 func (l *leaf) isSessionCopy(m *subs.Message) bool {
 	ofNATSServer := bytes.HasPrefix(m.Reply, []byte("$MQTT."))
 	hasMQTTField := bytes.Contains(m.Header, []byte("\r\nNmqtt-Pub:")) || bytes.Contains(m.Header, []byte("\r\nNmqtt-RFlags:"))
-	return ofNATSServer || hasMQTTField && (len(m.Reply) == 0 || l.queue.ofMQTT > 0)
+	return ofNATSServer || hasMQTTField && (len(m.Reply) == 0 || l.queue.copySubs > 0)
 }

@@ -26,7 +26,7 @@ func marksAt(number uint64) *marks.List {
 
 func TestMarksAreSubmittedUntilTheyAreRecorded(t *testing.T) {
 	var s Selection
-	for _, f := range []Frame{{Whole: true, Received: marksAt(9)}, {Whole: true, Received: marksAt(2)}, {}} {
+	for _, f := range []Frame{{Complete: true, Received: marksAt(9)}, {Complete: true, Received: marksAt(2)}, {}} {
 		if err := s.Apply(&f); err != nil {
 			t.Fatal(err)
 		}
@@ -52,8 +52,8 @@ func TestFramesSurviveAnyCuts(t *testing.T) {
 	retained := numbered(6, 3)
 	retained.Retain, retained.Version = true, mqtt.Version{Stamp: 1 << 60, Checksum: 9}
 	frames := []Frame{
-		{Kind: Greeting, Hello: Hello{Readiness: Unable, Why: strings.Repeat("x", whyBytesMax), System: 1 << 63, Carries: true}},
-		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Whole: true, Received: marksAt(4)},
+		{Kind: Greeting, Hello: Hello{Readiness: Unable, Reason: strings.Repeat("x", textBytesMax), System: 1 << 63, IsPrimary: true}},
+		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Complete: true, Received: marksAt(4)},
 		{Kind: Wanted, Received: &marks.List{}},
 		{Kind: Wanted},
 		{Kind: Message, Item: numbered(5, 1)},
@@ -116,7 +116,7 @@ func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 		sent := 0
 		set := func(i int, want mqtt.Want) {
 			f.Set(Sessions, name(i), want)
-			if frame, due := f.Take(); due {
+			if frame, due := f.TakeFrame(); due {
 				sent += len(frame.Interests)
 				if err := s.Apply(&frame); err != nil {
 					t.Fatalf("%+v: %v", test, err)
@@ -172,12 +172,12 @@ func TestWindowFollowsTheRate(t *testing.T) {
 	}
 }
 
-// TestFeedStoresOnceAndInOrder feeds a stream that refuses messages and loses answers, from a sender that repeats its window.
-func TestFeedStoresOnceAndInOrder(t *testing.T) {
+// TestPipelineStoresOnceAndInOrder pipelines a stream that refuses messages and loses answers, from a sender that repeats its window.
+func TestPipelineStoresOnceAndInOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const count = 20
 		var inbox Inbox
-		var feed Feed
+		var pipeline Pipeline
 		var taken marks.List
 		var stored []uint64
 		var sent, acked, token uint64
@@ -192,16 +192,16 @@ func TestFeedStoresOnceAndInOrder(t *testing.T) {
 				at := marks.Position{Run: 1 + sent/8, Number: sent}
 				inbox.Add(&Item{Message: mqtt.Message{Subject: []byte("a")}, Crossing: mqtt.Crossing{Offer: marks.Offer{At: at}}, Ack: at})
 			}
-			for _, it := range inbox.Route() {
+			for _, it := range inbox.TakeUnrouted() {
 				if len(it.Subject) > 0 {
-					feed.Add(it)
+					pipeline.Add(it)
 				}
 			}
 
-			if feed.Due(0) {
+			if pipeline.Due(0) {
 				token++
 				succeeded := false
-				feed.Offer(0, token, func(it *Item, answer uint64) {
+				pipeline.Offer(0, token, func(it *Item, answer uint64) {
 					ok := taken.Passed(it.After) && (calm || rapid.IntRange(0, 4).Draw(t, "refuse") > 0)
 					if ok && !taken.Passed(it.At) {
 						taken.Advance(it.At)
@@ -210,13 +210,13 @@ func TestFeedStoresOnceAndInOrder(t *testing.T) {
 					succeeded = succeeded || ok && answer != 0
 				})
 				if succeeded && (calm || rapid.Bool().Draw(t, "answer")) {
-					feed.Succeeded(token, 0)
+					pipeline.Succeeded(token, 0)
 				}
-			} else if feed.Offered() {
-				feed.Rewind(0)
+			} else if pipeline.HasInFlight() {
+				pipeline.Rewind(0)
 			}
 
-			through, _ := inbox.Settled()
+			through, _ := inbox.TakeSettled()
 			acked = max(acked, through.Number)
 			sent = max(sent, acked)
 			if acked > uint64(len(stored)) || round > 200 {
@@ -251,7 +251,7 @@ func TestTooManyFiltersLoseTheirMostVariedToken(t *testing.T) {
 			}
 		}
 
-		frame, _ := f.Take()
+		frame, _ := f.TakeFrame()
 		var got []string
 		for _, i := range frame.Interests {
 			got = append(got, i.Pattern)
@@ -271,7 +271,7 @@ func TestFiltersWithoutACommonShapeAreCovered(t *testing.T) {
 		f.Set(Sessions, patterns[i], mqtt.WantedBySession)
 	}
 
-	frame, _ := f.Take()
+	frame, _ := f.TakeFrame()
 	if err := new(Selection).Apply(&frame); err != nil {
 		t.Fatal(err)
 	}

@@ -1,12 +1,12 @@
-// Package crossing has the protocol between the two ends of a leaf queue, and the parts of an end that need no server.
-// docs/internals/protocols.md describes the whole.
+// Package crossing has the protocol by which MQTT messages cross a link (a leaf connection) between two Weir systems, and the parts of its
+// two ends that need no server. Package leafqueue puts them together, and its comment explains why each message crosses exactly once.
 //
-//	frames.go   what the ends say to each other
-//	filters.go  what an end asks of the other, within a bound
-//	widen.go    how too many filters become fewer
-//	window.go   how much a sender has under way
-//	inbox.go    the messages that a receiver has not acknowledged yet
-//	feed.go     their way into one stream, or into the sessions
+//	frames.go    the frames that the two ends exchange, and their encoding
+//	filters.go   the filters by which one end asks the other for messages
+//	widen.go     replaces too many filters by fewer, wider ones
+//	window.go    how many bytes a sender may have in flight
+//	inbox.go     the messages that a receiver has not acknowledged yet
+//	pipeline.go  hands those messages to one stream, or to the session table
 package crossing
 
 import (
@@ -29,17 +29,19 @@ type Kind uint8
 
 // The kinds of frames. Each comment lists the fields of Frame that the kind uses.
 const (
-	// Greeting is the first frame, and is sent again whenever it changes: Hello.
+	// Greeting describes its sender: Hello. It is the first frame, and is sent again whenever the Hello changes.
 	Greeting Kind = iota + 1
-	// Wanted says what its sender wants: Interests, Whole, Received, SlowStreams.
+	// Wanted has the filters of its sender: Interests, Complete, Received, SlowStreams.
 	Wanted
-	// Message carries a message: Item. One without a subject only takes up its number.
+	// Message carries a message of the sender's queue: Item.
 	Message
-	// Ack says that all messages up to one are settled: Through, Forbidden.
+	// Ack says that the receiver has committed all messages up to a position, so that the sender may delete them: Through, Forbidden.
 	Ack
-	// Lost says that an end no longer holds its queue for this connection. It takes the queue again only after the other end has greeted it.
+	// Lost says that its sender no longer holds its queue for this link. A link that has silently died must not take the queue back from
+	// its successor, so the sender takes the queue again only after the other end has answered with a Greeting.
 	Lost
-	// Stays says that a spoke with a queue keeps this connection to a server without JetStream. It is repeated for as long as that lasts.
+	// Stays says that a leaf node keeps this link although the hub's server has no JetStream, so that the hub must stop filling its queue
+	// for the leaf node. It is repeated for as long as the link lasts.
 	Stays
 )
 
@@ -48,48 +50,59 @@ type Readiness uint8
 
 // The states of readiness.
 const (
-	// Starting is that of a server which does not know yet. The other end assumes the best, because its queue may have waited for it.
+	// Starting means that the server does not know yet. The other end treats it as Able, so that a restart does not switch a link to copies.
 	Starting Readiness = iota
 	Able
 	Unable
 )
 
-// Hello describes an end.
+// Hello describes one end of a link to the other.
 type Hello struct {
 	Readiness Readiness
-	// Why is a phrase that explains Unable.
-	Why string
-	// System identifies the data directory, or the catalog of the cluster. It is 0 while that is not known.
+	// Reason is a phrase for operators that explains Unable.
+	Reason string
+	// System identifies the data directory of a single server, or the catalog of a cluster. It is 0 while the server does not know it, and
+	// for a server without JetStream.
 	System uint64
-	// HasSessions asks the other end to create its session stream. Everything is as in mqtt.LeafLogin.
-	HasSessions, Everything bool
-	// Carries is set by the server of a spoke whose connection carries the queues of both directions.
-	Carries bool
-	// Elsewhere is set by a server without JetStream if another server of its cluster has JetStream.
-	Elsewhere bool
-	// Restored is as in mqtt.LeafIdentity. KeepsOverflow is set by an end that may be sent mqtt.WantedLater. Weir 0.14.0 sends neither.
+	// HasSessions says that the account has its session stream, and asks the other end to create its own.
+	HasSessions bool
+	// WantsEverything asks for all messages while the link is up, even if no filter matches. A new subscription then needs no round trip.
+	WantsEverything bool
+	// IsPrimary is set by one server of a leaf node. Each server of a leaf cluster has a link, and only that of the primary carries the queues.
+	IsPrimary bool
+	// JetStreamElsewhere is set by a server without JetStream if another server of its cluster has JetStream.
+	JetStreamElsewhere bool
+	// Restored says that the sessions come from a backup. KeepsOverflow says that the end understands filters with mqtt.WantedLater.
+	// Weir 0.14.0 sends neither field.
 	Restored, KeepsOverflow bool
 }
 
-// whyBytesMax bounds Hello.Why and Frame.SlowStreams, which monitoring shows.
-const whyBytesMax = 512
+// textBytesMax bounds Hello.Reason and Frame.SlowStreams, which monitoring shows.
+const textBytesMax = 512
 
-// Frame is one thing that an end tells the other.
+// Frame is one unit of the protocol. Its Kind says which of the other fields it uses.
 type Frame struct {
-	Kind      Kind
-	Hello     Hello
+	Kind  Kind
+	Hello Hello
+
+	// Interests are the filters that have changed. If Complete is set, they replace all earlier filters.
 	Interests []mqtt.Interest
-	Whole     bool
-	// Received and SlowStreams are as in mqtt.LeafArgs.
-	Received    *marks.List
+	Complete  bool
+	// Received has the highest number of each run that the sessions of the frame's sender have taken, or is nil. It lets the other end
+	// notice that those sessions have gone back to a backup, and send the retained values again.
+	Received *marks.List
+	// SlowStreams names, for operators, the streams whose messages the other end is asked to keep for now.
 	SlowStreams string
-	Item        Item
-	Through     marks.Position
-	// Forbidden is as in mqtt.LeafArgs.
+
+	Item Item
+
+	// Through is the position of the last message that is acknowledged. Forbidden counts the newly acknowledged items with Item.Forbidden.
+	Through   marks.Position
 	Forbidden uint64
 }
 
-// The flags of a Message. Its passage follows them in the same byte.
+// The flags of a Message. The upper half of the same byte holds its mqtt.Passage. flagNewRun says that the run of its position follows.
+// Without that flag, the run is that of the previous message.
 const (
 	flagRetain = 1 << iota
 	flagUnshared
@@ -102,7 +115,7 @@ const (
 type Writer struct {
 	// Bytes are the frames that its owner has yet to send.
 	Bytes []byte
-	// run is that of the last message. head is scratch space.
+	// run is the run of the last message with a position. head is scratch space for a frame without its payload.
 	run  uint64
 	head []byte
 }
@@ -114,14 +127,14 @@ func (w *Writer) Add(f *Frame) {
 	switch f.Kind {
 	case Greeting:
 		h := &f.Hello
-		w.head = fields.AppendText(append(w.head, byte(h.Readiness)), h.Why[:min(len(h.Why), whyBytesMax)])
+		w.head = fields.AppendText(append(w.head, byte(h.Readiness)), h.Reason[:min(len(h.Reason), textBytesMax)])
 		w.head = binary.AppendUvarint(w.head, h.System)
-		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.Everything), h.Carries)
-		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.Elsewhere), h.Restored), h.KeepsOverflow)
+		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.WantsEverything), h.IsPrimary)
+		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.JetStreamElsewhere), h.Restored), h.KeepsOverflow)
 	case Wanted:
-		w.head = mqtt.AppendReceived(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Whole), f.Received)
+		w.head = mqtt.AppendReceived(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Complete), f.Received)
 		if f.SlowStreams != "" {
-			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), whyBytesMax)])
+			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), textBytesMax)])
 		}
 	case Message:
 		w.addItem(&f.Item)
@@ -132,7 +145,7 @@ func (w *Writer) Add(f *Frame) {
 	w.Bytes = append(append(binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload))), w.head...), payload...)
 }
 
-// addItem adds all of a message to the head but the bytes of its payload.
+// addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
 func (w *Writer) addItem(it *Item) {
 	flags := byte(it.Passage) << passageShift
 	if it.Retain {
@@ -166,7 +179,8 @@ var ErrMalformed = errors.New("malformed frame of the queue for MQTT messages")
 type Reader struct {
 	// rest has the bytes that are not decoded yet. Items alias the bytes before them, so it is only ever appended to.
 	rest []byte
-	run  uint64
+	// run is as in Writer.
+	run uint64
 }
 
 // Add adds a piece of the stream, which it copies.
@@ -180,7 +194,7 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	case n < 0 || size > uint64(bytesMax):
 		return false, ErrMalformed
 	case n == 0 && len(r.rest) == 0:
-		r.rest = nil
+		r.rest = nil // an idle link keeps no buffer
 		return false, nil
 	case n == 0 || size > uint64(len(r.rest)-n):
 		return false, nil
@@ -192,21 +206,21 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	switch f.Kind {
 	case Greeting:
 		f.Hello = Hello{
-			Readiness: Readiness(body.Byte()), Why: string(body.Bytes()), System: body.Uvarint(),
-			HasSessions: body.Bool(), Everything: body.Bool(), Carries: body.Bool(), Elsewhere: body.Bool(),
+			Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), System: body.Uvarint(),
+			HasSessions: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
 		}
-		if body.Len() > 0 {
+		if body.Len() > 0 { // Weir 0.14.0 ends the frame here
 			f.Hello.Restored, f.Hello.KeepsOverflow = body.Bool(), body.Bool()
 		}
-		if f.Hello.Readiness > Unable || len(f.Hello.Why) > whyBytesMax {
+		if f.Hello.Readiness > Unable || len(f.Hello.Reason) > textBytesMax {
 			body.Fail()
 		}
 	case Wanted:
-		f.Interests, f.Whole, f.Received = mqtt.ReadInterests(&body), body.Bool(), mqtt.ReadReceived(&body)
+		f.Interests, f.Complete, f.Received = mqtt.ReadInterests(&body), body.Bool(), mqtt.ReadReceived(&body)
 		if body.Len() > 0 {
 			f.SlowStreams = string(body.Bytes())
 		}
-		if len(f.SlowStreams) > whyBytesMax {
+		if len(f.SlowStreams) > textBytesMax {
 			body.Fail()
 		}
 	case Message:

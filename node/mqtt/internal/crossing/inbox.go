@@ -8,24 +8,28 @@ import (
 	"weir/spec/assert"
 )
 
-// Item is a message that crosses.
+// Item is a message that crosses a link. Its position in the sender's queue is At, which is zero for a message at QoS 0 that was in no queue.
+// An item without a subject has no message, and only needs its position acknowledged.
 type Item struct {
 	mqtt.Message
 	mqtt.Crossing
-	// Unshared is as in mqtt.Op.
+	// Unshared keeps the message from shared subscriptions, because the sender has already given it to a member of their group.
 	Unshared bool
-	// Ack is the position by which the receiver acknowledges it. That is At, unless it has waited in the queue of a stream meanwhile.
+	// Ack is the position that is acknowledged once the item is settled. It equals At, except for a parked message: that keeps the At by
+	// which it has crossed, and Ack is its position in the queue of parked messages.
 	Ack marks.Position
-	// Forbidden is set if one of the ends has taken the message out, and the sender's queue is to count that as a drop.
+	// Forbidden is set if the link's permissions have removed the message at either end. The sender's queue counts that as a drop.
 	Forbidden bool
 
-	// feeds counts the feeds that have not settled it yet. For a result of Imported, original has that count.
-	feeds    int
+	// pipelines counts the pipelines that have yet to settle the item or a result of its Imported.
+	pipelines int
+	// original is the item of which this one is a result of Imported, or nil.
 	original *Item
 }
 
-// Imported returns the item as the stream of an importing account gets it. The item is not settled before the result is. Two imports may
-// lead to one stream, so each has runs of its own, which its salt sets apart.
+// Imported returns a copy of the item for a stream of an importing account, with another subject and header. The item is not settled before
+// the copy is. Two imports may bring one message to one stream, which must not take the second for a repetition. So salt, which identifies
+// the import, changes the run of the position.
 func (it *Item) Imported(salt uint64, to, hdr []byte) *Item {
 	imported := &Item{Message: it.Message, Crossing: it.Crossing, original: it}
 	imported.Subject, imported.Header = to, hdr
@@ -33,11 +37,11 @@ func (it *Item) Imported(salt uint64, to, hdr []byte) *Item {
 	return imported
 }
 
-// countFeed follows a feed that gets the item (sign 1) or settles it (-1).
-func (it *Item) countFeed(sign int) {
+// countPipeline records that a pipeline has got the item (sign 1), or has settled it (sign -1).
+func (it *Item) countPipeline(sign int) {
 	counted := cmp.Or(it.original, it)
-	counted.feeds += sign
-	assert.True(counted.feeds >= 0, "an item is settled once by each feed")
+	counted.pipelines += sign
+	assert.True(counted.pipelines >= 0, "an item is settled once by each pipeline")
 }
 
 // itemBytes estimates the memory of an Item without its content.
@@ -45,20 +49,26 @@ const itemBytes = 256
 
 func (it *Item) bytes() int { return itemBytes + len(it.Subject) + len(it.Header) + len(it.Payload) }
 
-// Inbox holds the messages that a receiver has not acknowledged, in the order of their arrival. Each is first routed to the feeds that need
-// it, and is settled when all of those have it durably. The zero value is ready to use.
+// Inbox holds the messages that a receiver has not acknowledged, and decides when it may. The sender deletes what is acknowledged, so an
+// ack must wait until every destination has committed the message. An item passes through three stages, in the order of arrival:
+//
+//	unrouted  Add has appended it.
+//	routed    TakeUnrouted has returned it, and the caller has added it to the Pipeline of each destination that wants it.
+//	settled   None of those pipelines has it any more. TakeSettled removes it once all earlier items are settled too.
+//
+// The zero value is ready to use.
 type Inbox struct {
-	// The first routed of the items have been given to their feeds.
+	// items[:routed] are routed or settled, and 0 <= routed <= len(items). bytes is the sum of Item.bytes over all items.
 	items  []*Item
 	routed int
 	bytes  int
-	// seen has the marks of the items that have arrived. A sender repeats its window whenever it holds its queue anew.
+	// seen has the highest number of each run that has arrived here.
 	seen marks.List
-	// spare is memory for further items.
+	// spare is memory for further items, so that Add seldom allocates.
 	spare []Item
 }
 
-// Add adds a message, whose slices it keeps. One that has arrived before only waits for its ack.
+// Add appends a message, and keeps its slices.
 func (b *Inbox) Add(arrived *Item) {
 	const itemsPerAllocation = 16
 	if len(b.spare) == 0 {
@@ -71,6 +81,8 @@ func (b *Inbox) Add(arrived *Item) {
 	case arrived.At.Number == 0:
 		*it = *arrived
 	case b.seen.Passed(arrived.At):
+		// A sender repeats all unacknowledged messages whenever it takes its queue anew. The first arrival is earlier in this inbox, or is
+		// settled, so the repetition only needs an ack in its turn.
 		it.Ack, it.Forbidden = arrived.Ack, arrived.Forbidden
 	default:
 		*it = *arrived
@@ -83,23 +95,24 @@ func (b *Inbox) Add(arrived *Item) {
 // Bytes estimates the memory of the items.
 func (b *Inbox) Bytes() int { return b.bytes }
 
-// Empty reports whether all items have been taken by Settled.
+// Empty reports whether TakeSettled has removed all items.
 func (b *Inbox) Empty() bool { return len(b.items) == 0 }
 
-// Unrouted reports whether Route would return anything.
-func (b *Inbox) Unrouted() bool { return b.routed < len(b.items) }
+// HasUnrouted reports whether TakeUnrouted would return anything.
+func (b *Inbox) HasUnrouted() bool { return b.routed < len(b.items) }
 
-// Route returns the items that the caller has to add to their feeds now. One without a subject belongs in none.
-func (b *Inbox) Route() []*Item {
+// TakeUnrouted returns the new items. The caller must add them to their pipelines before it calls TakeSettled, because an item that is in no
+// pipeline counts as settled.
+func (b *Inbox) TakeUnrouted() []*Item {
 	unrouted := b.items[b.routed:]
 	b.routed = len(b.items)
 	return unrouted
 }
 
-// Settled takes the items from the front that no feed needs any more. It returns the position that acknowledges them, or zero, and how
-// many of them are Forbidden.
-func (b *Inbox) Settled() (ack marks.Position, forbidden uint64) {
-	for b.routed > 0 && b.items[0].feeds == 0 {
+// TakeSettled removes the settled items from the front. It returns the position for a cumulative ack of them, which is zero if none needs
+// an ack, and the number of those that are Forbidden.
+func (b *Inbox) TakeSettled() (ack marks.Position, forbidden uint64) {
+	for b.routed > 0 && b.items[0].pipelines == 0 {
 		it := b.items[0]
 		if it.Ack.Number != 0 {
 			ack = it.Ack

@@ -9,11 +9,12 @@ import (
 // filters becomes a wildcard, and the other end sends a little more than is wanted. "devices.17.command" and "devices.18.command" become
 // "devices.*.command", which still keeps the readings of all devices off the link.
 //
-// A widened filter is withdrawn only by Filters.Reset, because nothing counts what it stands for.
+// Nothing counts the filters that a widened filter stands for, so it stays until Filters.Reset.
 
-// column is one token of all patterns that have the same shape. Other patterns, such as "devices.all", keep their tokens.
+// column names the token at one index in all patterns of one shape. A shape is a first token and a number of tokens. In the example above,
+// the column is {first: "devices", index: 1, tokens: 3}. A pattern of another shape, such as "devices.all", is not affected by it.
 type column struct {
-	// first is the first token of those patterns, unless that is the column itself.
+	// first is the first token of those patterns. It is empty if index is 0.
 	first         string
 	index, tokens int
 	// open is set if the patterns end in ">".
@@ -33,11 +34,11 @@ func columnOf(tokens []string, index int) (_ column, mayWiden bool) {
 // widening says which tokens are replaced by wildcards. The zero value replaces none.
 type widening struct {
 	columns map[column]bool
-	// total is set once no column is left. All patterns are then ">".
+	// total is set once no further column can be widened. Every pattern then becomes ">".
 	total bool
 }
 
-// apply returns the pattern that stands for another, and whether it may stand for several.
+// apply returns a pattern with wildcards in the widened columns. shared reports whether other patterns may have the same result.
 func (w *widening) apply(pattern string) (_ string, shared bool) {
 	if w.total {
 		return ">", true
@@ -62,8 +63,8 @@ func (w *widening) apply(pattern string) (_ string, shared bool) {
 	return strings.Join(tokens, "."), shared
 }
 
-// extend adds the column that has the most different tokens among some results of apply, or else the longest tokens. The first such column in
-// the order of the patterns wins.
+// extend widens one more column, given the present patterns, which are results of apply. It chooses the column with the most distinct tokens,
+// because that merges the most patterns. A tie goes to the column with more bytes, and then to the earlier one.
 func (w *widening) extend(patterns []string) {
 	type variety struct {
 		tokens map[string]bool
@@ -84,14 +85,16 @@ func (w *widening) extend(patterns []string) {
 			}
 			v := varieties[c]
 			v.tokens[token], v.bytes = true, v.bytes+len(token)
-			if cmp.Or(cmp.Compare(len(v.tokens), len(most.tokens)), cmp.Compare(v.bytes, most.bytes)) > 0 || c == widest {
+			isMoreVaried := cmp.Or(cmp.Compare(len(v.tokens), len(most.tokens)), cmp.Compare(v.bytes, most.bytes)) > 0
+			if isMoreVaried || c == widest {
 				widest, most = c, *v
 			}
 		}
 	}
 
 	// Each column costs a pass over all patterns, so their number is bounded too.
-	if w.total = most.bytes == 0 || len(w.columns) == columnsMax; w.total {
+	w.total = most.bytes == 0 || len(w.columns) == columnsMax
+	if w.total {
 		return
 	}
 	if w.columns == nil {

@@ -7,8 +7,9 @@ import (
 	"weir/model/mqtt"
 )
 
-// Whatever a sender has under way stands before all other traffic of the connection. So its window holds only what the connection has
-// lately carried in one round trip and half a second. At 32 kB/s and a round trip of 100 ms that is 19 kB, and on a fast connection it is
+// The messages that a sender has in flight delay all other traffic on the link, such as requests and PINGs. A window that is too large thus
+// stalls a slow link, and one that is too small wastes a fast link. So the window is sized to what the link has lately carried in one round
+// trip plus delayTarget. At 32 kB/s and a round trip of 100 ms, that is 32 kB/s * 0.6 s = 19 kB. On a fast link, the window reaches
 // mqtt.LeafWindowBytesMax after a few round trips.
 
 const (
@@ -18,33 +19,37 @@ const (
 	growthMax = 4
 )
 
-// Window follows the messages that a sender has under way. The zero value is ready to use.
+// Window tracks the messages that a sender has in flight, matches acks with them, and computes the size of the window. The session table
+// enforces that size. The zero value is ready to use.
 type Window struct {
-	sent []sentMessage
-	// settledBytes is the size of all that have been acknowledged. shortest is the shortest time that an ack has taken, or 0.
-	settledBytes int64
-	shortest     time.Duration
-	bytes        int64
+	// inFlight are the messages that are sent and not acknowledged, in ascending order of their numbers.
+	inFlight []sentMessage
+	// ackedBytes is the total size of all messages that have been acknowledged.
+	ackedBytes int64
+	// shortestTrip is the shortest time that an ack has taken, or 0. It estimates the round trip of the idle link.
+	shortestTrip time.Duration
+	// bytes is the size that resize has last computed.
+	bytes int64
 }
 
 type sentMessage struct {
 	at    marks.Position
 	bytes int64
-	// sentAt is a monotonic time, and settledBytes was Window.settledBytes then.
-	sentAt, settledBytes int64
+	// sentAt is the monotonic time at which the message was sent, and ackedBytes is what Window.ackedBytes was then.
+	sentAt, ackedBytes int64
 }
 
 // Sent notes a message with so many bytes of header and payload.
 func (w *Window) Sent(at marks.Position, bytes int, now int64) {
-	w.sent = append(w.sent, sentMessage{at: at, bytes: int64(bytes) + mqtt.LeafDeliveryOverhead, sentAt: now, settledBytes: w.settledBytes})
+	w.inFlight = append(w.inFlight, sentMessage{at: at, bytes: int64(bytes) + mqtt.LeafDeliveryOverhead, sentAt: now, ackedBytes: w.ackedBytes})
 }
 
-// Settle handles an ack. It returns the number of the last message that the ack covers, or 0 if it covers none that is under way. An ack
+// Settle handles an ack. It returns the number of the last message that the ack covers, or 0 if it covers none that is in flight. An ack
 // for a run that was not sent here covers nothing: it may belong to an earlier queue, whose numbers mean other messages.
 func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 	count := 0
-	for i := 0; i < len(w.sent) && w.sent[i].at.Number <= through.Number; i++ {
-		if w.sent[i].at.Run == through.Run {
+	for i := 0; i < len(w.inFlight) && w.inFlight[i].at.Number <= through.Number; i++ {
+		if w.inFlight[i].at.Run == through.Run {
 			count = i + 1
 		}
 	}
@@ -53,24 +58,26 @@ func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 	}
 
 	for i := range count {
-		w.settledBytes += w.sent[i].bytes
+		w.ackedBytes += w.inFlight[i].bytes
 	}
-	last := w.sent[count-1]
-	if w.sent = w.sent[count:]; len(w.sent) == 0 {
-		w.sent = nil
+	last := w.inFlight[count-1]
+	w.inFlight = w.inFlight[count:]
+	if len(w.inFlight) == 0 {
+		w.inFlight = nil
 	}
-	w.resize(w.settledBytes-last.settledBytes, max(time.Duration(now-last.sentAt), time.Microsecond))
+	w.resize(w.ackedBytes-last.ackedBytes, max(time.Duration(now-last.sentAt), time.Microsecond))
 	return last.at.Number
 }
 
-// resize follows a round trip in which so many bytes were acknowledged.
+// resize computes the window from one measurement: carried bytes were acknowledged while one message took its round trip.
 func (w *Window) resize(carried int64, took time.Duration) {
-	if w.shortest == 0 || took < w.shortest {
-		w.shortest = took
+	if w.shortestTrip == 0 || took < w.shortestTrip {
+		w.shortestTrip = took
 	}
 
-	target := w.shortest + delayTarget
-	fitting := min(carried*int64(target/time.Microsecond)/int64(took/time.Microsecond), growthMax*carried+mqtt.LeafWindowBytesMin)
+	target := w.shortestTrip + delayTarget
+	carriedInTarget := carried * int64(target/time.Microsecond) / int64(took/time.Microsecond)
+	fitting := min(carriedInTarget, growthMax*carried+mqtt.LeafWindowBytesMin)
 	if took <= target {
 		// The sender may just have had little to send, so the window falls slowly.
 		fitting = max(fitting, w.bytes-w.bytes/8)

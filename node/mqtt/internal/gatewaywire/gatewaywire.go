@@ -36,9 +36,9 @@ const (
 
 	// The following go from one gateway to another. They belong to no attachment.
 
-	// Position says that the sender's next messages of core NATS follow the sequence Attempt, as the leader of Group in Term has reported it.
+	// Position says that the sender's next messages of core NATS follow the sequence Seq, as the leader of Group in Term has reported it.
 	Position
-	// Flush asks for Flushed, with the same Attempt and Term, once the sender's earlier messages of core NATS have been handed out.
+	// Flush asks for Flushed, with the same Round and SentAt, once the sender's earlier messages of core NATS have been handed out.
 	Flush
 	Flushed
 
@@ -50,7 +50,7 @@ const (
 	// Ask goes from a gateway to the leader of its attachment. It has questions as its body.
 	Ask
 
-	// Pause asks a gateway to submit no message until Resume. Paused answers with the same Attempt, behind the messages that it has submitted.
+	// Pause asks a gateway to submit no message until Resume. Paused answers with the same Round, behind the messages that it has submitted.
 	Pause
 	Paused
 	Resume
@@ -83,18 +83,34 @@ type Message struct {
 	// Account is the name of the account, and Group its session stream.
 	Account []byte
 	Group   ident.Group
-	// Attempt and Term identify the attachment. Term is 0 in Attach.
+	// Attempt is the gateway's number for an attachment, and Term the Raft term of the leader. Term is 0 in Attach.
 	Attempt, Term uint64
-	// Batch is the encoded mqtt.Batch of a gateway. In Events for another server it is the index that the
-	// sender's catalog has applied, as a uvarint.
+	// Seq is the sequence in the session stream that a Position announces.
+	Seq uint64
+	// Round is the number of a flush or a pause. SentAt is the monotonic time of a Flush, on the clock of the server that has asked.
+	Round  uint64
+	SentAt int64
+	// CatalogIndex is the index of the catalog that the sender of Events has applied. It is 0 if a server sends them to itself.
+	CatalogIndex uint64
+	// Batch is the encoded mqtt.Batch of a gateway.
 	Batch, Body []byte
 }
 
-// Frame returns the message as a frame.
-func (m *Message) Frame() peerwire.Frame {
-	return peerwire.Frame{
+// Frame returns the message as a frame, which may refer to scratch. No kind uses all fields of a Message, so several fields share one of
+// the frame.
+func (m *Message) Frame(scratch *[binary.MaxVarintLen64]byte) peerwire.Frame {
+	f := peerwire.Frame{
 		Kind: peerwire.MQTT, Hops: uint64(m.Kind), Account: m.Account, Group: m.Group, Token: m.Attempt, Index: m.Term, Header: m.Batch, Payload: m.Body,
 	}
+	switch m.Kind {
+	case Events:
+		f.Header = binary.AppendUvarint(scratch[:0], m.CatalogIndex)
+	case Position:
+		f.Token = m.Seq
+	case Flush, Flushed, Pause, Paused:
+		f.Token, f.Index = m.Round, uint64(m.SentAt)
+	}
+	return f
 }
 
 // FromFrame undoes Frame.
@@ -102,7 +118,20 @@ func FromFrame(f *peerwire.Frame) (Message, error) {
 	if f.Hops < uint64(Attach) || f.Hops > uint64(Unqueued) {
 		return Message{}, Malformed("kind")
 	}
-	return Message{Kind: Kind(f.Hops), Account: f.Account, Group: f.Group, Attempt: f.Token, Term: f.Index, Batch: f.Header, Body: f.Payload}, nil
+
+	m := Message{Kind: Kind(f.Hops), Account: f.Account, Group: f.Group, Body: f.Payload}
+	switch m.Kind {
+	case Events:
+		m.Attempt, m.Term = f.Token, f.Index
+		m.CatalogIndex, _ = binary.Uvarint(f.Header)
+	case Position:
+		m.Seq, m.Term = f.Token, f.Index
+	case Flush, Flushed, Pause, Paused:
+		m.Round, m.SentAt = f.Token, int64(f.Index)
+	default:
+		m.Attempt, m.Term, m.Batch = f.Token, f.Index, f.Header
+	}
+	return m, nil
 }
 
 // Malformed returns the error for a part of a message that cannot be decoded.
@@ -115,7 +144,7 @@ type EventKind uint8
 
 // The kinds of events. Each comment lists the fields of Event that the kind uses.
 const (
-	// Applied says up to which operation of the gateway's epoch all are applied, and their notices sent: Number.
+	// Applied says up to which operation of the gateway's epoch all are applied, and their notices sent: Op.
 	Applied EventKind = iota + 1
 	// Expelled says that the gateway's epoch has ended.
 	Expelled
@@ -127,9 +156,9 @@ const (
 
 	// DeliverAt is Deliver with Delivery.Seq.
 	DeliverAt
-	// Stored has the last sequence of the stream: Number.
+	// Stored has the last sequence of the stream: Seq.
 	Stored
-	// Lagging says that messages wait for a connection and have not been sent, and CaughtUp that none do any more: Number, the connection.
+	// Lagging says that messages wait for a connection and have not been sent, and CaughtUp that none do any more: Conn.
 	Lagging
 	CaughtUp
 	// Settled says that the connections that do not lag have been sent their deliveries up to the last Stored.
@@ -137,13 +166,13 @@ const (
 
 	// DeliverAhead is DeliverAt for a delivery at QoS 0 that overtakes others, with the Key of its publisher.
 	DeliverAhead
-	// Delivered answers a Question with a sequence: Conn, Key, Number.
+	// Delivered answers a Question with a sequence: Conn, Key, Seq.
 	Delivered
 
 	// DeliverLeaf is DeliverAt for a leaf queue: also Crossing, Overtakes and the Key of the publisher.
 	DeliverLeaf
-	// Wanted says what to ask of the far end of a leaf queue: Conn, Interests. With BeginsList in Number, all that is wanted follows, up to
-	// an event with EndsList. Delivery.Subject is then the id of the queue, and Received has its marks.
+	// Wanted says what to ask of the far end of a leaf queue: Conn, Interests. A complete list begins with an event that has
+	// BeginsList, QueueID and Received, and ends with one that has EndsList. Events outside such a list are changes.
 	Wanted
 	// Parked names the streams that have a leaf queue of their own: Parked, without Long.
 	Parked
@@ -182,16 +211,19 @@ func (p *ParkedStreams) encodedLists(kind EventKind) []*[]string {
 // ForLeafQueue reports whether an event with a Conn is for the holder of a leaf queue, and not for a client.
 func (k EventKind) ForLeafQueue() bool { return k == DeliverLeaf || k == Wanted }
 
-// The flags in the Number of a Wanted.
+// The flags in the encoding of a Wanted.
 const (
-	BeginsList = 1 << iota
-	EndsList
+	flagBeginsList = 1 << iota
+	flagEndsList
 )
 
 // Event is one thing that a leader tells a gateway. After Read its slices alias the input.
 type Event struct {
-	Kind          EventKind
-	Number        uint64
+	Kind EventKind
+	// Number is the ordinal of a notice among those of its gateway, or of a delivery among those of its session.
+	Number uint64
+	// Op is the number of an operation of the gateway, and Seq a sequence in the session stream.
+	Op, Seq       uint64
 	Conn          ident.Conn
 	Key           mqtt.Key
 	Notice        mqtt.Notice
@@ -200,8 +232,50 @@ type Event struct {
 	Crossing      mqtt.Crossing
 	Overtakes     bool
 	Interests     []mqtt.Interest
-	Received      *marks.List
 	Parked        ParkedStreams
+
+	BeginsList, EndsList bool
+	// QueueID is the id of a leaf queue among the sessions, and Received has the marks of the messages that the table has taken from its link.
+	QueueID  []byte
+	Received *marks.List
+}
+
+// head returns the integer that follows the kind in the encoding of every event. The kind decides which field that integer holds.
+func (e *Event) head() (head uint64) {
+	switch e.Kind {
+	case Applied:
+		return e.Op
+	case Stored, Delivered:
+		return e.Seq
+	case Lagging, CaughtUp:
+		return uint64(e.Conn)
+	case Wanted:
+		if e.BeginsList {
+			head |= flagBeginsList
+		}
+		if e.EndsList {
+			head |= flagEndsList
+		}
+		return head
+	default:
+		return e.Number
+	}
+}
+
+// setHead undoes head.
+func (e *Event) setHead(head uint64) {
+	switch e.Kind {
+	case Applied:
+		e.Op = head
+	case Stored, Delivered:
+		e.Seq = head
+	case Lagging, CaughtUp:
+		e.Conn = ident.Conn(head)
+	case Wanted:
+		e.BeginsList, e.EndsList = head&flagBeginsList != 0, head&flagEndsList != 0
+	default:
+		e.Number = head
+	}
 }
 
 // Delivery is a message in flight to a client.
@@ -225,7 +299,7 @@ type Delivery struct {
 
 // Append appends the encoding of the event.
 func (e *Event) Append(dst []byte) []byte {
-	dst = binary.AppendUvarint(append(dst, byte(e.Kind)), e.Number)
+	dst = binary.AppendUvarint(append(dst, byte(e.Kind)), e.head())
 	switch e.Kind {
 	case Noticed:
 		dst = binary.AppendUvarint(e.Notice.Append(dst), uint64(len(e.Subscriptions)))
@@ -238,7 +312,7 @@ func (e *Event) Append(dst []byte) []byte {
 	case Delivered:
 		dst = Question{Conn: e.Conn, Key: e.Key}.Append(dst)
 	case Wanted:
-		dst = mqtt.AppendInterests(fields.AppendBytes(binary.AppendUvarint(dst, uint64(e.Conn)), e.Delivery.Subject), e.Interests)
+		dst = mqtt.AppendInterests(fields.AppendBytes(binary.AppendUvarint(dst, uint64(e.Conn)), e.QueueID), e.Interests)
 		dst = mqtt.AppendReceived(dst, e.Received)
 	case Parked, ParkedLong:
 		parked := e.Parked // a copy, so that the event does not escape
@@ -273,7 +347,8 @@ func (e *Event) Append(dst []byte) []byte {
 
 // Read decodes the next event, and fails r if that is malformed.
 func (e *Event) Read(r *fields.Reader) {
-	*e = Event{Kind: EventKind(r.Byte()), Number: r.Uvarint()}
+	*e = Event{Kind: EventKind(r.Byte())}
+	e.setHead(r.Uvarint())
 	switch e.Kind {
 	case Applied, Expelled, Stored, Lagging, CaughtUp, Settled:
 	case Noticed:
@@ -289,7 +364,7 @@ func (e *Event) Read(r *fields.Reader) {
 		q := ReadQuestion(r)
 		e.Conn, e.Key = q.Conn, q.Key
 	case Wanted:
-		e.Conn, e.Delivery.Subject, e.Interests = ident.Conn(r.Uvarint()), r.Bytes(), mqtt.ReadInterests(r)
+		e.Conn, e.QueueID, e.Interests = ident.Conn(r.Uvarint()), r.Bytes(), mqtt.ReadInterests(r)
 		e.Received = mqtt.ReadReceived(r)
 	case Parked, ParkedLong:
 		var parked ParkedStreams

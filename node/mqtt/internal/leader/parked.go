@@ -9,30 +9,39 @@ import (
 	"weir/node/mqtt/internal/gatewaywire"
 )
 
-// The messages from leaf connections that a stream does not take are parked in a queue for that stream. Their senders have been told to
-// delete them, so that queue must not overflow. It is only a buffer, and the leader tells the gateways how full it is:
+// If a stream does not take a message that has crossed a link (a leaf connection), the receiving server parks the message: it stores the
+// message in a queue for that stream in the session table, and acknowledges it to the sender (leafqueue/streams.go). The sender then deletes
+// its copy, so a queue of parked messages must never overflow. The leader prevents that by slowing the inflow in three stages:
 //
-//	the queue has reached   it is     and the gateways
-//	a quarter of its bound  long      ask the senders to keep the stream's subjects, until the queue is empty
-//	half of its bound       stalled   park no more, so that a link which still brings such messages waits
+//	the queue has used   it is     and then
+//	1/4 of its bound     long      the gateways ask the senders to keep the stream's messages, until the queue is empty
+//	2/4 of its bound     stalled   the gateways park no more, so a link that still brings such messages waits
+//	3/4 of its bound     overfull  the leader refuses to park, and the senders repeat those messages later
 //
-// The gateways learn that a commit late, and many links may bring a window at once. So beyond three quarters, the leader refuses to park.
+// The last stage is needed because the gateways learn of the others one commit late, and many links may each bring a window meanwhile.
 //
-// The queues of all streams share one bound. With 1,200 MB of room, leaf queues may hold 400 MB. The queue of one stream is then long from 100
-// MB on, and each of two queues from 50 MB on.
+// The queues of all streams share one bound equally. For example, with 1,200 MB of room, leaf queues may hold 400 MB (leafroom.go). The
+// queue of a single stream is then long from 100 MB on, and each of two queues from 50 MB on.
 
-// parkedStreams follows the queues of the streams of one account.
+// The stages, in quarters of a queue's bound.
+const (
+	longQuarters     = 1
+	stalledQuarters  = 2
+	overfullQuarters = 3
+)
+
+// parkedStreams says which streams of one account have parked messages, and at which stage each queue is.
 type parkedStreams struct {
-	// now has the latest measurement. Its slices are never changed in place, so attachments may keep them.
-	now gatewaywire.ParkedStreams
-	// next is scratch space.
-	next gatewaywire.ParkedStreams
+	// latest is the last measurement. Its slices are never changed in place, so attachments may keep them.
+	latest gatewaywire.ParkedStreams
+	// scratch lets a measurement that finds no change allocate nothing.
+	scratch gatewaywire.ParkedStreams
 }
 
-// measureParked brings leafUpkeep.parked up to date, and reports whether it has changed.
+// measureParked brings parkedStreams.latest up to date, and reports whether it has changed.
 func (ls *ledStream) measureParked() (changed bool) {
-	p, table := &ls.leafs.parked, ls.group.Stream.MQTT()
-	next := &p.next
+	parked, table := &ls.parked, ls.group.Stream.MQTT()
+	next := &parked.scratch
 	next.All, next.Long, next.Stalled = next.All[:0], next.Long[:0], next.Stalled[:0]
 	for queue := range table.Parked() {
 		next.All = append(next.All, queue.Stream)
@@ -40,37 +49,45 @@ func (ls *ledStream) measureParked() (changed bool) {
 
 	for queue := range table.Parked() {
 		quarters := ls.quartersUsed(queue, int64(len(next.All)))
-		if (quarters >= 1 || slices.Contains(p.now.Long, queue.Stream)) && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
+		// A long queue stays long until it is empty. Otherwise the filters at all senders would change with every few messages.
+		isLong := quarters >= longQuarters || slices.Contains(parked.latest.Long, queue.Stream)
+		if isLong && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
 			next.Long = append(next.Long, queue.Stream)
 		}
-		if quarters >= 2 {
+		if quarters >= stalledQuarters {
 			next.Stalled = append(next.Stalled, queue.Stream)
 		}
 	}
 
-	if changed = !next.Equal(&p.now); changed {
-		p.now, p.next = p.next, gatewaywire.ParkedStreams{}
+	if next.Equal(&parked.latest) {
+		return false
 	}
-	return changed
+	parked.latest, parked.scratch = parked.scratch, gatewaywire.ParkedStreams{}
+	return true
 }
 
-// quartersUsed returns how many quarters of its bound a queue has used, by its length, its storage or its memory. sharers is the number of queues.
-func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, sharers int64) int64 {
+// quartersUsed returns how many whole quarters of its bound a queue has used. A queue has bounds on its length, its storage and its memory,
+// and the nearest counts. queueCount is the number of queues that share the storage and the memory.
+func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
 	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
 	if ls.group.Account != nil {
 		storage = ls.leafRoom() / leafRoomShare
 	}
-	if ls.leader.Step.Budget > 0 {
+	if hasMemoryLimit := ls.leader.Step.Budget > 0; hasMemoryLimit {
 		bound, _, _ := ls.memoryBounds()
 		memory = bound.Bytes
 	}
 
 	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
 	messages := int64(queue.Messages)
-	return max(quarters(messages, int64(queue.Bound)), quarters(queue.Bytes, storage/sharers), quarters(messages*mqtt.BytesPerMessage, memory/sharers))
+	return max(
+		quarters(messages, int64(queue.Bound)),
+		quarters(queue.Bytes, storage/queueCount),
+		quarters(messages*mqtt.BytesPerMessage, memory/queueCount),
+	)
 }
 
-// parkedFor returns the stream for which an operation parks a message, or "".
+// parkedFor returns the stream for which an operation parks a message, or "" for any other operation.
 func parkedFor(op *mqtt.Op) string {
 	if op.Kind == mqtt.Park {
 		return op.Leaf.Stream
@@ -78,39 +95,41 @@ func parkedFor(op *mqtt.Op) string {
 	return ""
 }
 
-// overfillsParked reports whether so many more bytes for the queue of a stream have to be refused. stream is a result of parkedFor.
+// overfillsParked reports whether so many more bytes would make the queue of a stream overfull. stream is a result of parkedFor.
 func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
+	// A refusal holds up the whole link. A stream of an importing account must not be able to do that, so its queue drops messages instead.
 	if stream == "" || mqtt.OfImporter(stream) {
 		return false
 	}
 
-	waiting, sharers := mqtt.ParkedQueue{Bound: mqtt.LeafQueueMax}, int64(1)
-	for queue := range ls.group.Stream.MQTT().Parked() {
-		if queue.Stream == stream {
-			waiting = queue
+	queue, queueCount := mqtt.ParkedQueue{Bound: mqtt.LeafQueueMax}, int64(1) // as for a stream that has no queue yet
+	for existing := range ls.group.Stream.MQTT().Parked() {
+		if existing.Stream == stream {
+			queue = existing
 		} else {
-			sharers++
+			queueCount++
 		}
 	}
-	// An empty queue takes a message of any size.
-	waiting.Bytes += ls.room.storing
-	if waiting.Bytes == 0 {
-		return false
+	// The table does not show what is proposed and not yet applied. All of that may be for this queue.
+	queue.Bytes += ls.room.storing
+	if queue.Bytes == 0 {
+		return false // an empty queue takes a message of any size, or a large message could never pass
 	}
-	waiting.Bytes += bytes
-	return ls.quartersUsed(waiting, sharers) >= 3
+	queue.Bytes += bytes
+	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
 }
 
-// addParked tells the gateway of a change in the queues of streams. That precedes the confirmation of the operations that have caused it.
+// addParked tells the gateway which streams have parked messages, if that has changed. It must precede the confirmation of the operations
+// that have parked them. Otherwise the gateway would take a stream's queue for empty, and let later messages overtake the parked ones.
 func (a *attachment) addParked() {
 	if a.stream.group.Stream.MQTT() == nil {
 		return
 	}
 	if a.stream.measureParked() {
-		a.stream.markBusy() // for the attachments that have had their turn
+		a.stream.markBusy() // other attachments may have had their turn in this flush already
 	}
-	if now := &a.stream.leafs.parked.now; !now.Equal(&a.leafs.parked) {
-		a.leafs.parked = *now
-		a.add(now.Event())
+	if latest := &a.stream.parked.latest; !latest.Equal(&a.parkedSent) {
+		a.parkedSent = *latest
+		a.add(latest.Event())
 	}
 }

@@ -37,7 +37,11 @@ type ledStream struct {
 	arrears arrears
 	sweeps  sweeps
 	losses  losses
-	leafs   leafUpkeep
+
+	interest      leafInterest
+	leafEvictions leafEvictions
+	parked        parkedStreams
+
 	// loggedSeries is the last mqtt.Refusal.Series that the log has.
 	loggedSeries uint64
 	// forbiddenWills are the client ids whose wills were forbidden at the last review, and may still be there.
@@ -176,8 +180,8 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		}
 		*op = mqtt.Op{}
 		if b.Full = ls.overfillsParked(parksFor, int64(stored)); !b.Full {
-			ls.boundLeafQueues(int64(stored))
-			b.Full = stored > 0 && (ls.full(expected, imports > 0) || ls.fullForLeafQueues(stored-expected))
+			ls.evictFromLeafQueues(int64(stored))
+			b.Full = stored > 0 && (ls.full(expected, imports > 0) || ls.lacksStorageForLeafQueues(stored-expected))
 		}
 		b.Memory, b.Room = mqtt.MemoryBound{}, mqtt.Room{}
 		ls.boundStorage(&b, int64(stored))
@@ -191,7 +195,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		}
 		proposed := ops[:end]
 		if crosses && !selects && table != nil {
-			proposed = ls.withoutIgnored(&b, proposed)
+			proposed = ls.withoutUnwanted(&b, proposed)
 		}
 		if b.Full {
 			ls.proposeCommand(&b, withoutPayloads(proposed), from, done)
@@ -201,7 +205,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			ls.group.Replica.Proposals.Reserve(min(stored, 1))
 		}
 		if selects {
-			ls.leafs.changing = ls.group.Replica.Proposals.Newest()
+			ls.interest.lastChange = ls.group.Replica.Proposals.Newest()
 		}
 		ls.addWork(work)
 		b.First += count
@@ -267,7 +271,7 @@ func ignoreResult(*effect.Effect) {}
 
 // flush sends events, and deliveries for about so much work.
 func (ls *ledStream) flush(budget cost.Work) {
-	ls.reportWanted()
+	ls.sendInterestChanges()
 	for _, a := range ls.attachments {
 		a.enablePositions()
 		a.flush(budget / cost.Work(len(ls.attachments)))

@@ -1,0 +1,178 @@
+package crossing
+
+import (
+	"math"
+	"slices"
+
+	"weir/model/marks"
+	"weir/spec/assert"
+)
+
+// Pipeline hands the messages of an Inbox to one destination, which is a stream or the session table. It keeps each message until the
+// destination has committed it, and offers it again after a failure. The destination recognizes a repeated message by its position.
+//
+// Waiting for an answer to each message would cost a commit for each. So messages are offered in batches, and several batches may be in
+// flight. Each offer names the message before it (marks.Offer.After), and the destination refuses a message whose predecessor it lacks.
+// Success for the last message of a batch therefore proves success for all earlier ones, and only that last message asks for an answer.
+//
+// A failure does not say which message has caused it. So the pipeline then offers its first message alone, and doubles the number in flight
+// after each success. For example, if 4, 7 and 9 fail together, it offers 4. If that succeeds, it offers 7 and 9. If these fail, it offers 7,
+// and a further failure can only be due to 7.
+//
+// The zero value is ready to use.
+type Pipeline struct {
+	// items are the messages that the destination has not confirmed, oldest first. items[:inFlight] have been offered, and await an answer.
+	//
+	//	0 <= inFlight <= len(items)
+	//	inFlight == the sum of batches[i].count
+	items    []*Item
+	inFlight int
+	batches  []batch
+	// inFlightMax bounds inFlight after a failure, and is otherwise 0. Nothing is offered before the monotonic time retryAt.
+	inFlightMax int
+	retryAt     int64
+	// waitingSince is the monotonic time of the last success, or of the first offer if none has succeeded since the pipeline was empty.
+	waitingSince int64
+}
+
+// batch is a run of count items that await one answer. The caller chooses the token, by which it later names the batch.
+type batch struct {
+	token uint64
+	count int
+}
+
+// Add appends an item. Its Inbox does not acknowledge the item until the pipeline has settled it.
+func (p *Pipeline) Add(it *Item) {
+	it.countPipeline(1)
+	p.items = append(p.items, it)
+}
+
+// Empty reports whether all items are settled.
+func (p *Pipeline) Empty() bool { return len(p.items) == 0 }
+
+// HasUnoffered reports whether items wait to be offered.
+func (p *Pipeline) HasUnoffered() bool { return p.inFlight < len(p.items) }
+
+// HasInFlight reports whether any batch awaits its answer.
+func (p *Pipeline) HasInFlight() bool { return p.inFlight > 0 }
+
+// WaitingSince returns the monotonic time since which the destination has confirmed nothing although items were offered, or 0.
+func (p *Pipeline) WaitingSince() int64 { return p.waitingSince }
+
+// Due reports whether Offer would offer anything.
+func (p *Pipeline) Due(now int64) bool {
+	return p.HasUnoffered() && now >= p.retryAt && (p.inFlightMax == 0 || p.inFlight < p.inFlightMax)
+}
+
+// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and 0 with the others. The
+// caller reports that answer by Succeeded or Rewind, but not during this call.
+//
+// An item without a number is a message at QoS 0. The destination could not recognize its repetition, so it is offered once, and is settled.
+func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uint64)) {
+	assert.True(p.Due(now) && token != 0, "a batch is inFlight when it is due")
+	end := len(p.items)
+	if p.inFlightMax != 0 {
+		end = min(end, p.inFlightMax)
+	}
+	lastNumbered := end - 1
+	for lastNumbered >= p.inFlight && p.items[lastNumbered].At.Number == 0 {
+		lastNumbered--
+	}
+
+	// The numbered items move up to items[:numbered], over the places of the others.
+	numbered := p.inFlight
+	for i, it := range p.items[p.inFlight:end] {
+		it.After = marks.Position{}
+		if numbered > 0 {
+			it.After = p.items[numbered-1].At
+		}
+		if p.inFlight+i == lastNumbered {
+			offer(it, token)
+		} else {
+			offer(it, 0)
+		}
+
+		if it.At.Number == 0 {
+			it.countPipeline(-1)
+		} else {
+			p.items[numbered] = it
+			numbered++
+		}
+	}
+
+	p.items = slices.Delete(p.items, numbered, end)
+	if numbered > p.inFlight {
+		p.batches = append(p.batches, batch{token: token, count: numbered - p.inFlight})
+		p.inFlight = numbered
+		if p.waitingSince == 0 {
+			p.waitingSince = now
+		}
+	}
+}
+
+func (p *Pipeline) find(token uint64) int {
+	return slices.IndexFunc(p.batches, func(b batch) bool { return b.token == token })
+}
+
+// Awaits reports whether a batch awaits its answer.
+func (p *Pipeline) Awaits(token uint64) bool { return p.find(token) >= 0 }
+
+// SoleSuspect returns the item that must have caused the failure of a batch, or nil if several items may have. The batch has to be the oldest
+// in flight, and to consist of that item.
+func (p *Pipeline) SoleSuspect(token uint64) *Item {
+	if p.find(token) == 0 && p.batches[0].count == 1 {
+		return p.items[0]
+	}
+	return nil
+}
+
+// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores the token of a forgotten batch.
+func (p *Pipeline) Succeeded(token uint64, now int64) {
+	at := p.find(token)
+	if at < 0 {
+		return
+	}
+	count := 0
+	for _, b := range p.batches[:at+1] {
+		count += b.count
+	}
+	p.batches = p.batches[at+1:]
+	p.inFlight -= count
+	assert.True(p.inFlight >= 0, "the items of a batch are in flight", uint64(count))
+	p.settle(count, now)
+
+	p.inFlightMax *= 2
+	if hasRecovered := p.inFlightMax > math.MaxUint16 || p.Empty(); hasRecovered {
+		p.inFlightMax = 0
+	}
+}
+
+// Skip settles the first item, which the destination will never take. The later items name it as their predecessor, so they are offered again.
+func (p *Pipeline) Skip(now int64) {
+	p.Rewind(now)
+	p.settle(1, now)
+}
+
+// settle removes the first count items, and lets their Inbox acknowledge them.
+func (p *Pipeline) settle(count int, now int64) {
+	for _, it := range p.items[:count] {
+		it.countPipeline(-1)
+	}
+	clear(p.items[:count])
+	p.items, p.waitingSince = p.items[count:], now
+	if p.Empty() {
+		p.items, p.batches, p.waitingSince = nil, nil, 0
+	}
+}
+
+// Rewind forgets all batches after a failure. The first item is offered again, alone, at the monotonic time retryAt.
+func (p *Pipeline) Rewind(retryAt int64) {
+	p.inFlight, p.batches = 0, nil
+	p.inFlightMax, p.retryAt = 1, retryAt
+}
+
+// Restart forgets all batches when no item is to blame, as after a change of the destination. All items may be offered again at once.
+func (p *Pipeline) Restart() {
+	p.Rewind(0)
+	p.inFlightMax, p.waitingSince = 0, 0
+}

@@ -1,0 +1,138 @@
+package leafqueue
+
+import (
+	"iter"
+	"slices"
+
+	"weir/model/mqtt"
+	"weir/node/mqtt/internal/gateway"
+	"weir/node/mqtt/internal/gatewaywire"
+	"weir/node/mqtt/internal/handover"
+	"weir/node/mqtt/internal/imports"
+	"weir/node/multiraft"
+	"weir/spec/assert"
+)
+
+// Account is what the links and the readers of one account share on this server. Above all, that is the gateway, through which they submit
+// operations to the account's session table.
+type Account struct {
+	ends *Ends
+	name string
+	// links are this server's ends of the account's links. assessment is what they tell their far ends.
+	links []*end
+	assessment
+
+	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. Every hold has them.
+	gateway *gateway.Gateway
+	imports *imports.Queue
+
+	// activeHolds counts the holds that are not released. pendingOps counts the unconfirmed operations of all holds, and pendingFilterOps
+	// those among them that may change which messages a queue takes.
+	activeHolds                  int
+	pendingOps, pendingFilterOps int
+	// parked names the streams that have parked messages, as of the last confirmed operation.
+	parked gatewaywire.ParkedStreams
+	// blocked are the ends that wait until the gateway takes messages again, each once.
+	blocked []*end
+}
+
+// account returns the state of an account, which it creates if necessary.
+func (es *Ends) account(name string) *Account {
+	a := es.accounts[name]
+	if a == nil {
+		a = &Account{ends: es, name: name}
+		es.accounts[name] = a
+	}
+	return a
+}
+
+// Bind gives an account its new gateway and its queue of imports. The gateway's owner passes the gateway's events on to the result.
+func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
+	a := es.account(g.Account.Name())
+	assert.True(a.gateway == nil, "an account gets one gateway")
+	a.gateway, a.imports = g, q
+	return a
+}
+
+// withGateway makes sure that the account has a gateway, and returns the account.
+func (a *Account) withGateway() *Account {
+	if a.gateway == nil {
+		a.ends.host.OpenGateway(a.name)
+	}
+	return a
+}
+
+// Busy counts the holds that are not released, and the unconfirmed operations of all holds.
+func (a *Account) Busy() (holds, operations int) { return a.activeHolds, a.pendingOps }
+
+// Attached handles the attachment of the gateway to a leader.
+func (a *Account) Attached() {
+	a.parked = gatewaywire.ParkedStreams{} // the new leader reports them anew
+	a.ends.ReviewAfter(0)                  // assess may have waited for the attachment
+}
+
+// Parked takes the leader's report of the streams that have parked messages.
+func (a *Account) Parked(streams gatewaywire.ParkedStreams) {
+	a.parked = streams
+	a.ends.ReviewAfter(0) // the far ends may have to keep the messages of a stream, or to send them again
+}
+
+// block makes an end wait for Unblocked.
+func (a *Account) block(e *end) {
+	if !slices.Contains(a.blocked, e) {
+		a.blocked = append(a.blocked, e)
+	}
+}
+
+// Unblocked says that the gateway may take messages again, because operations are confirmed, or a pause or a flush of the routes has ended.
+func (a *Account) Unblocked() {
+	for _, e := range a.blocked {
+		e.schedule()
+	}
+	a.blocked = nil
+}
+
+// Abandon handles the end of the gateway's epoch. The table has then forgotten all holds of this server, and the abandoned operations will
+// never be confirmed.
+func (a *Account) Abandon(abandoned iter.Seq[gateway.Abandoned]) {
+	for h := range a.gateway.Conns[*hold]() {
+		h.lose()
+	}
+	for op := range abandoned {
+		h, isOfHold := op.From.(*hold)
+		if !isOfHold {
+			continue
+		}
+		h.pendingFilterOps = 0
+		if h.state == released {
+			h.holder.lost() // even without the queue, the holder may be waiting for a PrepareLeaf or a ProbeLeaf
+		}
+	}
+	a.pendingOps, a.pendingFilterOps = 0, 0
+}
+
+// sessionStream returns the stream that holds the account's session table, or nil if the catalog has none.
+func (a *Account) sessionStream() *multiraft.Group {
+	return a.ends.Groups.Named(a.name, gateway.StreamName)
+}
+
+// localTable returns this server's replica of the session table, or nil. It may be behind that of the leader.
+func (a *Account) localTable() *mqtt.Table {
+	if g := a.sessionStream(); g != nil && g.Stream != nil {
+		return g.Stream.MQTT()
+	}
+	return nil
+}
+
+// ledTable returns the session table if this server is its leader, and otherwise nil.
+func (es *Ends) ledTable(account string) *mqtt.Table {
+	if g := es.Groups.Named(account, gateway.StreamName); g != nil && g.Leads() {
+		return g.Stream.MQTT()
+	}
+	return nil
+}
+
+// capturingStream returns the stream that captures a subject, or nil. The account must have its gateway.
+func (a *Account) capturingStream(to []byte) *multiraft.Group {
+	return handover.Capturer(a.ends.Groups, a.gateway.Core, to)
+}

@@ -1,0 +1,59 @@
+// Package leafqueue carries acknowledged MQTT messages across the links between Weir systems, exactly once and in order.
+//
+// # Terms
+//
+// A system is a single server or a cluster. A link is a leaf connection between two systems, of which one is the leaf node (or spoke) and
+// the other its hub. Each system keeps a queue of messages for the other. That queue is a session in the account's session table, which is
+// replicated state (model/mqtt), so it outlasts the link and any one server. This package is the code at each end of a link. It sends the
+// messages of its own system's queue, and hands those from the far end's queue to streams and sessions.
+//
+// A link that cannot have queues, as to nats-server, sends copies of the messages instead, which are lost while the link is down.
+// node/broker/session/leafcrossing.go decides for each message which of the two ways it takes.
+//
+// # Why no message is lost
+//
+//  1. A publish enters the queue in the same log entry whose commit its PUBACK waits for.
+//  2. The queue deletes a message when the far end acknowledges it (sender.handleAck). Whoever takes the queue next, after any failure,
+//     is sent all unacknowledged messages again (hold.take).
+//  3. The far end acknowledges a message only when every destination has committed it (receiver.flush, crossing.Inbox). The destinations are
+//     the session table and the streams that capture the subject. If a stream takes nothing, the message is committed to a queue for
+//     that stream instead (streams.go), which hands it on by the same rules (parked.go).
+//
+// The exceptions are reported: a queue beyond its bounds drops its oldest messages, the permissions of a link may forbid a message
+// (end.discard), and a stream may reject a message for good (streamPipeline.handleAnswer).
+//
+// # Why no message arrives twice
+//
+//  4. The queue gives each message a position, which is a run and a number (marks.Position). The position is replicated state, so a
+//     repeated message has the same position, whichever server sends it. A system that has gone back to a backup begins a new run, so no
+//     position ever names two messages.
+//  5. Each destination stores the highest number that it has taken of each run, in the same commit as the message, and skips any message
+//     up to that number (package marks). This needs no memory in the link, and no time window.
+//  6. Skipping by the highest number is right only if a destination takes messages in order. So each offer names its predecessor, and is
+//     refused without it (crossing.Pipeline). For the same reason, no message bypasses a parked one (streams.go).
+//  7. NATS subscribers at the far end get a live message at once, outside the queue. The link marks that message as queued, so that the
+//     sessions and streams there ignore it, and wait for the queue (end.queueMode).
+//
+// For example, a site sends the numbers 7 to 9. The hub's server dies after a stream has committed all three, and the table only 7. No ack
+// was sent, so the site sends all three to another server of the hub. The stream skips them, the table takes 8 and 9, and the ack follows.
+//
+// # Files
+//
+//	ends.go       all links of a server, and when their work is done
+//	account.go    what the links of one account share; readiness.go finds out whether the account can have queues, and what it wants
+//	end.go        one link: its lifecycle, and the frames that arrive
+//	review.go     whether a link takes, creates or releases its queue
+//	hold.go       a server's exclusive use of a queue
+//	sender.go     messages to the far end; filters.go exchanges the filters that select them
+//	receiver.go   messages from the far end
+//	streams.go    hands those messages to streams; importers.go for the streams of importing accounts
+//	parked.go     hands parked messages to their stream
+//	live.go       keeps messages at QoS 0 in order with those of the queue
+//	stay.go       a link to a server of the hub that has no JetStream
+//	unqueued.go   imported messages for which the queues have no storage
+//	drain.go      lets a stopping server wait for its queues
+//
+// Package crossing has the protocol between the two ends. docs/internals/protocols.md describes the whole design.
+package leafqueue
+
+//go:generate go tool stringer -type=linkState,queueState,holdState,pipelineState -output=enum_string.go
