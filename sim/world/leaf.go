@@ -111,6 +111,7 @@ func (u *Uplink) redial() {
 
 func (u *Uplink) connect(hub *machine) {
 	dialed, accepted := u.edge.newLeafLink(), hub.newLeafLink()
+	dialed.far, accepted.far = hub, u.edge
 	accepted.hidesQueues = u.WithoutQueues
 	joinLinks(dialed, accepted, u.Up[u.Hub])
 	joinLinks(accepted, dialed, u.Down[u.Hub])

@@ -29,8 +29,9 @@ type Link struct {
 	parser      *wire.Parser
 	device      *Device // of an MQTT connection, which has packets in the place of parser
 	packets     *mqttwire.Parser
-	leaf        bool // the other end is a server; see Uplink
-	hidesQueues bool // see Uplink.WithoutQueues
+	leaf        bool     // the other end is a server; see Uplink
+	far         *machine // that server
+	hidesQueues bool     // see Uplink.WithoutQueues
 	refused     bool
 	parted      bool // the node has half-closed it; see Stopping
 	cut         bool // by a fault
@@ -243,6 +244,9 @@ func (m *machine) feed(e *sched.Event) {
 			hideQueues(ops)
 		}
 		l.natsTap.Arrived(ops, sentAt)
+		if l.far != nil {
+			m.monitor.LeafOpsArrived(ops, w.site.Name, l.far.monitor, l.far.hasAccounts)
+		}
 		if l.leaf && len(ops) == 0 {
 			m.step(event.Input{Kind: event.Receiving, Conn: l.ID})
 		}

@@ -42,6 +42,7 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	ch, at := m.checker, applied{group, index}
 	m.noteMessages(at, effects)
 	m.noteCommit(at)
+	m.noteQueuedMessages(at, effects)
 	if ch.hidden(at.group) || m.appliedEarly(at) {
 		return
 	}

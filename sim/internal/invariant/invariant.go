@@ -125,6 +125,7 @@ type Checker struct {
 	rescued      []ident.Group // see Rescuing
 	founding     founding
 	erasures     erasures
+	queuedMarks  queuedMarks
 	queues       []string               // see WasQueue
 	stamps       map[stamp]bool         // see WasStored
 	counted      map[ident.Group]uint64 // the last entry of each stream that the tally has
@@ -147,7 +148,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 			seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}, twins: map[ident.Group]*twin{},
 		},
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
-		versions: versions{raisedAt: map[ident.Group]uint64{}}, erasures: newErasures(),
+		versions: versions{raisedAt: map[ident.Group]uint64{}}, erasures: newErasures(), queuedMarks: newQueuedMarks(),
 		stamps: map[stamp]bool{}, counted: map[ident.Group]uint64{},
 		groups: map[string]ident.Group{}, lateDeliveries: map[string]replacement{},
 	}
