@@ -91,7 +91,7 @@ type Frame struct {
 	// Received has the highest number of each run that the sessions of the frame's sender have taken, or is nil. It lets the other end
 	// notice that those sessions have gone back to a backup, and send the retained values again.
 	Received *marks.List
-	// SlowStreams names, for operators, the streams whose messages the other end is asked to keep for now.
+	// SlowStreams names, for operators, the streams whose messages the other end is asked to keep in its queue.
 	SlowStreams string
 
 	Item Item

@@ -32,7 +32,7 @@ type assessment struct {
 	// catalogFilters are the filters for the account's streams, mappings and importers. The slice is replaced only when its content changes,
 	// so a link can notice a change without comparing the content.
 	catalogFilters []mqtt.Interest
-	// slowStreams lists, for operators, the streams whose filters ask the far ends to keep their messages for now.
+	// slowStreams lists, for operators, the streams whose filters ask the far ends to keep their messages queued.
 	slowStreams string
 	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream was found deleted.
 	// Both are 0 while the stream exists.
