@@ -3,6 +3,7 @@ package rules_test
 import (
 	"weir/model/marks"
 	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -26,12 +27,19 @@ func (g *generator) linkOp() mqtt.Op {
 	case n < 20:
 		op.Kind = pick(g, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.OpenLeaf, mqtt.PrepareLeaf, mqtt.IdleLeaf)
 		op.Leaf.Login = g.leafLogin()
+		if g.version.Has(rules.MQTTSitesKeepQueues) && g.oneIn(8) {
+			op.Kind = mqtt.ProbeLeaf
+		}
 	case n < 28:
 		op.Kind, op.SessionExpiry = mqtt.Disconnect, mqtt.NeverExpires
 	case n < 45:
 		op.Kind, op.Leaf.Whole = mqtt.SelectLeaf, g.oneIn(2)
 		op.Leaf.Interests = []mqtt.Interest{{Pattern: g.filter(), Want: mqtt.Want(g.IntN(8))}}
 		op.Leaf.Received = pick(g, nil, nil, &marks.List{})
+		if g.version.Has(rules.MQTTSendersKeepOverflow) && g.oneIn(3) {
+			op.Leaf.Interests[0].Want |= mqtt.WantedByStream | mqtt.WantedLater
+			op.Leaf.SlowStreams = "R"
+		}
 	case n < 55:
 		op.Kind, op.Leaf.Through, op.Leaf.Forbidden = mqtt.AckLeaf, g.Uint64N(20), g.Uint64N(2)
 	case n < 60:
@@ -45,6 +53,9 @@ func (g *generator) linkOp() mqtt.Op {
 		}
 	case n < 90:
 		op.Kind, op.Message, op.Crosses, op.Delivered = mqtt.Import, g.mqttMessage(), g.oneIn(2), g.oneIn(8)
+		if g.version.Has(rules.MQTTImportsCrossOn) && op.Crosses && g.oneIn(2) {
+			op.Arrival = mqtt.Arrival{Passage: pick(g, 0, mqtt.Late, mqtt.Resync), Hub: pick(g, 0, g.leafLogin().FarSystem())}
+		}
 	default:
 		op.Kind, op.Message, op.AtLeafNode = mqtt.Post, g.mqttMessage(), g.oneIn(4)
 	}
@@ -68,5 +79,22 @@ func (g *generator) leafLogin() *mqtt.LeafLogin {
 	if g.oneIn(6) {
 		login.Rules.Deny = []string{pick(g, "s.b", mqtt.RetainedPrefix+">")}
 	}
+	if g.version.Has(rules.MQTTSitesKeepQueues) && !g.oneIn(4) {
+		login.Identity = mqtt.LeafIdentity{
+			Account: 1, User: g.Uint64N(3), Directory: g.Uint64N(3), Domain: pick(g, "", "d"), Named: !g.oneIn(3), Restored: g.oneIn(4),
+		}
+	}
 	return login
+}
+
+// boundBatch gives a batch the bounds of a leader that is short of memory, of storage, or of neither.
+func (g *generator) boundBatch(b *mqtt.Batch) {
+	b.Memory, b.Room = mqtt.MemoryBound{}, mqtt.Room{}
+	if g.oneIn(5) {
+		b.Memory = mqtt.MemoryBound{Bytes: 2 * mqtt.BytesPerMessage, Spared: 1}
+		b.Room.Memory, b.Room.LongestElsewhere = mqtt.Pool{End: 4 * mqtt.BytesPerMessage, Size: 2 * mqtt.BytesPerMessage}, g.Int64N(4)
+	}
+	if g.oneIn(5) {
+		b.Room.Storage = mqtt.StorageBound{Pool: mqtt.Pool{End: 400, Size: 200}, Ceiling: 500, Offline: 60, Connected: 200}
+	}
 }

@@ -32,6 +32,9 @@ func (g *generator) mqttCommand() command.Command {
 		}
 	}
 	next.Full = g.oneIn(20)
+	if g.links && g.version >= rules.V18 {
+		g.boundBatch(next)
+	}
 
 	c := command.Command{Kind: command.MQTT, Header: next.Append(nil)}
 	for range 1 + g.IntN(4) {
@@ -54,6 +57,9 @@ func (g *generator) mqttOp() mqtt.Op {
 			ClientID: pick(g, "u", "v", "w", "x", "y", "z"), Clean: g.oneIn(4), SessionExpiry: op.SessionExpiry,
 			Window: pick[uint16](g, 1, 3, 100), QueueMax: pick[uint32](g, 2, 100),
 			Will: pick(g, nil, new(g.mqttMessage())), WillDelay: pick[uint32](g, 0, 2),
+		}
+		if g.links && g.version >= rules.V18 && g.oneIn(2) { // the bounds of a batch hold only for such sessions
+			op.Login.QueueMax = mqtt.NoMaxQueued
 		}
 	case n < 17:
 		op.Kind, op.DiscardWill = mqtt.Disconnect, g.oneIn(2)
