@@ -8,87 +8,126 @@ import (
 	"weir/model/rules"
 )
 
-// The messages of a shared subscription wait in one backlog, from which each member fills its window. The backlog is the queue of a Session
-// that no client can have, so limits, expiry, checkpoints and archives treat it like any other.
+// The messages of a shared subscription wait in one backlog, from which each member fills its window. A message is thus not tied
+// to a member until that member can be sent it.
+
+// backlog is the queue of a shared subscription. It begins with its first message, and ends with its last member.
+type backlog struct {
+	mailbox
+	// shared is the number of the shared subscription.
+	shared uint32
+}
+
+// noSession is the part of a checkpoint's layout that a backlog does not use.
+var noSession sessionState
+
+func (b *backlog) layout() (*sessionState, uint32) { return &noSession, b.shared }
+
+// route returns the shared subscription, or nil once its last member has left.
+func (b *backlog) route() *route { return b.table.routes.byShared[b.shared] }
+
+func (b *backlog) absent() bool {
+	if r := b.route(); r != nil {
+		return !r.attended()
+	}
+	return !b.ended
+}
+
+func (b *backlog) lastLeft() (last int64) {
+	if r := b.route(); r != nil {
+		for _, member := range r.members {
+			last = max(last, member.session.leftAt)
+		}
+	}
+	return last
+}
+
+func (b *backlog) applyLimits(next Limits) { b.setQueueMax(b.route().backlogMax(next.Queued)) }
+
+// backlogMax returns the bound of the backlog, given that of one member's queue.
+func (r *route) backlogMax(perMember uint32) uint32 {
+	return uint32(min(uint64(perMember)*uint64(len(r.members)), QueuedMax))
+}
 
 // HandOverDelay is how long the deliveries at QoS 1 of a shared subscription wait for a member that has lost its connection, if another
 // member has one.
 const HandOverDelay = 5 * time.Second
 
 // present reports whether the subscription can be sent messages now.
-func (s *Subscription) present() bool { return s.session.gateway != nil && !s.suspended }
+func (sub *Subscription) present() bool { return sub.session.gateway != nil && !sub.suspended }
 
 // attended reports whether a member is present.
 func (r *route) attended() bool { return slices.ContainsFunc(r.members, (*Subscription).present) }
 
-// backlogOf returns the backlog of a shared subscription, which begins with its first message and ends with its last member.
-func (t *Table) backlogOf(r *route) *Session {
+// ensureBacklog returns the backlog of a shared subscription, which it creates if necessary.
+func (r *route) ensureBacklog() *backlog {
 	if r.backlog == nil {
-		r.backlog = t.addSession("")
-		r.backlog.backlogFor = r.members[0].shared
+		first := r.members[0]
+		r.backlog = &backlog{shared: first.shared}
+		first.session.table.addMailbox(&r.backlog.mailbox, r.backlog, "")
 	}
 	return r.backlog
 }
 
 // addToBacklog queues a message for a shared subscription. chosen is the member whose turn it is.
-func (t *Table) addToBacklog(r *route, chosen *Subscription, m Queued) {
+func (r *route) addToBacklog(chosen *Subscription, m Queued) {
 	durable := func(sub *Subscription) bool { return min(m.QoS, sub.Options.QoS) > 0 }
 	if !chosen.present() && !slices.ContainsFunc(r.members, durable) {
 		return
 	}
-	if chosen.present() && t.overtake(chosen.session, chosen.adapt(m)) {
+	if chosen.present() && chosen.session.overtake(chosen.adapt(m)) {
 		return
 	}
 
-	backlog := t.backlogOf(r)
-	backlog.queueMax = uint32(min(uint64(chosen.session.queueMax)*uint64(len(r.members)), QueuedMax))
+	backlog := r.ensureBacklog()
+	backlog.queueMax = r.backlogMax(chosen.session.queueMax)
 	m.Identifier = 0
-	t.push(backlog, m)
-	t.advance(chosen.session)
+	backlog.push(m)
+	chosen.session.advance()
 
 	// Older messages of another subscription may hold up the chosen member. If more than this one waits, all members have been tried.
-	for i := 0; i < len(r.members) && backlog.queue.length == 1; i++ {
-		if member := r.members[i]; member.present() && member.session.admits(member.adapt(m).QoS) {
-			t.touch(member.session)
-			t.advance(member.session)
+	for i := 0; i < len(r.members) && backlog.queue.Len() == 1; i++ {
+		if member := r.members[i]; member.present() && member.session.window.Admits(member.adapt(m).QoS) {
+			member.session.touch()
+			member.session.advance()
 		}
 	}
-	t.enforceBounds(backlog)
+	backlog.enforceBounds()
 }
 
 // nextSource returns the queue that has the oldest message for a session, or nil. member is nil for its own, and otherwise its subscription.
-func (s *Session) nextSource() (source *Session, member *Subscription) {
-	if s.queue.length > 0 {
-		source = s
+func (s *Session) nextSource() (source *mailbox, member *Subscription) {
+	if s.queue.Len() > 0 {
+		source = &s.mailbox
 	}
 
 	for _, sub := range s.memberships {
 		backlog := sub.route.backlog
-		if backlog == nil || backlog.queue.length == 0 || sub.suspended {
+		if backlog == nil || backlog.queue.Len() == 0 || sub.suspended {
 			continue
 		}
-		if source == nil || backlog.queue.first.Seq < source.queue.first.Seq {
-			source, member = backlog, sub
+		if source == nil || backlog.queue.Front().Seq < source.queue.Front().Seq {
+			source, member = &backlog.mailbox, sub
 		}
 	}
 	return source, member
 }
 
 // adapt returns a message of a backlog as the member gets it.
-func (s *Subscription) adapt(m Queued) Queued {
-	m.QoS = min(m.QoS, s.Options.QoS)
-	m.Retain = m.Retain && s.Options.RetainAsPublished
-	m.Identifier = s.Options.Identifier
+func (sub *Subscription) adapt(m Queued) Queued {
+	m.QoS = min(m.QoS, sub.Options.QoS)
+	m.Retain = m.Retain && sub.Options.RetainAsPublished
+	m.Identifier = sub.Options.Identifier
 	return m
 }
 
 // inheritBacklog lets the last member keep what waits when it unsubscribes, as it does with any other subscription.
-func (t *Table) inheritBacklog(sub *Subscription) {
+func (sub *Subscription) inheritBacklog() {
 	if r := sub.route; r.backlog != nil && len(r.members) == 1 {
-		t.extract(r.backlog, func(m Queued) bool {
-			t.push(sub.session, sub.adapt(m))
-			if sub.session.queue.length > QueuedMax {
-				t.dropOldest(sub.session, QueueFull)
+		r.backlog.extract(func(m Queued) bool {
+			sub.session.push(sub.adapt(m))
+			if sub.session.queue.Len() > QueuedMax {
+				sub.session.dropOldest(QueueFull)
 			}
 			return true
 		})
@@ -96,47 +135,45 @@ func (t *Table) inheritBacklog(sub *Subscription) {
 }
 
 // welcome has the absent members hand over their deliveries, if a subscription is the first of its group to be present.
-func (t *Table) welcome(sub *Subscription) {
+func (sub *Subscription) welcome() {
 	another := func(member *Subscription) bool { return member != sub && member.present() }
-	if !t.has(rules.MQTTSharedBacklog) || slices.ContainsFunc(sub.route.members, another) {
+	if !sub.session.table.has(rules.MQTTSharedBacklog) || slices.ContainsFunc(sub.route.members, another) {
 		return
 	}
 
 	for _, member := range sub.route.members {
-		t.planHandOver(member.session)
+		member.session.planHandOver()
 	}
 }
 
 // planHandOver sets the time at which a session without a connection offers its deliveries to other members.
-func (t *Table) planHandOver(s *Session) {
-	if s.gateway == nil && t.has(rules.MQTTSharedBacklog) && slices.ContainsFunc(s.flight, Delivery.transferable) {
-		t.touch(s)
+func (s *Session) planHandOver() {
+	t := s.table
+	if s.gateway == nil && t.has(rules.MQTTSharedBacklog) && slices.ContainsFunc(s.window.Deliveries(), transferable) {
+		s.touch()
 		s.handOverAt = s.leftAt + int64(HandOverDelay)
 		if t.has(rules.ExpiryByTimestamp) { // it may have left in the future
 			s.handOverAt = min(s.handOverAt, t.stream.Now()+int64(HandOverDelay))
 		}
-		t.schedule(s)
+		s.schedule()
 	}
 }
 
 // transferable reports whether another member may get the message although this one may have it. At QoS 2 the standard forbids that.
-func (d Delivery) transferable() bool { return d.shared != 0 && d.QoS == 1 }
+func transferable(d Delivery) bool { return d.Shared != 0 && d.QoS == 1 }
 
 // handOverFlight gives the deliveries of a session without a connection to the members that have one.
-func (t *Table) handOverFlight(s *Session) {
-	t.touch(s)
+func (s *Session) handOverFlight() {
+	s.touch()
 	s.handOverAt = 0
-
-	var kept []Delivery
-	for _, d := range s.flight {
-		if r := t.routes.byShared[d.shared]; r != nil && d.transferable() && r.attended() {
-			t.share(r, d.Queued)
-			t.forget(s, &d)
-		} else {
-			kept = append(kept, d)
+	s.window.EndWhere(func(d Delivery) bool {
+		r := s.table.routes.byShared[d.Shared]
+		if r == nil || !transferable(d) || !r.attended() {
+			return false
 		}
-	}
-	s.flight = kept
+		r.share(d.Queued)
+		return true
+	})
 }
 
 // gatherBacklogs moves the messages of shared subscriptions from the queues of the members, where they waited before
@@ -147,21 +184,21 @@ func (t *Table) gatherBacklogs() {
 		if len(s.memberships) == 0 {
 			continue
 		}
-		t.planHandOver(s)
-		t.extract(s, func(m Queued) bool {
-			shared := t.routes.byShared[m.shared] != nil
+		s.planHandOver()
+		s.extract(func(m Queued) bool {
+			shared := t.routes.byShared[m.Shared] != nil
 			if shared {
-				t.hold(m.Seq)
+				t.held.Hold(m.Seq)
 				gathered = append(gathered, m)
 			}
 			return shared
 		})
-		t.advance(s)
+		s.advance()
 	}
 
 	slices.SortStableFunc(gathered, func(a, b Queued) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, m := range gathered {
 		t.handOver(m)
-		t.release(m.Seq)
+		t.held.Release(m.Seq)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // fullAt100 returns a fixture in which a queue is full at 100 messages.
 func fullAt100(version rules.Version) *fixture {
 	f := fixtureAt(version)
-	f.queuedMax = 100*QueuedMax/FullQueue + 1
+	f.queues.LengthMax = 100*QueuedMax/FullQueue + 1
 	return f
 }
 
@@ -180,7 +180,7 @@ func TestWillsStopAtTheEndOfTheRoomOfAQueue(t *testing.T) {
 			}
 			expect(t, c.name+": queued", f.Stats().Queued, c.queued)
 			expect(t, c.name+": dropped", f.dropped(), uint64(120-c.queued))
-			expect(t, c.name+": bound after the batch", f.memory, MemoryBound{})
+			expect(t, c.name+": bound after the batch", f.admission.memory, MemoryBound{})
 			f.Audit()
 		}
 	}

@@ -4,6 +4,11 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"weir/model/mqtt/internal/codec"
+	"weir/model/mqtt/internal/held"
+	"weir/model/mqtt/internal/queue"
+	"weir/model/mqtt/internal/retained"
 )
 
 func TestCheckpointsFollowCollectionsAcrossTheirChunks(t *testing.T) {
@@ -32,14 +37,14 @@ func TestCheckpointsFollowCollectionsAcrossTheirChunks(t *testing.T) {
 		add, remove func(f *fixture, i int)
 	}{
 		{
-			name: "sessions", kind: sessionSections, size: sessionsPerSection,
+			name: "sessions", kind: codec.SessionSections, size: mailboxesPerSection,
 			add:    func(f *fixture, i int) { f.away(fmt.Sprint(i), Filter{Pattern: "other"}) },
 			remove: func(f *fixture, i int) { f.do(connectOp(1, fmt.Sprint(i)), Op{Kind: Disconnect, Conn: 1}) },
 		},
-		{name: "retained messages", kind: retainedSections, size: retainedPerSection, add: retain(1), remove: retain(0)},
-		{name: "queues", kind: queueSections, size: queuedPerSection, add: enqueue, remove: expire},
-		{name: "lifetimes", kind: lifetimeSections, size: lifetimesPerSection, add: enqueue, remove: expire},
-		{name: "keys", kind: keySections, size: sequencesPerPage, add: enqueue, remove: expire},
+		{name: "retained messages", kind: codec.RetainedSections, size: retained.ValuesPerSection, add: retain(1), remove: retain(0)},
+		{name: "queues", kind: codec.QueueSections, size: queue.RunLength, add: enqueue, remove: expire},
+		{name: "lifetimes", kind: codec.LifetimeSections, size: held.LifetimesPerSection, add: enqueue, remove: expire},
+		{name: "keys", kind: codec.KeySections, size: held.SequencesPerPage, add: enqueue, remove: expire},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture()
@@ -70,7 +75,7 @@ func (f *fixture) acrossChunks(t *testing.T, kind uint64, size int, step func(*f
 	}
 
 	for section := range f.sections {
-		if section&^chunkMask == kind {
+		if section&^codec.SectionNumberMask == kind {
 			chunks++
 		}
 	}

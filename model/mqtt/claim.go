@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 )
 
@@ -54,7 +55,7 @@ func (r Reader) MadeAny(subscriptions []*Subscription) bool {
 // Checksum identifies a list of filters. It is 0 only for an empty list. It is part of the log format.
 func Checksum(filters iter.Seq[Filter]) (sum uint64) {
 	for f := range filters {
-		sum = hashOf(sum, hashBytes([]byte(f.Pattern)), hashBytes([]byte(f.Group))) | 1
+		sum = codec.Hash(sum, codec.HashBytes([]byte(f.Pattern)), codec.HashBytes([]byte(f.Group))) | 1
 	}
 	return sum
 }
@@ -72,22 +73,22 @@ func (t *Table) login(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 		if first := t.byClientID[l.ClientID]; sessionID == l.ClientID && claim.owns(first) {
 			claim = nil
 		}
-		if outcome, token := t.resists(other, op.Kind, claim); outcome != Done {
+		if outcome, token := other.resists(op.Kind, claim); outcome != Done {
 			return outcome, token
 		}
 		// A claim approves the subscriptions of one session at a time, so this cannot wait until the chosen session has been checked too.
-		t.vacate(other, false)
+		other.vacate(false)
 	}
 
 	if s := t.byClientID[sessionID]; s != nil {
-		if outcome, token := t.resists(s, op.Kind, l.Claim); outcome != Done {
+		if outcome, token := s.resists(op.Kind, l.Claim); outcome != Done {
 			return outcome, token
 		}
 	}
 
 	if other != nil && other.will != nil { // after its delay, it would follow the messages of the next user
-		t.publishWill(other)
-		t.schedule(other)
+		other.publishWill()
+		other.schedule()
 	}
 	l.ClientID = sessionID
 	return t.connect(g, op.Conn, l, full), 0
@@ -99,9 +100,9 @@ func (c *Claim) owns(s *Session) bool {
 }
 
 // resists returns Done if a Connect or TryConnect may take a session, and otherwise its outcome.
-func (t *Table) resists(s *Session, kind OpKind, c *Claim) (_ Outcome, token uint64) {
+func (s *Session) resists(kind OpKind, c *Claim) (_ Outcome, token uint64) {
 	switch {
-	case t.contests(s, c):
+	case s.contests(c):
 		return Contested, s.token()
 	case kind == TryConnect && s.gateway != nil && s.will != nil:
 		return Occupied, 0
@@ -110,7 +111,8 @@ func (t *Table) resists(s *Session, kind OpKind, c *Claim) (_ Outcome, token uin
 }
 
 // contests reports whether a claim, which may be nil, has to be checked against the subscriptions of a session first.
-func (t *Table) contests(s *Session, c *Claim) bool {
+func (s *Session) contests(c *Claim) bool {
+	t := s.table
 	expired := s.endAt != 0 && s.endAt <= t.stream.Now() // its Tick may not have come yet
 	if c == nil || expired {
 		return false
@@ -119,7 +121,7 @@ func (t *Table) contests(s *Session, c *Claim) bool {
 		return false
 	}
 
-	t.steps += len(s.subscriptions)
+	t.meter.Steps += len(s.subscriptions)
 	foreign := Checksum(c.Reader.Foreign(s.subscriptions))
 	return foreign != 0 && foreign != c.Approved
 }
@@ -130,9 +132,9 @@ func (s *Session) token() uint64 { return s.serial<<32 | uint64(s.slot) }
 // Contested returns the present subscriptions of the session that the Token of a Contested notice names. It returns none if that session
 // has ended. The caller must not modify them.
 func (t *Table) Contested(token uint64) []*Subscription {
-	if slot := token & math.MaxUint32; slot < uint64(len(t.sessions.items)) {
-		if s := t.sessions.items[slot]; s != nil && s.token() == token {
-			return s.subscriptions
+	if slot := token & math.MaxUint32; slot < uint64(t.Slots()) {
+		if box := t.mailboxes.Items()[slot]; box != nil && box.session != nil && box.session.token() == token {
+			return box.session.subscriptions
 		}
 	}
 	return nil

@@ -17,9 +17,9 @@ func (t *Table) StepClock(step deadline.Step, storedAt func(seq uint64) int64) c
 	stays := func(start int64) bool {
 		return t.has(rules.ExpiryByTimestamp) && (step.By < 0 || start > step.Latest-step.By)
 	}
-	session := func(s *Session) { s.stepTimers(step, stays(s.leftAt)) }
+	stepTimers := func(box *mailbox) { box.owner.stepTimers(step, box.session != nil && stays(box.session.leftAt)) }
 
-	return t.changeTimes(session, func(seq uint64, expires int64) int64 {
+	return t.changeTimes(stepTimers, func(seq uint64, expires int64) int64 {
 		if start := storedAt(seq); !stays(start) {
 			return step.Deadline(start, expires)
 		}
@@ -29,16 +29,16 @@ func (t *Table) StepClock(step deadline.Step, storedAt func(seq uint64) int64) c
 
 // Prolong lets absent sessions have left later, and messages with a lifetime expire later. It returns the work done.
 func (t *Table) Prolong(leftAt func(int64) int64, expiry func(seq uint64, expires int64) int64) cost.Work {
-	return t.changeTimes(func(s *Session) {
-		if s.leftAt != 0 && s.endAt != 0 && !s.ended {
+	return t.changeTimes(func(box *mailbox) {
+		if s := box.session; s != nil && s.leftAt != 0 && s.endAt != 0 && !s.ended {
 			s.leftAt = min(leftAt(s.leftAt), latestLeftAt)
 			s.planEnd()
 		}
 	}, expiry)
 }
 
-// changeTimes calls session for each session, and replaces the end of each message's lifetime by what message returns.
-func (t *Table) changeTimes(session func(*Session), message func(seq uint64, expires int64) int64) cost.Work {
+// changeTimes calls changeTimers for each mailbox, and replaces the end of each message's lifetime by what message returns.
+func (t *Table) changeTimes(changeTimers func(*mailbox), message func(seq uint64, expires int64) int64) cost.Work {
 	expiry := func(seq uint64, expires int64) int64 {
 		if expires == 0 {
 			return 0
@@ -46,77 +46,50 @@ func (t *Table) changeTimes(session func(*Session), message func(seq uint64, exp
 		return message(seq, expires)
 	}
 
-	for _, s := range t.sessions.items {
-		if s == nil {
+	for _, box := range t.mailboxes.Items() {
+		if box == nil {
 			continue
 		}
-		t.touch(s)
-		session(s)
-		t.schedule(s)
-		t.changeExpiries(s, expiry)
+		box.touch()
+		changeTimers(box)
+		box.schedule()
+		box.queue.ChangeExpiries(expiry)
+		box.window.ChangeExpiries(expiry)
 	}
-
-	for _, l := range t.lifetimes.items {
-		if l == nil {
-			continue
-		}
-		l.expires = expiry(l.seq, l.expires)
-		t.setRemoval(l, expiry(l.seq, l.removal.at))
-	}
-
-	for _, r := range t.retained.items {
-		if r == nil || r.expiry.at == 0 {
-			continue
-		}
-		t.sum -= r.hash()
-		t.retainedTimers.set(r, expiry(r.seq, r.expiry.at), r.seq)
-		t.sum += r.hash()
-		t.stream.Changed(retainedSection(r.slot))
-	}
+	t.held.ChangeExpiries(expiry)
+	t.retained.ChangeExpiries(expiry)
 	return t.endCommand()
 }
 
-func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
-	move := func(end int64, seconds uint32) int64 {
-		return step.Deadline(end-int64(seconds)*int64(time.Second), end)
-	}
+// moveDeadline returns the end of an interval of some length after a step of the clock. An end of 0 stays 0.
+func moveDeadline(step deadline.Step, end int64, length time.Duration) int64 {
+	return step.Deadline(end-int64(length), end)
+}
 
-	s.willAt = move(s.willAt, s.willDelay)
-	s.advanceAt = move(s.advanceAt, 0)
-	s.handOverAt = move(s.handOverAt, uint32(HandOverDelay/time.Second))
-	if s.leaf != nil {
-		s.leaf.awaited.until = move(s.leaf.awaited.until, uint32(StreamPatience/time.Second))
-	}
-	if lifetimeStays && !s.ended {
-		return
-	}
-
-	s.leftAt = move(s.leftAt, 0)
-	if s.ended {
-		s.endAt = move(s.endAt, 0) // the rest of its removal is due at once
-	} else {
-		s.endAt = move(s.endAt, s.expiry)
+func (box *mailbox) stepTimers(step deadline.Step, _ bool) {
+	box.advanceAt = moveDeadline(step, box.advanceAt, 0)
+	if box.ended {
+		box.endAt = moveDeadline(step, box.endAt, 0) // the rest of its removal is due at once
 	}
 }
 
-// changeExpiries gives new lifetimes to the messages for a session.
-func (t *Table) changeExpiries(s *Session, expiry func(seq uint64, expires int64) int64) {
-	for i, queue := 0, s.queue.queueCursor; s.expiring > 0 && queue.length > 0; i++ {
-		m := queue.next()
-		m.Expires = t.held[m.Seq].expires()
-		if m.Expires == 0 {
-			continue
-		}
-		s.parts -= m.hash()
-		m.Expires = expiry(m.Seq, m.Expires)
-		s.parts += m.hash()
-		t.noteRun(s, (s.dequeued+uint64(i))/t.run*t.run)
+func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
+	s.mailbox.stepTimers(step, lifetimeStays)
+	s.willAt = moveDeadline(step, s.willAt, time.Duration(s.willDelay)*time.Second)
+	s.handOverAt = moveDeadline(step, s.handOverAt, HandOverDelay)
+	if s.ended || !lifetimeStays {
+		s.leftAt = moveDeadline(step, s.leftAt, 0)
 	}
+	if !s.ended && !lifetimeStays {
+		s.endAt = moveDeadline(step, s.endAt, time.Duration(s.expiry)*time.Second)
+	}
+}
 
-	for i := range s.flight {
-		d := &s.flight[i]
-		s.parts -= d.hash()
-		d.Expires = expiry(d.Seq, d.Expires)
-		s.parts += d.hash()
-	}
+func (q *leafQueue) stepTimers(step deadline.Step, lifetimeStays bool) {
+	q.Session.stepTimers(step, lifetimeStays)
+	q.awaited.until = moveDeadline(step, q.awaited.until, StreamPatience)
+}
+
+func (w *unroutedWill) stepTimers(step deadline.Step, _ bool) {
+	w.publishedAt = moveDeadline(step, w.publishedAt, 0)
 }

@@ -17,7 +17,7 @@ func checkLifetimesAfterSetback(t *testing.T, version rules.Version, want [5]int
 	t.Helper()
 	const second, right, ahead = int64(time.Second), int64(100 * time.Hour), int64(2 * time.Hour)
 	f := newFixture()
-	f.run, f.version = 1, version
+	f.queues.RunLength, f.version = 1, version
 	storedAt := map[uint64]int64{1: right - second, 2: right + ahead}
 
 	f.now = storedAt[1]
@@ -40,7 +40,8 @@ func checkLifetimesAfterSetback(t *testing.T, version rules.Version, want [5]int
 	}
 
 	away := f.byClientID["away"]
-	got := [...]int64{away.endAt, f.held[away.queue.first.Seq].expires(), f.held[away.queue.last.Seq].expires(), f.byClientID["publisher"].endAt, f.Deadline()}
+	queued := f.queueOf("away")[1]
+	got := [...]int64{away.endAt, f.held.Get(away.queue.Front().Seq).Expires(), f.held.Get(queued.Seq).Expires(), f.byClientID["publisher"].endAt, f.Deadline()}
 	for i := range got {
 		got[i] = (got[i] - right) / second
 	}

@@ -5,6 +5,8 @@ import (
 	"container/heap"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
+	"weir/model/mqtt/internal/queue"
 	"weir/model/rules"
 )
 
@@ -26,19 +28,6 @@ const (
 	SlowConsumer DropReason = "slow_consumer"
 )
 
-func (t *Table) noteDrop(s *Session, reason DropReason) {
-	s.dropped++
-	s.dropReason = reason
-}
-
-// absent reports whether nobody is there to take the messages of a session or backlog.
-func (t *Table) absent(s *Session) bool {
-	if r := t.routes.byShared[s.backlogFor]; r != nil {
-		return !r.attended()
-	}
-	return s.gateway == nil && !s.ended
-}
-
 // Eviction is a plan to free storage or memory.
 type Eviction struct {
 	// Control carries it out. It is nil if there is nothing to gain.
@@ -58,9 +47,9 @@ const (
 
 // candidate is a session as it would be after the drops that are planned so far.
 type candidate struct {
-	session *Session
-	flight  []Delivery
-	cursor  queueCursor
+	box    *mailbox
+	flight []Delivery
+	cursor queue.Cursor
 	// flightBytes and queuedBytes are the sizes of their messages. The second includes the expired ones unless weighed is set.
 	flightBytes, queuedBytes int64
 	weighed                  bool
@@ -81,7 +70,7 @@ func (h candidates) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *candidates) Push(c any)   { *h = append(*h, c.(*candidate)) }
 
 func (h candidates) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(h[j].bytes(), h[i].bytes()), cmp.Compare(h[i].session.serial, h[j].session.serial)) < 0
+	return cmp.Or(cmp.Compare(h[j].bytes(), h[i].bytes()), cmp.Compare(h[i].box.serial, h[j].box.serial)) < 0
 }
 
 func (h *candidates) Pop() any {
@@ -119,14 +108,14 @@ func (p *planner) largest() *candidate {
 	for len(p.queues) > 0 {
 		c := p.queues[0]
 		switch {
-		case c.cursor.length == 0 && c.flightBytes == 0:
+		case c.cursor.Len() == 0 && c.flightBytes == 0:
 			heap.Pop(&p.queues)
-		case c.weighed || c.session.expiring == 0 || p.steps >= weighedPerEviction:
+		case c.weighed || !c.box.queue.MayExpire() || p.steps >= weighedPerEviction:
 			return c
 		default:
 			c.weighed = true
-			p.steps += c.cursor.length
-			p.reduce(&c.queuedBytes, c.queuedBytes-p.table.weigh(c.cursor))
+			p.steps += c.cursor.Len()
+			p.reduce(&c.queuedBytes, c.queuedBytes-p.weigh(c.cursor))
 		}
 	}
 	return nil
@@ -142,14 +131,14 @@ func (p *planner) drop(c *candidate) uint64 {
 		c.flight = c.flight[1:]
 		if !d.Received {
 			c.planned.delivery = d.Number
-			p.reduce(&c.flightBytes, int64(t.held[d.Seq].size))
+			p.reduce(&c.flightBytes, int64(t.held.Get(d.Seq).Size))
 			return d.Seq
 		}
 	}
 
-	seq := c.cursor.next().Seq
+	seq := c.cursor.Next().Seq
 	c.planned.queued++
-	size := int64(t.held[seq].size)
+	size := int64(t.held.Get(seq).Size)
 	if c.weighed {
 		size = p.size(seq)
 	}
@@ -165,9 +154,9 @@ func (p *planner) reduce(size *int64, bytes int64) {
 }
 
 // weigh returns the bytes of those messages of a queue that are still stored.
-func (t *Table) weigh(queue queueCursor) (bytes int64) {
-	for m := range queue.all {
-		bytes += int64(t.stream.Footprint(m.Seq))
+func (p *planner) weigh(c queue.Cursor) (bytes int64) {
+	for m := range c.All {
+		bytes += int64(p.table.stream.Footprint(m.Seq))
 	}
 	return bytes
 }
@@ -175,24 +164,24 @@ func (t *Table) weigh(queue queueCursor) (bytes int64) {
 // PlanEviction plans to free so many bytes, or as many as one command can. The absent sessions together keep spared bytes: if they hold no
 // more, they are not why storage is short. The table does not change.
 func (t *Table) PlanEviction(bytes, spared int64) Eviction {
-	return t.planEviction(bytes, spared, t.absent)
+	return t.planEviction(bytes, spared, func(box *mailbox) bool { return box.owner.absent() })
 }
 
 // PlanClientEviction is PlanEviction without the leaf queues.
 func (t *Table) PlanClientEviction(bytes, spared int64) Eviction {
-	return t.planEviction(bytes, spared, func(s *Session) bool { return s.leaf == nil && t.absent(s) })
+	return t.planEviction(bytes, spared, func(box *mailbox) bool { return !box.queueKind().Leaf && box.owner.absent() })
 }
 
-func (t *Table) planEviction(bytes, spared int64, pays func(*Session) bool) Eviction {
+func (t *Table) planEviction(bytes, spared int64, pays func(*mailbox) bool) Eviction {
 	p := &planner{table: t, control: controlEvict}
-	for _, s := range t.sessions.items {
-		if s == nil || s.queue.length == 0 && s.flightBytes == 0 || !pays(s) {
+	for _, box := range t.mailboxes.Items() {
+		if box == nil || box.queue.Len() == 0 && box.window.Usage().Bytes == 0 || !pays(box) {
 			continue
 		}
 
-		c := &candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: s.queuedBytes}
-		if s.handOverAt == 0 { // otherwise a connected member is about to get them
-			c.flight, c.flightBytes = s.flight, s.flightBytes
+		c := &candidate{box: box, cursor: box.queue.Cursor(), queuedBytes: box.queue.Bytes()}
+		if box.session == nil || box.session.handOverAt == 0 { // otherwise a connected member is about to get them
+			c.flight, c.flightBytes = box.window.Deliveries(), box.window.Usage().Bytes
 		}
 		p.add(c)
 	}
@@ -203,9 +192,9 @@ func (t *Table) planEviction(bytes, spared int64, pays func(*Session) bool) Evic
 // connected, because one that acknowledges nothing holds as much memory as one that is absent.
 func (t *Table) PlanShortening(bytes int64, spared int) Eviction {
 	p := &planner{table: t, control: controlShorten}
-	for _, s := range t.sessions.items {
-		if s != nil && !s.ended && s.queue.length > spared && t.has(rules.MQTTKeepsAcknowledged) {
-			p.add(&candidate{session: s, cursor: s.queue.queueCursor, queuedBytes: int64(s.queue.length) * BytesPerMessage, weighed: true})
+	for _, box := range t.mailboxes.Items() {
+		if box != nil && !box.ended && box.queue.Len() > spared && t.has(rules.MQTTKeepsAcknowledged) {
+			p.add(&candidate{box: box, cursor: box.queue.Cursor(), queuedBytes: int64(box.queue.Len()) * BytesPerMessage, weighed: true})
 		}
 	}
 	return p.plan(bytes, int64(len(p.queues))*int64(spared)*BytesPerMessage)
@@ -244,13 +233,13 @@ func (p *planner) plan(bytes, spared int64) (e Eviction) {
 
 		tentative = append(tentative, c)
 		released[seq]++
-		if released[seq] == t.held[seq].holders && size > 0 {
+		if released[seq] == t.held.Get(seq).Holders && size > 0 {
 			e.Bytes += size
 			confirm()
 		}
 	}
 
-	e.Steps = p.steps + len(t.sessions.items)
+	e.Steps = p.steps + len(t.mailboxes.Items())
 	e.encode(p.control, victims)
 	return e
 }
@@ -266,52 +255,45 @@ func (e *Eviction) encode(control byte, victims []*candidate) {
 			e.Bytes = 0 // what is freed may depend on those that are left to the next plan
 			return
 		}
-		s := c.session
-		e.Control = appendUvarints(s.appendQueueName(e.Control), s.serial, c.confirmed.delivery, s.dequeued+c.confirmed.queued)
+		box := c.box
+		e.Control = codec.AppendUvarints(box.appendQueueName(e.Control), box.serial, c.confirmed.delivery, box.queue.Counters().Dequeued+c.confirmed.queued)
 	}
 }
 
 // IsEviction reports whether a control is that of PlanEviction.
 func IsEviction(control []byte) bool { return len(control) > 0 && control[0] == controlEvict }
 
-// evict applies the control of an Eviction. A session that has come back meanwhile does not pay for storage.
+// evict applies the control of an Eviction.
 func (t *Table) evict(r *fields.Reader, reason DropReason) {
 	for r.Len() > 0 {
-		s, serial, delivery, position := t.findQueue(r), r.Uvarint(), r.Uvarint(), r.Uvarint()
-		if s == nil || s.serial != serial || reason == StorageShort && !t.absent(s) && s.leaf == nil {
+		box, serial, delivery, position := t.findQueue(r), r.Uvarint(), r.Uvarint(), r.Uvarint()
+		if box == nil || box.serial != serial || box.owner.escapesEviction(reason) {
 			continue
 		}
-		if s.leaf != nil && t.leafs.shed(s) {
-			t.advance(s)
-			continue // the next plan shows whether that was enough
-		}
 
-		t.dropFlight(s, delivery)
-		for s.dequeued < position && s.queue.length > 0 {
-			t.dropOldest(s, reason)
+		box.dropFlight(delivery)
+		for box.queue.Counters().Dequeued < position && box.queue.Len() > 0 {
+			box.dropOldest(reason)
 		}
-		t.advance(s) // the next one may have another QoS
+		box.owner.advance() // the next one may have another QoS
 	}
 }
 
 // dropFlight gives up the messages of the deliveries up to a number.
-func (t *Table) dropFlight(s *Session, through uint64) {
-	for at := 0; at < len(s.flight) && s.flight[at].Number <= through; {
-		d := &s.flight[at]
+func (box *mailbox) dropFlight(through uint64) {
+	for at := 0; at < len(box.window.Deliveries()) && box.window.Deliveries()[at].Number <= through; {
+		d := &box.window.Deliveries()[at]
 		if d.Received {
 			at++
 			continue
 		}
 
-		t.touch(s)
-		t.noteDrop(s, StorageShort)
-		if s.leaf != nil {
-			s.leaf.noteLost(&d.Queued)
-		}
+		box.noteDrop(StorageShort)
+		box.owner.noteLost(d.Queued)
 		if d.QoS == 2 {
-			t.receive(s, at) // the client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL
+			box.window.Receive(at) // the client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL
 		} else {
-			t.endDelivery(s, at)
+			box.window.End(at)
 		}
 	}
 }

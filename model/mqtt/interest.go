@@ -3,6 +3,8 @@ package mqtt
 import (
 	"maps"
 	"slices"
+
+	"weir/model/mqtt/internal/codec"
 )
 
 // Each end of a leaf connection tells the other what it wants: the filters of its own clients, and those of its other leaf connections as
@@ -19,16 +21,16 @@ type InterestIndex struct {
 	changed   map[string]bool
 }
 
-// subscriberCount counts the subscriptions to a pattern, and those among them that get messages while their client is away.
+// subscriberCount counts the subscriptions to a pattern, and those among them that get messages while their client is offline.
 type subscriberCount struct{ all, lasting int32 }
 
 // Interest returns the index, which it builds if necessary. It stays current until it is closed.
 func (t *Table) Interest() *InterestIndex {
 	if t.interest == nil {
 		t.interest = &InterestIndex{table: t, byPattern: map[string]subscriberCount{}, changed: map[string]bool{}}
-		for _, s := range t.sessions.items {
-			if s != nil {
-				t.interest.countAll(s, 1)
+		for _, box := range t.mailboxes.Items() {
+			if box != nil && box.session != nil {
+				t.interest.countAll(box.session, 1)
 			}
 		}
 		clear(t.interest.changed)
@@ -86,7 +88,7 @@ func (x *InterestIndex) recount(s *Session) {
 }
 
 func (c subscriberCount) want() Want {
-	return Want(bit(c.all > 0))*WantedLive | Want(bit(c.lasting > 0))*WantedBySession
+	return Want(codec.Bit(c.all > 0))*WantedLive | Want(codec.Bit(c.lasting > 0))*WantedBySession
 }
 
 // Changed reports whether TakeChanged would return anything.
@@ -111,20 +113,20 @@ func (x *InterestIndex) Patterns() []string {
 
 // Asked returns who wants a pattern from the far end of the leaf queue s.
 func (x *InterestIndex) Asked(s *Session, pattern string) Want {
-	l := s.leaf
+	login := &s.leaf.login
 	want := x.byPattern[pattern].want()
 	if r := x.table.leafs.routes.byFilter[Filter{Pattern: pattern}]; r != nil {
 		for _, sub := range r.members {
 			// An isolated leaf node learns nothing of the others.
 			other := sub.session.leaf
-			if other != l && other.admits(l.Sends) && (other.Up || !l.Isolated) {
-				want |= wantOf(sub) & (keptFor(other.passageOf(l.Sends)) | WantedLive)
+			if other != s.leaf && other.acceptsOrigin(login.Sends) && (other.login.Up || !login.Isolated) {
+				want |= sub.want & (durableWants(other.passageFrom(login.Sends)) | WantedLive)
 			}
 		}
 	}
 
-	if !l.Up {
-		want &= wantedLasting // a hub gets everything while it is linked
+	if !login.Up {
+		want &= wantedDurably // a hub sends everything while the link is up, so it has to learn only what to keep during an outage
 	}
 	return want
 }

@@ -5,11 +5,13 @@ import (
 	"slices"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
 	"weir/model/subject"
 )
 
-// A hub has to give a site the queue that it has kept for that site, and never the queue of another. It knows a site by its name, its user
-// and its data directory. Operators change each of these, so a site keeps its queue if one of the three changes:
+// A site is a leaf node that dials a hub. When a link comes up, the hub has to give the site the queue that it has kept for that site: with a
+// new queue the site would miss its backlog, and with the queue of another site it would take that site's messages. The hub knows a site by
+// its name, its user and its data directory. Operators change each of these, so a site keeps its queue if one of the three changes:
 //
 //	what has changed    for example              the site keeps its queue if
 //	the name            a new container          it has the same JetStream domain, and no connection holds the queue
@@ -38,7 +40,7 @@ type LeafIdentity struct {
 func (id *LeafIdentity) known() bool { return id.Account != 0 }
 
 func (id *LeafIdentity) append(dst []byte) []byte {
-	dst = fields.AppendText(appendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
+	dst = fields.AppendText(codec.AppendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
 	return fields.AppendBool(fields.AppendBool(dst, id.Named), id.Restored)
 }
 
@@ -53,77 +55,83 @@ func (l *LeafLogin) FarSystem() uint64 {
 		return 0
 	}
 	if !id.Named {
-		return hashOf(id.Directory, hashBytes([]byte(id.Domain)), 0) | 1
+		return codec.Hash(id.Directory, codec.HashBytes([]byte(id.Domain)), 0) | 1
 	}
-	return hashOf(id.Directory, hashBytes([]byte(l.Name))) | 1
+	return codec.Hash(id.Directory, codec.HashBytes([]byte(l.Name))) | 1
 }
 
-// likeness says in what two logins agree. It is all false unless both have an identity, with the same account.
-type likeness struct {
-	// name is set only for configured names. unnamed is set if neither login has one.
-	name, unnamed           bool
+// agreement says in which parts two logins agree. All its fields are false unless both logins have an identity, with the same account.
+type agreement struct {
+	// name is set if both logins have the same configured name, and unnamed if neither login has a configured name.
+	name, unnamed bool
+	// Each of these is set if both logins have the same value. An unknown directory equals no other.
 	user, directory, domain bool
 }
 
-func (l *LeafLogin) likenessTo(other *LeafLogin) likeness {
+func (l *LeafLogin) agreementWith(other *LeafLogin) agreement {
 	a, b := &l.Identity, &other.Identity
 	if !a.known() || !b.known() || a.Account != b.Account {
-		return likeness{}
+		return agreement{}
 	}
-	return likeness{
+	return agreement{
 		name: a.Named && b.Named && l.Name == other.Name, unnamed: !a.Named && !b.Named,
 		user: a.User == b.User, directory: a.Directory != 0 && a.Directory == b.Directory, domain: a.Domain == b.Domain,
 	}
 }
 
-// namesakes reports whether the two logins have one name, or else no names and one domain.
-func (like likeness) namesakes() bool { return like.name || like.unnamed && like.domain }
+// nameOrDomain reports whether the two logins have the same name, or else no names and the same domain.
+func (same agreement) nameOrDomain() bool { return same.name || same.unnamed && same.domain }
 
-// replaces reports whether a far end is a new system in the place of a former one, so that it may yet get the streams of that. A hub with
-// another name is a standby, and not a rebuilt hub.
+// replaces reports whether a far end is a new system in the place of a former one, so that it may yet get the former system's
+// streams (leafawait.go). A hub with another name is a standby, and not a rebuilt hub.
 func (l *LeafLogin) replaces(former *LeafLogin) bool {
-	like := l.likenessTo(former)
+	same := l.agreementWith(former)
 	standby := l.Identity.Named && former.Identity.Named && l.Name != former.Name
-	return l.System != former.System && !like.directory && !standby
+	return l.System != former.System && !same.directory && !standby
 }
 
 // find returns the queue of a far end or of a stream, or nil.
-func (q *leafQueues) find(login *LeafLogin) *Session {
-	candidates := slices.DeleteFunc(q.all(), func(s *Session) bool {
-		return s.leaf.Stream != login.Stream || (s.leaf.Remote != 0) != (login.Remote != 0)
+func (set *leafQueues) find(login *LeafLogin) *leafQueue {
+	// A queue stays with its stream, and with the side that dials.
+	candidates := slices.DeleteFunc(set.all(), func(q *leafQueue) bool {
+		return q.login.Stream != login.Stream || (q.login.Remote != 0) != (login.Remote != 0)
 	})
 	if login.Remote == 0 && login.Identity.known() {
 		return findSite(candidates, login)
 	}
 
-	// The queue of a remote goes to whichever system answers there. It also follows a remote whose addresses have been edited, provided
-	// that it cannot be mistaken for that of another remote.
+	// A remote is an entry of this system's configuration that names a far end to dial. The queue of a remote goes to whichever system answers
+	// there. If the remote's addresses have been edited, its queue is still found as long as the account has no other remote.
+	// Logins without an identity, and those of streams, are found by System alone.
 	return cmp.Or(
-		firstWhere(candidates, func(s *Session) bool { return s.leaf.System == login.System }),
-		firstWhere(candidates, func(s *Session) bool { return login.Remote != 0 && s.leaf.Remote == login.Remote }),
-		firstWhere(candidates, func(s *Session) bool { return login.SoleRemote && s.leaf.SoleRemote }),
+		firstWhere(candidates, func(q *leafQueue) bool { return q.login.System == login.System }),
+		firstWhere(candidates, func(q *leafQueue) bool { return login.Remote != 0 && q.login.Remote == login.Remote }),
+		firstWhere(candidates, func(q *leafQueue) bool { return login.SoleRemote && q.login.SoleRemote }),
 	)
 }
 
-// findSite is find for a far end that has dialed this system. The queues are ordered by age.
-func findSite(queues []*Session, login *LeafLogin) *Session {
-	sameUser := func(like likeness, s *Session) bool {
-		return like.user && (login.Identity.User != 0 || login.Rules.mayTakeOver(s))
+// findSite is find for a far end that has dialed this system. The queues are ordered by age. The rules are tried from the
+// strictest to the most lenient, so a site never takes the queue of a similar site while it has one of its own.
+func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
+	// All users whom a callout has admitted without a name have the User 0. Such a user has to show by its permissions that it may have the queue.
+	sameUser := func(same agreement, q *leafQueue) bool {
+		return same.user && (login.Identity.User != 0 || login.Rules.mayTakeOver(q))
 	}
-	unchanged := func(s *Session) bool {
-		like := login.likenessTo(&s.leaf.LeafLogin)
-		return like.namesakes() && like.directory && sameUser(like, s)
+	unchanged := func(q *leafQueue) bool {
+		same := login.agreementWith(&q.login)
+		return same.nameOrDomain() && same.directory && sameUser(same, q)
 	}
-	// Such a queue has not been linked since the upgrade to rules.MQTTSitesKeepQueues.
-	withoutIdentity := func(s *Session) bool { return !s.leaf.Identity.known() && s.leaf.System == login.System }
-	renamed := func(s *Session) bool {
-		like := login.likenessTo(&s.leaf.LeafLogin)
-		return like.directory && (like.domain || like.unnamed) && s.gateway == nil && sameUser(like, s)
+	// Such a queue has not been connected since the upgrade to rules.MQTTSitesKeepQueues.
+	withoutIdentity := func(q *leafQueue) bool { return !q.login.Identity.known() && q.login.System == login.System }
+	renamed := func(q *leafQueue) bool {
+		// If the queue is connected, the site with the former name is still there, and this site is a clone of its disk.
+		same := login.agreementWith(&q.login)
+		return same.directory && (same.domain || same.unnamed) && !q.Connected() && sameUser(same, q)
 	}
-	hasNewUser := func(s *Session) bool {
+	hasNewUser := func(q *leafQueue) bool {
 		// The connection of the former user may still seem alive. Without a name, the user is all that tells a site from its clones.
-		like := login.likenessTo(&s.leaf.LeafLogin)
-		return like.name && like.directory && login.Rules.mayTakeOver(s)
+		same := login.agreementWith(&q.login)
+		return same.name && same.directory && login.Rules.mayTakeOver(q)
 	}
 
 	return cmp.Or(
@@ -132,42 +140,45 @@ func findSite(queues []*Session, login *LeafLogin) *Session {
 	)
 }
 
-// findFormerDirectory returns the queue that a site has had with another data directory, or nil. A site on an empty disk must not get it,
-// because it has no sessions, and would discard the messages. A site that keeps no queues finds it only to stop it.
-func findFormerDirectory(queues []*Session, login *LeafLogin) *Session {
+// findFormerDirectory returns the queue that a site has had with another data directory, or nil. Only a site that has been restored
+// gets that queue. A site on an empty disk has no sessions, and would discard the messages. A site that has gone back to a release without
+// queues finds the queue too, but only so that an IdleLeaf can stop it from filling.
+func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	id := &login.Identity
-	if keepsNoQueues := id.Directory == 0 && id.Named; !id.Restored && !keepsNoQueues || id.User == 0 {
+	keepsNoQueues := id.Directory == 0 && id.Named
+	hasOwnUser := id.User != 0 // without a directory, only the user shows that this is the same site
+	if !hasOwnUser || !id.Restored && !keepsNoQueues {
 		return nil
 	}
 
-	var newest *Session
-	for _, s := range queues {
-		like := login.likenessTo(&s.leaf.LeafLogin)
-		if !like.namesakes() || !like.user {
+	var newest *leafQueue
+	for _, q := range queues {
+		same := login.agreementWith(&q.login)
+		if !same.nameOrDomain() || !same.user {
 			continue
 		}
-		if newest != nil && like.unnamed {
+		if newest != nil && same.unnamed {
 			return nil // any of these sites may have been restored
 		}
-		newest = s
+		newest = q
 	}
-	if newest == nil || newest.gateway != nil {
+	if newest == nil || newest.Connected() { // the original is still running beside its restored copy
 		return nil
 	}
 	return newest
 }
 
-func firstWhere(queues []*Session, fits func(*Session) bool) *Session {
+func firstWhere(queues []*leafQueue, fits func(*leafQueue) bool) *leafQueue {
 	if at := slices.IndexFunc(queues, fits); at >= 0 {
 		return queues[at]
 	}
 	return nil
 }
 
-// mayTakeOver reports whether a user with these rules may have the queue of another user. Whoever has a queue can read its messages, and
-// drops those that it may not read.
-func (r *LeafRules) mayTakeOver(s *Session) bool {
-	if r.equal(&s.leaf.Rules) {
+// mayTakeOver reports whether a user with these rules may have the queue of another user. Whoever has a queue can read its messages, and the
+// messages that it may not read are dropped. So the new user has to be permitted all that the queue keeps.
+func (r *LeafRules) mayTakeOver(q *leafQueue) bool {
+	if r.equal(&q.login.Rules) {
 		return true
 	}
 
@@ -176,10 +187,10 @@ func (r *LeafRules) mayTakeOver(s *Session) bool {
 		overlaps := func(denied string) bool { return subject.Overlaps(pattern, denied) }
 		return (!r.Listed || slices.ContainsFunc(r.Allow, covers)) && !slices.ContainsFunc(r.Deny, overlaps)
 	}
-	if len(s.subscriptions) == 0 && s.messages() > 0 {
+	if len(q.subscriptions) == 0 && q.messages() > 0 {
 		return permitsAll(">") // no filter says what the messages are
 	}
-	return !slices.ContainsFunc(s.subscriptions, func(sub *Subscription) bool {
+	return !slices.ContainsFunc(q.subscriptions, func(sub *Subscription) bool {
 		return !permitsAll(sub.Filter.Pattern) || !permitsAll(QueuedPrefix+sub.Filter.Pattern)
 	})
 }

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"testing"
 
+	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 	"weir/spec/ident"
 )
@@ -16,7 +17,7 @@ func siteLogin(changes ...func(*LeafLogin)) *LeafLogin {
 	for _, change := range changes {
 		change(l)
 	}
-	l.System = hashOf(l.Identity.User, l.Identity.Account, l.Identity.Directory)
+	l.System = codec.Hash(l.Identity.User, l.Identity.Account, l.Identity.Directory)
 	return l
 }
 

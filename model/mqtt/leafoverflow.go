@@ -6,58 +6,58 @@ import (
 	"weir/spec/assert"
 )
 
-// A stream at the far end may take messages more slowly than they cross, or not at all. The far end parks them in a queue of its own, but that
-// queue serves a whole fleet, and would overflow while each site has ample storage. So the far end marks the subjects of such a stream with
-// WantedLater, and their messages stay in the queue here.
+// A stream at the far end may take messages more slowly than they cross, or not at all. The far end parks those messages (leafparked.go), but
+// one parked queue serves a whole fleet, and would overflow while each site has ample storage. So the far end adds WantedLater to the filters
+// of such a slow stream, and the messages for it stay in the queue here.
 //
 // Suppose that a meter publishes readings for a full stream, and that a till publishes sales for a session. The next reading stays at the
 // front of the queue, and all later messages of the meter wait behind it, so that they keep their order. The sales overtake the queue. When the
-// stream has caught up, the far end names its subjects without WantedLater, and the readings cross.
+// stream has caught up, the far end sends its filters without WantedLater, and the readings cross.
 
-// overtakingBytesMax bounds the messages that overtake a queue which waits for a stream. They starve nothing then, so they may exceed the window,
-// and wait as deliveries until it has room.
+// overtakingBytesMax bounds the deliveries that have overtaken a queue while a stream is slow. The queue stands still then, so they cannot
+// starve it, and may be more than the window. The excess waits in flight until the window has room.
 const overtakingBytesMax = 16 * LeafWindowBytesMax
 
-// overflow is what a linked queue knows of the streams at the far end that are far behind. It is zero while the queue is away.
-type overflow struct {
-	// streams is the latest LeafArgs.SlowStreams.
-	streams string
-	// filters counts the filters with WantedLater. It is derived.
+// slowStreams is what a connected queue knows of the far end's streams that are far behind. It is zero while the queue is disconnected.
+type slowStreams struct {
+	// names is the latest LeafArgs.SlowStreams. Only operators see it.
+	names string
+	// filters counts the queue's filters with WantedLater. It is derived from the filters, and filters >= 0.
 	filters int
 }
 
-// waitsForStream reports whether the session is a leaf queue that keeps the messages of some stream.
-func (s *Session) waitsForStream() bool { return s.leaf != nil && s.leaf.overflow.filters > 0 }
+func (s *slowStreams) any() bool { return s.filters > 0 }
 
-// countLater follows a subscription that begins (sign 1) or ends (-1).
-func (s *Subscription) countLater(sign int) {
-	if l := s.session.leaf; l != nil && wantOf(s)&WantedLater != 0 {
-		l.overflow.filters += sign
-		assert.True(l.overflow.filters >= 0, "a filter that ends was counted", s.session.serial)
+// countSlow follows a subscription that begins (sign 1) or ends (-1). Only the filter of a leaf queue can have WantedLater.
+func (sub *Subscription) countSlow(sign int) {
+	if sub.want&WantedLater != 0 {
+		q := sub.session.leaf
+		q.slow.filters += sign
+		assert.True(q.slow.filters >= 0, "a filter that ends was counted", q.serial)
 	}
 }
 
-// keepsOverflow reports whether a message that is no delivery yet has to stay in its queue. A delivery is always sent: it has its number, so
-// all that overtake it would have to wait too.
-func (q *leafQueues) keepsOverflow(s *Session, m *Queued) bool {
-	return s.waitsForStream() && forStreams(m) && q.selects(s, m, WantedLater)
+// isForSlowStream reports whether a message has to stay in the queue, because the stream for it is slow. It is not asked for a message that
+// is in flight. Such a message has its number, and the far end takes numbers in order, so holding it back would hold back all others.
+func (q *leafQueue) isForSlowStream(m *Queued) bool {
+	return q.slow.any() && q.isOwedToStreams(m) && q.hasFilterFor(m, WantedLater)
 }
 
-// followOverflow follows a SelectLeaf. waited is the result of waitsForStream before it.
-func (q *leafQueues) followOverflow(s *Session, waited bool, changes []Interest) {
-	if waited {
-		q.table.advance(s) // a stream may have caught up
+// followSlowStreams follows a list of filters from the far end. hadSlowStreams says whether any stream was slow before that list.
+func (q *leafQueue) followSlowStreams(hadSlowStreams bool, filters []Interest) {
+	if hadSlowStreams {
+		q.advance() // a stream may have caught up
 	}
-	if slices.ContainsFunc(changes, func(i Interest) bool { return i.Want&WantedLater != 0 }) {
-		q.promoteQuiet(s)
+	if namesSlowStream := slices.ContainsFunc(filters, func(i Interest) bool { return i.Want&WantedLater != 0 }); namesSlowStream {
+		q.sendQuietPublishers() // the messages of other publishers that are queued already must not wait for that stream
 	}
 }
 
-// mayOvertakeMore reports whether the deliveries that have overtaken a queue are within their bound. That is usualBytes, unless the queue waits
-// for a stream.
-func (s *Session) mayOvertakeMore(usualBytes int) bool {
-	if s.waitsForStream() {
-		return s.leaf.overtakingBytes < overtakingBytesMax
+// hasRoomToOvertake reports whether the deliveries that have overtaken the queue are below their bound. That bound is usualBytes, unless a
+// stream is slow.
+func (q *leafQueue) hasRoomToOvertake(usualBytes int) bool {
+	if q.slow.any() {
+		return q.window.Usage().Overtaking < overtakingBytesMax
 	}
-	return s.leaf.overtakingBytes < int64(usualBytes)
+	return q.window.Usage().Overtaking < int64(usualBytes)
 }

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/marks"
+	"weir/model/mqtt/internal/retained"
 	"weir/spec/ident"
 )
 
@@ -118,7 +119,7 @@ func TestFullLeafQueueDropsItsOldestAndRefusesNobody(t *testing.T) {
 	}
 
 	info := f.Leafs()[0]
-	if first := f.byClientID[info.ClientID].queue.first.Seq; info.Queued != LeafQueueMax || info.Dropped != excess*batch || first != excess*batch+1 {
+	if first := f.byClientID[info.ClientID].queue.Front().Seq; info.Queued != LeafQueueMax || info.Dropped != excess*batch || first != excess*batch+1 {
 		t.Errorf("%d messages wait from sequence %d on, and %d were dropped", info.Queued, first, info.Dropped)
 	}
 }
@@ -317,10 +318,10 @@ func TestOperatorsRemovalCrosses(t *testing.T) {
 		s := f.Gateway(1).Session(conn)
 		offered := s.Offered(0)
 		if len(offered) != 1 || f.sizes[offered[0].Seq] != 0 {
-			t.Fatalf("%s is offered %v, want the removal", s.clientID, offered)
+			t.Fatalf("%s is offered %v, want the removal", s.id, offered)
 		}
 		if c := f.CrossingOf(s, &offered[0], []byte("t")); c.Passage != Resync || c.Version.Stamp <= value.Crossing.Version.Stamp {
-			t.Errorf("the removal crosses to %s as %+v", s.clientID, c)
+			t.Errorf("the removal crosses to %s as %+v", s.id, c)
 		}
 	}
 
@@ -353,11 +354,11 @@ func TestRefusedValueIsNotAnsweredWithTheWinner(t *testing.T) {
 func TestOldestRemovalsAreForgotten(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn), awayOp(shopConn))
-	for i := range RemovalsMax + 1 {
+	for i := range retained.RemovalsMax + 1 {
 		f.do(retainOp(fmt.Sprint("t.", i), ""))
 	}
-	if len(f.sizes) != RemovalsMax || f.versions.current([]byte("t.0")) != nil {
-		t.Errorf("the stream holds %d removals, and the first is %v", len(f.sizes), f.versions.current([]byte("t.0")))
+	if len(f.sizes) != retained.RemovalsMax || f.retained.Latest([]byte("t.0")) != nil {
+		t.Errorf("the stream holds %d removals, and the first is %v", len(f.sizes), f.retained.Latest([]byte("t.0")))
 	}
 
 	f.Control(EndSession(f.Leafs()[0].ClientID))
@@ -375,12 +376,12 @@ func TestLaterValueWinsWhateverTheClocks(t *testing.T) {
 		f.do(op)
 	}
 
-	cross(stampMax - 1)
+	cross(retained.StampMax - 1)
 	f.do(retainOp("t", "near"))
 	near := f.last
-	cross(stampMax - 1)
-	if r := f.versions.current([]byte("t")); r.seq != near || r.version.Stamp != stampMax {
-		t.Errorf("the topic has message %d with the stamp %d, want message %d", r.seq, r.version.Stamp, near)
+	cross(retained.StampMax - 1)
+	if r := f.retained.Latest([]byte("t")); r.Seq != near || r.Version.Stamp != retained.StampMax {
+		t.Errorf("the topic has message %d with the stamp %d, want message %d", r.Seq, r.Version.Stamp, near)
 	}
 }
 
@@ -436,7 +437,7 @@ func TestReplicasAgreeOnLeafQueues(t *testing.T) {
 		both := []*fixture{plain, shaken}
 		run := rapid.Uint64Range(1, 3).Draw(t, "run")
 		for _, f := range both {
-			f.queuedMax, f.run = 6, run
+			f.queues.LengthMax, f.queues.RunLength = 6, run
 			f.do(connectOp(deviceConn, "w"))
 		}
 		plain.Interest()

@@ -1,61 +1,71 @@
 package mqtt
 
-import "weir/model/cost"
+import (
+	"weir/model/cost"
+	"weir/model/mqtt/internal/held"
+)
 
-// While a leaf queue is linked, the message of a publisher that has nothing waiting passes the backlog (leafQueues.mayOvertake). An alarm
-// from the time of the outage would still wait for all readings before it. So when a queue is linked again, the messages of quiet publishers
-// go first, unless an earlier message with their topic or publisher stays behind.
+// While a link is up, a new message overtakes the queue if its publisher and its topic have nothing waiting (leafQueue.mayOvertake). But an
+// alarm that was queued during an outage would still wait for all readings before it. So when the link comes up, the messages of quiet
+// publishers are sent first. A publisher is quiet if it has far fewer messages in the queue than the busiest one. A message still never
+// overtakes an earlier message with its topic or its publisher.
 //
 // Suppose that a meter has queued 20,000 readings, and then a smoke detector three alarms. The detector is quiet, and its alarms cross first.
-// If the meter has also published on the topic of the second alarm, only the first one does.
+// If the meter has also published on the topic of the second alarm, that alarm has to wait, and so has the third one behind it.
 
 const (
-	// A publisher is quiet if it has at most quietMessages in the queue, and the busiest has quietRatio times as many.
+	// A publisher is quiet if it has at most quietMessages in the queue, and the busiest publisher has quietRatio times as many.
 	quietMessages = 16
 	quietRatio    = 16
 )
 
-// promoteQuiet makes deliveries of up to one window of the messages of quiet publishers.
-func (q *leafQueues) promoteQuiet(s *Session) {
-	t, l := q.table, s.leaf
-	quiet := l.quietPublishers(s.waitsForStream())
-	if len(quiet) == 0 || l.Stream != "" || l.waiting[formerPublisher] > 0 {
+// sendQuietPublishers moves the messages of quiet publishers from the queue into the window, as far as there is room to overtake.
+func (q *leafQueue) sendQuietPublishers() {
+	t := q.table
+	quiet := q.quietPublishers()
+	// A message whose publisher is not known any more may be from any of the quiet ones, so nothing may overtake it.
+	hasUnknownPublisher := q.queue.KeyCounts()[held.FormerPublisher] > 0
+	if len(quiet) == 0 || !q.kind.allowsOvertaking() || hasUnknownPublisher {
 		return
 	}
 
-	// passable has the keys of those publishers and of their topics, until a message with the key stays behind.
-	passable := map[Key]bool{}
-	t.work += cost.Of(s.queue.length, cost.Examine)
-	for m := range s.queue.all {
-		if keys := t.exactKeysOf(m.Seq); quiet[keys[1]] {
-			passable[keys[0]], passable[keys[1]] = true, true
+	// unblocked begins with the keys of the quiet publishers and of their topics. A key leaves it with the first message that stays queued.
+	unblocked := map[Key]bool{}
+	t.meter.Work += cost.Of(q.queue.Len(), cost.Examine)
+	for m := range q.queue.Cursor().All {
+		keys := t.held.Keys(m.Seq)
+		if topic, publisher := keys[0], keys[1]; quiet[publisher] {
+			unblocked[topic], unblocked[publisher] = true, true
 		}
 	}
 
-	t.extract(s, func(m Queued) bool {
-		keys := t.exactKeysOf(m.Seq)
-		passes := passable[keys[0]] && passable[keys[1]] && s.mayOvertakeMore(LeafWindowBytesMin) && !m.expired(t.stream.Now())
-		if passes && q.send(s, m, true) {
-			return true
+	q.extract(func(m Queued) (sent bool) {
+		keys := t.held.Keys(m.Seq)
+		topic, publisher := keys[0], keys[1]
+		mayOvertake := unblocked[topic] && unblocked[publisher] && q.hasRoomToOvertake(LeafWindowBytesMin) && !m.Expired(t.stream.Now())
+		sent = mayOvertake && q.trySend(m, overtaking)
+		if !sent {
+			delete(unblocked, topic)
+			delete(unblocked, publisher)
 		}
-		delete(passable, keys[0])
-		delete(passable, keys[1])
-		return false
+		return sent
 	})
 }
 
-// quietPublishers returns their keys. While a queue waits for a stream, all publishers count as quiet.
-func (l *leafState) quietPublishers(all bool) map[Key]bool {
+// quietPublishers returns the keys of the quiet publishers. While a stream is slow, all publishers count as quiet, because the queue may
+// not move for a long time (leafoverflow.go).
+func (q *leafQueue) quietPublishers() map[Key]bool {
+	isPublisher := func(key Key) bool { return key&held.TopicBit == 0 }
 	var busiest int32
-	for key, count := range l.waiting { // order-free: a maximum
-		if !key.ofTopic() {
+	for key, count := range q.queue.KeyCounts() { // order-free: a maximum
+		if isPublisher(key) {
 			busiest = max(busiest, count)
 		}
 	}
 
 	quiet := map[Key]bool{}
-	for key, count := range l.waiting { // order-free: a set
-		if !key.ofTopic() && (all || count <= min(quietMessages, busiest/quietRatio)) {
+	for key, count := range q.queue.KeyCounts() { // order-free: a set
+		if isPublisher(key) && (q.slow.any() || count <= min(quietMessages, busiest/quietRatio)) {
 			quiet[key] = true
 		}
 	}

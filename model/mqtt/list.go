@@ -33,15 +33,19 @@ type SessionInfo struct {
 	Leaf *LeafInfo
 }
 
-func (t *Table) describe(s *Session) SessionInfo {
+func (box *mailbox) describe() SessionInfo {
+	state, shared := box.owner.layout()
 	info := SessionInfo{
-		Number: s.serial, ClientID: s.clientID, Shared: t.SharedFilter(&Queued{shared: s.backlogFor}), Connected: !t.absent(s),
-		LeftAt: s.leftAt, EndAt: s.endAt, Subscriptions: s.subscriptions,
-		Queued: s.queue.length, QueuedBytes: s.queuedBytes, InFlight: len(s.flight), Dropped: s.droppedEver,
-		Backlog: s.backlog(), BacklogBytes: s.charged(), Leaf: t.leafs.describe(s),
+		Number: box.serial, ClientID: box.id, Shared: box.table.SharedFilter(&Queued{Shared: shared}), Connected: !box.owner.absent(),
+		LeftAt: state.leftAt, EndAt: box.endAt, Subscriptions: state.subscriptions,
+		Queued: box.queue.Len(), QueuedBytes: box.queue.Bytes(), InFlight: len(box.window.Deliveries()), Dropped: box.droppedEver,
+		Backlog: box.queue.Backlog(), BacklogBytes: box.charged(),
 	}
-	if s.refusal != nil {
-		info.Refusal = *s.refusal
+	if state.leaf != nil {
+		info.Leaf = state.leaf.leafInfo()
+	}
+	if box.refusal != nil {
+		info.Refusal = *box.refusal
 	}
 	return info
 }
@@ -49,25 +53,25 @@ func (t *Table) describe(s *Session) SessionInfo {
 // Describe describes the session of a client id, and reports whether there is one.
 func (t *Table) Describe(clientID string) (SessionInfo, bool) {
 	if s := t.byClientID[clientID]; s != nil {
-		return t.describe(s), true
+		return s.describe(), true
 	}
 	return SessionInfo{}, false
 }
 
 // Slots returns the number of places for sessions and backlogs. Each keeps its place, so a walk over them can be interrupted.
-func (t *Table) Slots() int { return len(t.sessions.items) }
+func (t *Table) Slots() int { return len(t.mailboxes.Items()) }
 
 // DescribeSlot describes the session or backlog in a place below Slots, and reports whether there is one.
 func (t *Table) DescribeSlot(slot int) (SessionInfo, bool) {
-	if s := t.sessions.items[slot]; s != nil && !s.ended {
-		return t.describe(s), true
+	if box := t.mailboxes.Items()[slot]; box != nil && !box.ended {
+		return box.describe(), true
 	}
 	return SessionInfo{}, false
 }
 
 // List describes up to limit sessions and backlogs whose numbers follow a given one.
 func (t *Table) List(after uint64, limit int) []SessionInfo {
-	return t.firstOf(limit, byAge, func(s *Session) bool { return s.serial > after })
+	return t.firstOf(limit, byAge, func(box *mailbox) bool { return box.serial > after })
 }
 
 // MostDropped describes up to limit sessions and backlogs that have lost messages, beginning with the one that has lost most.
@@ -75,20 +79,20 @@ func (t *Table) MostDropped(limit int) []SessionInfo {
 	if !t.anyDropped {
 		return nil
 	}
-	byDrops := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.droppedEver, a.droppedEver), byAge(a, b)) }
-	return t.firstOf(limit, byDrops, func(s *Session) bool { return s.droppedEver > 0 })
+	byDrops := func(a, b *mailbox) int { return cmp.Or(cmp.Compare(b.droppedEver, a.droppedEver), byAge(a, b)) }
+	return t.firstOf(limit, byDrops, func(box *mailbox) bool { return box.droppedEver > 0 })
 }
 
 // LargestAbsent describes up to limit of the wanted sessions and backlogs that have queued messages and no connection, the largest queue
 // first. The LeftAt of a backlog is that of the member who has left last. Leaf queues are left out.
 func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, bytes int64) bool) []SessionInfo {
-	bySize := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.queuedBytes, a.queuedBytes), byAge(a, b)) }
-	largest := t.firstOf(limit, bySize, func(s *Session) bool {
-		return s.leaf == nil && s.queue.length > 0 && t.absent(s) && t.leftAt(s) != 0 && wanted(t.leftAt(s), s.queue.length, s.queuedBytes)
+	bySize := func(a, b *mailbox) int { return cmp.Or(cmp.Compare(b.queue.Bytes(), a.queue.Bytes()), byAge(a, b)) }
+	largest := t.firstOf(limit, bySize, func(box *mailbox) bool {
+		return !box.queueKind().Leaf && box.queue.Len() > 0 && box.owner.absent() && box.owner.lastLeft() != 0 && wanted(box.owner.lastLeft(), box.queue.Len(), box.queue.Bytes())
 	})
 	for i := range largest {
 		if r := t.routes.byFilter[largest[i].Shared]; r != nil {
-			largest[i].LeftAt = t.leftAt(r.backlog)
+			largest[i].LeftAt = r.backlog.lastLeft()
 		}
 	}
 	return largest
@@ -96,49 +100,50 @@ func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int, b
 
 // LargestConnected is LargestAbsent for the sessions and backlogs that have a connection. wanted gets their Backlog and BacklogBytes.
 func (t *Table) LargestConnected(limit int, wanted func(backlog int, bytes int64) bool) []SessionInfo {
-	return t.firstOf(limit, byCharge, func(s *Session) bool { return s.leaf == nil && wanted(s.backlog(), s.charged()) && !t.absent(s) })
-}
-
-// leftAt returns when the last connection of a session, or of the members of a backlog, has ended, or 0.
-func (t *Table) leftAt(s *Session) int64 {
-	last := s.leftAt
-	if r := t.routes.byShared[s.backlogFor]; r != nil {
-		for _, member := range r.members {
-			last = max(last, member.session.leftAt)
-		}
-	}
-	return last
+	return t.firstOf(limit, byCharge, func(box *mailbox) bool {
+		return !box.queueKind().Leaf && wanted(box.queue.Backlog(), box.charged()) && !box.owner.absent()
+	})
 }
 
 // firstOf describes the first of the wanted sessions in an order, without sorting them all.
-func (t *Table) firstOf(limit int, order func(a, b *Session) int, wanted func(*Session) bool) []SessionInfo {
-	var first []*Session
-	for _, s := range t.sessions.items {
-		if s == nil || s.ended || !wanted(s) {
+func (t *Table) firstOf(limit int, order func(a, b *mailbox) int, wanted func(*mailbox) bool) []SessionInfo {
+	var first []*mailbox
+	for _, box := range t.mailboxes.Items() {
+		if box == nil || box.ended || !wanted(box) {
 			continue
 		}
-		if len(first) == limit && order(s, first[limit-1]) > 0 {
+		if len(first) == limit && order(box, first[limit-1]) > 0 {
 			continue
 		}
-		at, _ := slices.BinarySearchFunc(first, s, order)
-		first = slices.Insert(first[:min(len(first), limit-1)], at, s)
+		at, _ := slices.BinarySearchFunc(first, box, order)
+		first = slices.Insert(first[:min(len(first), limit-1)], at, box)
 	}
 
 	infos := make([]SessionInfo, len(first))
-	for i, s := range first {
-		infos[i] = t.describe(s)
+	for i, box := range first {
+		infos[i] = box.describe()
 	}
 	return infos
 }
 
-func byAge(a, b *Session) int { return cmp.Compare(a.serial, b.serial) }
+func byAge(a, b *mailbox) int { return cmp.Compare(a.serial, b.serial) }
 
-func byCharge(a, b *Session) int { return cmp.Or(cmp.Compare(b.charged(), a.charged()), byAge(a, b)) }
+func byCharge(a, b *mailbox) int { return cmp.Or(cmp.Compare(b.charged(), a.charged()), byAge(a, b)) }
 
-// sessionsByAge returns all sessions in an order that is the same on each replica.
-func (t *Table) sessionsByAge() []*Session {
-	sessions := slices.DeleteFunc(slices.Clone(t.sessions.items), func(s *Session) bool { return s == nil })
-	slices.SortFunc(sessions, byAge)
+// mailboxesByAge returns all mailboxes in an order that is the same on each replica.
+func (t *Table) mailboxesByAge() []*mailbox {
+	boxes := slices.DeleteFunc(slices.Clone(t.mailboxes.Items()), func(box *mailbox) bool { return box == nil })
+	slices.SortFunc(boxes, byAge)
+	return boxes
+}
+
+// sessionsByAge is mailboxesByAge for the sessions alone.
+func (t *Table) sessionsByAge() (sessions []*Session) {
+	for _, box := range t.mailboxesByAge() {
+		if box.session != nil {
+			sessions = append(sessions, box.session)
+		}
+	}
 	return sessions
 }
 
@@ -156,28 +161,9 @@ type RetainedInfo struct {
 func (t *Table) Retained(f Filter) iter.Seq[RetainedInfo] {
 	return func(yield func(RetainedInfo) bool) {
 		for r := range t.matchRetained(f) {
-			if !yield(RetainedInfo{Subject: r.subject, Seq: r.seq, QoS: r.qos, Expires: r.expiry.at}) {
+			if !yield(RetainedInfo{Subject: r.Subject, Seq: r.Seq, QoS: r.QoS, Expires: r.Deadline()}) {
 				return
 			}
-		}
-	}
-}
-
-func (t *Table) matchRetained(f Filter) iter.Seq[*retained] {
-	return func(yield func(*retained) bool) {
-		more := true
-		visit := func(to []byte, slot *uint32) bool {
-			if f.Pattern == "" || !Hidden(to, f.Pattern) {
-				more = yield(t.retained.items[*slot])
-			}
-			return more
-		}
-
-		if parent, ok := f.Parent(); ok {
-			t.byTopic.Query([]byte(parent), visit)
-		}
-		if more {
-			t.byTopic.Query([]byte(cmp.Or(f.Pattern, ">")), visit)
 		}
 	}
 }

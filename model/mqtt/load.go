@@ -1,277 +1,260 @@
 package mqtt
 
 import (
-	"slices"
-
 	"weir/model/fields"
-	"weir/model/subject"
+	"weir/model/mqtt/internal/codec"
+	"weir/model/mqtt/internal/held"
+	"weir/model/mqtt/internal/queue"
+	"weir/model/mqtt/internal/retained"
+	"weir/model/mqtt/internal/window"
 	"weir/spec/ident"
 )
 
-// loading holds the parts of a checkpoint that cannot be used until all have arrived.
-type loading struct {
+// loader fills a new table from a checkpoint. It keeps the parts that cannot be used until all sections have arrived.
+type loader struct {
+	table *Table
+	// packed is set if the checkpoint has the layout of rules.MQTTPackedQueues.
 	packed bool
-	// runs are the whole runs of queues, by their sections.
-	runs   map[uint64][]byte
-	queues map[*Session]loadedQueue
+	queues *queue.Loader
+	saved  map[*mailbox]*savedMessages
 }
 
-// loadedQueue is what the section of a session has of its queue.
-type loadedQueue struct {
-	wholeRuns      uint64
-	before, behind []byte
+// savedMessages is what the section of a mailbox has of its queue and its window.
+type savedMessages struct {
+	queueCounters  queue.Counters
+	queueEnds      queue.Ends
+	windowCounters window.Counters
+	deliveries     window.Saved
 }
 
 // ReadSection decodes a section into a new table, and fails r if it is malformed. Sections may come in any order; Restored must follow the last.
 func (t *Table) ReadSection(r *fields.Reader, section uint64, packed bool) {
-	if t.loading == nil {
-		t.loading = &loading{packed: packed, runs: map[uint64][]byte{}, queues: map[*Session]loadedQueue{}}
+	if t.loader == nil {
+		t.loader = &loader{table: t, packed: packed, queues: queue.NewLoader(t.queues, packed), saved: map[*mailbox]*savedMessages{}}
 	}
 
-	switch number := section & chunkMask; {
-	case packed != t.loading.packed:
+	switch l, kind, number := t.loader, section&^codec.SectionNumberMask, section&codec.SectionNumberMask; {
+	case packed != l.packed:
 		r.Fail()
-	case section == headSection && t.gateways == nil:
-		t.readHead(r)
-	case section&^chunkMask == sessionSections && number <= 2*StateBytesMax/sessionBytes/sessionsPerSection: // each may have an unrouted will
-		readSlots(r, &t.sessions, int(number), sessionsPerSection, t.readSession)
-	case section&^chunkMask == retainedSections && number <= StateBytesMax/retainedBytes/retainedPerSection:
-		readSlots(r, &t.retained, int(number), retainedPerSection, t.readRetained)
-	case section&^chunkMask == lifetimeSections && number <= 2*PackedQueuedMax/lifetimesPerSection && packed:
-		readSlots(r, &t.lifetimes, int(number), lifetimesPerSection, t.readLifetime)
-	case section&^chunkMask == queueSections && t.loading.runs[section] == nil:
-		t.loading.runs[section] = t.readQueue(r)
-	case section&^chunkMask == keySections && t.keys[section] == nil && packed:
-		t.readKeys(r, section)
+	case section == codec.HeadSection && t.gateways == nil:
+		l.readHead(r)
+	case kind == codec.SessionSections && number <= 2*StateBytesMax/sessionBytes/mailboxesPerSection: // each session may have an unrouted will
+		t.mailboxes.ReadChunk(r, int(number), mailboxesPerSection, l.readMailbox)
+	case kind == codec.RetainedSections && number <= StateBytesMax/retained.ValueBytes/retained.ValuesPerSection:
+		t.retained.ReadSection(r, section)
+	case kind == codec.LifetimeSections && number <= 2*PackedQueuedMax/held.LifetimesPerSection && packed, kind == codec.KeySections && packed:
+		t.held.ReadSection(r, section)
+	case kind == codec.QueueSections:
+		l.queues.ReadSection(r, section)
 	default:
 		r.Fail()
 	}
 }
 
-func readSlots[T any](r *fields.Reader, into *slots[T], number, size int, decode func(*fields.Reader, int) *T) {
-	for slot := number * size; slot < (number+1)*size && r.Len() > 0; slot++ {
-		if r.Bool() && !into.put(slot, decode(r, slot)) {
-			r.Fail()
-		}
-	}
-}
-
-func (t *Table) readHead(r *fields.Reader) {
+func (l *loader) readHead(r *fields.Reader) {
+	t := l.table
 	t.serial = r.Uvarint()
 	t.lastShared = uint32(r.Uvarint())
 	for range r.Count() {
 		g := &Gateway{
-			Server: ident.Server(r.Uvarint()), Epoch: r.Uvarint(), Applied: r.Uvarint(), Noticed: r.Uvarint(), Expelled: r.Bool(),
+			GatewayID: GatewayID{Server: ident.Server(r.Uvarint())}, Epoch: r.Uvarint(), Applied: r.Uvarint(), Noticed: r.Uvarint(), Expelled: r.Bool(),
 			sessions: map[ident.Conn]*Session{},
 		}
 		for range r.Count() {
 			g.Notices = append(g.Notices, ReadNotice(r))
 		}
-		if n := len(t.gateways); n > 0 && t.gateways[n-1].Server >= g.Server {
+		if n := len(t.gateways); n > 0 && t.gateways[n-1].encoded() >= g.encoded() {
 			r.Fail()
 		}
 		t.gateways = append(t.gateways, g)
 	}
-	if t.loading.packed {
-		t.limits, t.restoredRecords = readLimits(r), r.Uvarint()
+	if l.packed {
+		t.limits, t.restorer.records = readLimits(r), r.Uvarint()
 	}
 }
 
-// readSession decodes a session. Until Restored its gateway has only a Server, its subscriptions are in no route, and its queue is empty.
-func (t *Table) readSession(r *fields.Reader, slot int) *Session {
-	s := &Session{slot: slot, clientID: string(r.Bytes()), ended: r.Bool()}
+// readMailbox decodes the output of mailbox.append. Until Restored, a session's gateway has only an id, its subscriptions are in no route,
+// and the mailbox has no messages.
+func (l *loader) readMailbox(r *fields.Reader, slot int) *mailbox {
+	// The kind of the owner is known only at the end. So all is read into a session first, which is by far the most common kind.
+	s, saved := new(Session), new(savedMessages)
+	s.mailbox = mailbox{table: l.table, owner: s, session: s, slot: slot, id: string(r.Bytes()), ended: r.Bool()}
+	l.readScalars(r, s, saved)
+	s.will, s.willAuthor = readWill(r, r.Byte())
+	for range r.Count() {
+		sub := &Subscription{Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), chosen: r.Uvarint()}
+		if l.packed {
+			sub.Reader, sub.suspended = ReadReader(r), r.Bool()
+		}
+		s.subscriptions = append(s.subscriptions, sub)
+	}
+	for range r.Count() {
+		s.addPacketID(uint16(r.Uvarint()), receipt{token: r.Uvarint(), connection: r.Uvarint(), checksum: uint32(r.Uvarint())})
+	}
+	saved.deliveries, saved.queueEnds = window.ReadDeliveries(r, l.packed), l.queues.ReadEnds(r)
+
+	var shared uint32
+	var leaf *leafState
+	if l.packed {
+		shared, leaf = l.readUpkeep(r, s, saved)
+	}
+	box := l.giveToOwner(s, shared, leaf)
+	l.saved[box] = saved
+	return box
+}
+
+func (l *loader) readScalars(r *fields.Reader, s *Session, saved *savedMessages) {
 	if r.Bool() {
-		s.gateway = &Gateway{Server: ident.Server(r.Uvarint())}
+		s.gateway = &Gateway{GatewayID: GatewayID{Server: ident.Server(r.Uvarint())}}
 		s.conn = ident.Conn(r.Uvarint())
 	}
 	s.serial = r.Uvarint()
 	s.expiry = uint32(r.Uvarint())
 	s.endAt = int64(r.Uvarint())
 	s.willDelay = uint32(r.Uvarint())
-	willAt := int64(r.Uvarint())
+	s.willAt = int64(r.Uvarint())
 	s.connections = r.Uvarint()
 	s.queueMax = uint32(r.Uvarint())
-	s.window, s.windowBytes = unpackWindow(r.Uvarint())
-	s.lastNumber = r.Uvarint()
-	s.resumedAt = r.Uvarint()
-	s.dequeued = r.Uvarint()
+	saved.windowCounters = window.Counters{Bounds: r.Uvarint(), LastNumber: r.Uvarint(), ResumedAt: r.Uvarint()}
+	saved.queueCounters.Dequeued = r.Uvarint()
 	s.advanceAt = int64(r.Uvarint())
-	offered := r.Uvarint()
-	if will, author := readWill(r, r.Byte()); will != nil {
-		t.setWill(s, will, author)
+	saved.windowCounters.Offered = r.Uvarint()
+}
+
+// readUpkeep returns the number of the shared subscription for a backlog, and the state of a leaf queue.
+func (l *loader) readUpkeep(r *fields.Reader, s *Session, saved *savedMessages) (shared uint32, leaf *leafState) {
+	first := r.Uvarint()
+	s.leftAt, s.handOverAt, s.droppedEver, saved.queueCounters.Swept = int64(r.Uvarint()), int64(r.Uvarint()), r.Uvarint(), r.Uvarint()
+	l.table.anyDropped = l.table.anyDropped || s.droppedEver > 0
+	if first&chargeFollows != 0 {
+		saved.queueCounters.Charge, s.refusing = int64(r.Uvarint()), refusing{since: int64(r.Uvarint()), charged: int64(r.Uvarint())}
+	}
+	if first&leafFollows != 0 {
+		leaf = readLeafState(r)
+	}
+	return uint32(first), leaf
+}
+
+// giveToOwner moves what has been decoded into an owner of the right kind, and returns the mailbox of that owner.
+func (l *loader) giveToOwner(s *Session, shared uint32, leaf *leafState) *mailbox {
+	switch {
+	case shared != 0:
+		b := &backlog{mailbox: s.mailbox, shared: shared}
+		b.owner, b.session = b, nil
+		return &b.mailbox
+	case s.ended && s.will != nil:
+		w := &unroutedWill{mailbox: s.mailbox, message: s.will.clone(), publishedAt: s.leftAt, outdated: s.connections > 0}
+		w.owner, w.session = w, nil
+		return &w.mailbox
+	case leaf != nil:
+		q := newLeafQueue(leaf)
+		q.Session = *s
+		q.owner, q.session, q.leaf = q, &q.Session, q
+		s = &q.Session
+	}
+
+	for _, sub := range s.subscriptions {
+		sub.assign(s)
+	}
+	if will, author, willAt := s.will, s.willAuthor, s.willAt; will != nil { // setWill copies and counts it
+		s.will, s.willAuthor = nil, ""
+		s.setWill(will, author)
 		s.willAt = willAt
 	}
-	for range r.Count() {
-		sub := &Subscription{
-			session: s, Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), chosen: r.Uvarint(),
-		}
-		if t.loading.packed {
-			sub.Reader, sub.suspended = ReadReader(r), r.Bool()
-		}
-		s.subscriptions = append(s.subscriptions, sub)
-	}
-	for range r.Count() {
-		t.addPacketID(s, uint16(r.Uvarint()), receipt{token: r.Uvarint(), connection: r.Uvarint(), checksum: uint32(r.Uvarint())})
-	}
-	t.readOutbox(r, s, offered)
-	if t.loading.packed {
-		s.upkeep = readUpkeep(r)
-		t.anyDropped = t.anyDropped || s.droppedEver > 0
-	}
-	return s
-}
-
-func (t *Table) readOutbox(r *fields.Reader, s *Session, offered uint64) {
-	for i := range r.Count() {
-		d := Delivery{Queued: readQueued(r, 0), Number: r.Uvarint(), size: uint32(r.Uvarint()), Received: r.Bool()}
-		if t.loading.packed {
-			flags := r.Byte()
-			d.withheld, d.Overtakes = flags&flagWithheld != 0, flags&flagOvertakes != 0
-		}
-		s.flight = append(s.flight, d)
-		s.parts += d.hash()
-		if uint64(i) < offered {
-			s.count(&d, 1)
-		}
-	}
-	t.loading.queues[s] = loadedQueue{wholeRuns: r.Uvarint(), before: t.readQueue(r), behind: t.readQueue(r)}
-}
-
-// readQueue undoes appendQueue.
-func (t *Table) readQueue(r *fields.Reader) (run []byte) {
-	if t.loading.packed {
-		return slices.Clone(r.Bytes())
-	}
-
-	var previous Queued
-	for range r.Count() {
-		m := readQueued(r, previous.Seq)
-		t.setLifetime(m.Seq, m.Expires)
-		m.Expires = 0
-		run = appendPacked(run, m, previous)
-		previous = m
-	}
-	return run
-}
-
-func (t *Table) readLifetime(r *fields.Reader, slot int) *lifetime {
-	l := &lifetime{slot: slot, seq: r.Uvarint(), expires: int64(r.Uvarint())}
-	t.held[l.seq] = held{life: l}
-	if r.Bool() {
-		t.removalTimers.set(l, l.expires, l.seq)
-	}
-	return l
-}
-
-func (t *Table) readRetained(r *fields.Reader, slot int) *retained {
-	m := &retained{slot: slot, subject: string(r.Bytes()), qos: r.Byte(), seq: r.Uvarint()}
-	expires := int64(r.Uvarint())
-	if m.qos&provenanceFollows != 0 {
-		m.qos, m.provenance = m.qos&^provenanceFollows, readProvenance(r)
-	}
-	if m.qos > 2 || !subject.Storable(m.subject) || t.versions.current([]byte(m.subject)) != nil {
-		r.Fail()
-	} else {
-		t.indexRetained(m, expires)
-	}
-	return m
+	return &s.mailbox
 }
 
 // Restored derives what the sections do not hold, and reports whether they fit together.
 func (t *Table) Restored() bool {
-	t.sessions.findFree()
-	t.retained.findFree()
-	t.lifetimes.findFree()
-	sessions := t.sessionsByAge() // in this order each subscription joins its route at the end
-	t.restoreHolders(sessions)
-	for _, s := range sessions {
-		named := !s.ended && s.backlogFor == 0
-		if named && t.byClientID[s.clientID] != nil || !t.restoreQueue(s) {
+	l := t.loader
+	t.mailboxes.FindFree()
+	t.held.Loaded()
+	t.retained.Loaded()
+
+	// In this order each subscription joins its route at the end. All windows come first, because a queue needs the lifetimes of its
+	// messages, and before rules.MQTTPackedQueues a delivery may be all that has one.
+	boxes := t.mailboxesByAge()
+	for _, box := range boxes {
+		saved := l.saved[box]
+		box.window = saved.deliveries.Load(&t.windows, box.queueKind(), saved.windowCounters)
+	}
+	for _, box := range boxes {
+		if !l.complete(box) {
 			return false
 		}
-		if named {
-			t.name(s)
-		}
-		if s.ended && s.will != nil {
-			t.unrouted.add(s)
-		}
-		t.bytes += sessionBytes + len(s.clientID)
-		if s.gateway != nil {
-			s.gateway = t.Gateway(s.gateway.Server)
-			if s.gateway == nil || s.gateway.sessions[s.conn] != nil {
-				return false
-			}
-			s.gateway.sessions[s.conn] = s
-		}
-		for _, sub := range s.subscriptions {
-			t.index(sub)
-		}
-		t.schedule(s)
-		t.rehash(s)
 	}
-	unclaimed := len(t.loading.runs)
-	t.loading = nil
-	return unclaimed == 0 && t.restoreBacklogs(sessions)
+
+	t.loader = nil
+	l.recognizeFormerRuns()
+	return l.queues.Done() && l.attachBacklogs(boxes)
 }
 
-// restoreQueue fills the queue of a session, and reports whether its runs are all there.
-func (t *Table) restoreQueue(s *Session) bool {
-	add := func(run []byte) bool {
-		r := fields.NewReader(run)
-		for m := range unpack(&r) {
-			t.addToQueue(s, m)
-		}
-		return r.Done()
-	}
-
-	loaded := t.loading.queues[s]
-	delete(t.loading.queues, s)
-	if !add(loaded.before) {
+// complete fills the queue of a mailbox, and enters its owner into the indexes of the table. It reports whether all of that fits.
+func (l *loader) complete(box *mailbox) bool {
+	t, saved := l.table, l.saved[box]
+	delete(l.saved, box)
+	box.queue = t.queues.New(box.slot, box.queueKind())
+	if !l.queues.Fill(&box.queue, saved.queueCounters, saved.queueEnds) || box.session != nil && !l.indexSession(box.session) {
 		return false
 	}
+	if w, isWill := box.owner.(*unroutedWill); isWill {
+		t.unrouted.add(w)
+	}
 
-	first, _ := t.wholeRuns(s, 0)
-	for i := range loaded.wholeRuns {
-		section := queueSection(s.slot, first+i)
-		if !add(t.loading.runs[section]) || s.enqueued() != (first+i+1)*t.run {
+	t.bytes += sessionBytes + len(box.id)
+	box.schedule()
+	box.rehash()
+	return true
+}
+
+// indexSession lets a session be found by its id, its connection and its subscriptions. It reports false if another has its id or connection.
+func (l *loader) indexSession(s *Session) bool {
+	t := l.table
+	if !s.ended {
+		if t.byClientID[s.id] != nil {
 			return false
 		}
-		delete(t.loading.runs, section)
+		s.name()
 	}
-	return add(loaded.behind)
+	if s.gateway != nil {
+		s.gateway = t.GatewayOf(s.gateway.GatewayID)
+		if s.gateway == nil || s.gateway.sessions[s.conn] != nil {
+			return false
+		}
+		s.gateway.sessions[s.conn] = s
+	}
+	for _, sub := range s.subscriptions {
+		sub.index()
+	}
+	return true
 }
 
-// restoreHolders lets the deliveries and the retained entries hold their messages.
-func (t *Table) restoreHolders(sessions []*Session) {
-	for _, r := range t.retained.items {
-		if r != nil {
-			t.retainedStorage += int64(t.hold(r.seq).size)
-			t.setLifetime(r.seq, r.expiry.at)
-		}
-	}
-
-	for _, s := range sessions {
-		for _, d := range s.flight {
-			if !d.Received {
-				t.hold(d.Seq)
-				t.setLifetime(d.Seq, d.Expires)
-				t.beginFlight(s, &d)
-			}
-		}
-	}
-}
-
-// restoreBacklogs gives the shared subscriptions their backlogs, and reports whether each of these has one of its own.
-func (t *Table) restoreBacklogs(sessions []*Session) bool {
-	for _, s := range sessions {
-		if s.backlogFor == 0 || s.ended {
+// attachBacklogs gives the shared subscriptions their backlogs, and reports whether each of these has one of its own.
+func (l *loader) attachBacklogs(boxes []*mailbox) bool {
+	for _, box := range boxes {
+		b, isBacklog := box.owner.(*backlog)
+		if !isBacklog || b.ended {
 			continue
 		}
-		r := t.routes.byShared[s.backlogFor]
+		r := b.route()
 		if r == nil || r.backlog != nil {
 			return false
 		}
-		r.backlog = s
+		r.backlog = b
 	}
 	return true
+}
+
+// recognizeFormerRuns corrects the ids of the gateways, whose encoding does not say whether it is that of a former run.
+//
+// A former run applies no operation, and the gateway of its server exists too. So a gateway without operations is a former run if it has
+// connections, or if its counterpart has applied some. Otherwise the two cannot be told apart. Neither of them has a connection then, and
+// Table.ensureGateway corrects the id before one gets any.
+func (l *loader) recognizeFormerRuns() {
+	for _, g := range l.table.gateways {
+		counterpart := l.table.GatewayOf(GatewayID{Server: g.Server, FormerRun: true})
+		if g.Applied == 0 && counterpart != nil && (len(g.sessions) > 0 || counterpart.Applied > 0) {
+			g.GatewayID = GatewayID{Server: ident.Server(counterpart.encoded()), FormerRun: true}
+		}
+	}
 }

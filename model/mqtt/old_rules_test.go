@@ -1,21 +1,33 @@
 package mqtt
 
-// The recorded logs in model/rules do not reach the rules in this file. Each test applies the same operations at the version before a change,
-// as a replay does, and at the version of the change.
-
 import (
 	"fmt"
 	"slices"
 	"testing"
 
 	"weir/model/effect"
+	"weir/model/mqtt/internal/codec"
+	"weir/model/mqtt/internal/retained"
 	"weir/model/rules"
 )
+
+// The recorded logs in model/rules do not reach the rules in this file. Each test applies the same operations at the version before a change,
+// as a replay does, and at the version of the change.
 
 func fixtureAt(version rules.Version) *fixture {
 	f := newFixture()
 	f.version = version
 	return f
+}
+
+// removals counts the removals of retained messages that the table remembers.
+func (f *fixture) removals() (count int) {
+	for _, v := range f.retained.Slots() {
+		if v != nil && v.Removal {
+			count++
+		}
+	}
+	return count
 }
 
 func TestRefusedRetainedMessageRemovesTheOlderOneFromVersion7(t *testing.T) {
@@ -69,7 +81,7 @@ func TestMessageForALeafQueueIsStoredOrRefusedFromVersion18(t *testing.T) {
 		expect(t, fmt.Sprint("a publish at version ", version), f.do(reading), want)
 		expect(t, fmt.Sprint("an import at version ", version), f.do(Op{Kind: Import, Message: reading.Message, Crosses: true}), want)
 		// Nobody repeats the import.
-		expect(t, fmt.Sprint("the drops at version ", version), f.Leafs()[0].Dropped, bit(want == Refused))
+		expect(t, fmt.Sprint("the drops at version ", version), f.Leafs()[0].Dropped, codec.Bit(want == Refused))
 
 		f.do(awayOp(hubConn))
 		expect(t, fmt.Sprint("a publish that no queue wants at version ", version), f.do(publishOp(deviceConn, "local", 1, 1)), Done)
@@ -97,20 +109,20 @@ func TestSuccessorOfAQueuedValueCrossesAsAMessageFromVersion18(t *testing.T) {
 
 func TestQueuedRemovalsAreRememberedFromVersion18(t *testing.T) {
 	const excess = 3
-	for version, want := range map[rules.Version]int{17: RemovalsMax, 18: RemovalsMax + excess} { // order-free: independent cases
+	for version, want := range map[rules.Version]int{17: retained.RemovalsMax, 18: retained.RemovalsMax + excess} { // order-free: independent cases
 		f := fixtureAt(version)
 		f.do(connectOp(deviceConn, "device"), openOp(shopConn), selectOp(shopConn))
 		var removals []Op
-		for i := range RemovalsMax + excess {
+		for i := range retained.RemovalsMax + excess {
 			removals = append(removals, retainOp(fmt.Sprint("t.", i), ""))
 		}
 		f.do(removals...)
-		expect(t, fmt.Sprint("the queued removals at version ", version), len(f.versions.removals), want)
+		expect(t, fmt.Sprint("the queued removals at version ", version), f.removals(), want)
 
 		f.drainLeaf(shopConn)
 		f.do(retainOp("t", "1"))
-		expect(t, fmt.Sprint("the removals that have crossed at version ", version), len(f.versions.removals), RemovalsMax)
-		expect(t, "the oldest is forgotten", f.versions.current([]byte("t.0")) == nil, true)
+		expect(t, fmt.Sprint("the removals that have crossed at version ", version), f.removals(), retained.RemovalsMax)
+		expect(t, "the oldest is forgotten", f.retained.Latest([]byte("t.0")) == nil, true)
 	}
 }
 
@@ -121,7 +133,7 @@ func TestFullQueueOfAStreamRefusesFromVersion18(t *testing.T) {
 		want    Outcome
 	}{{17, "S", Done}, {18, "S", Refused}, {18, "S" + OfAccount + "B", Done}} {
 		f := fixtureAt(test.version)
-		f.queuedMax = 2
+		f.queues.LengthMax = 2
 		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
 		expect(t, fmt.Sprint("the third message of ", test), f.do(openOp(shopConn), park, park, park), test.want)
 	}

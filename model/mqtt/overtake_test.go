@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"weir/model/cost"
+	"weir/model/mqtt/internal/queue"
 	"weir/model/rules"
 )
 
@@ -30,7 +31,7 @@ func TestWhatOvertakesTheJobsOfAWorker(t *testing.T) {
 			f.version = rules.V7
 		}
 		if c.queuedMax != 0 {
-			f.queuedMax = c.queuedMax
+			f.queues.LengthMax = c.queuedMax
 		}
 
 		login := connectOp(worker, "worker")
@@ -56,7 +57,7 @@ func TestAQueueIsIndexedInSlicesWhileItMoves(t *testing.T) {
 	const worker, boss, jobs, run = 1, 2, 50, 4
 	for acksPerSlice := range 2 * run {
 		f := newFixture()
-		f.run = run
+		f.queues.RunLength = run
 		login := connectOp(worker, "worker")
 		login.Login.Window = 1
 		f.do(login, subscribeOp(worker, ">"), connectOp(boss, "boss"))
@@ -69,14 +70,14 @@ func TestAQueueIsIndexedInSlicesWhileItMoves(t *testing.T) {
 		rounds := 0
 		for ; next("answer") == 0; rounds++ {
 			for range acksPerSlice {
-				f.do(Op{Kind: Ack, Conn: worker, PacketID: PacketID(s.lastNumber)})
+				f.do(Op{Kind: Ack, Conn: worker, PacketID: PacketID(s.window.Counters().LastNumber)})
 			}
 			f.do(publishOp(boss, "jobs", 1, 1))
 		}
 		f.do(publishOp(boss, "jobs", 1, 1), publishOp(boss, "jobs", 1, 1), publishOp(boss, "last", 1, 1))
 
 		got := [...]uint64{next("jobs"), next("last"), next("answer")}
-		want := [...]uint64{s.queue.first.Seq, s.queue.last.Seq, nothingWaits}
+		want := [...]uint64{s.queue.Front().Seq, f.last, queue.NothingWaits}
 		if got != want || rounds < jobs/(2*run) {
 			t.Errorf("with %d acks for each of %d slices the answers are %v, want %v", acksPerSlice, rounds, got, want)
 		}

@@ -1,6 +1,9 @@
 package mqtt
 
-import "weir/model/fields"
+import (
+	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
+)
 
 // Reader identifies a user and its permissions to subscribe. The zero value is unknown.
 type Reader struct {
@@ -19,9 +22,9 @@ const digestsFollow = 1 << 32
 // Append appends the encoding of the reader.
 func (r Reader) Append(dst []byte) []byte {
 	if r.Digests == (Digests{}) {
-		return appendUvarints(dst, uint64(r.User), uint64(r.Permissions))
+		return codec.AppendUvarints(dst, uint64(r.User), uint64(r.Permissions))
 	}
-	return appendUvarints(dst, uint64(r.User)|digestsFollow, uint64(r.Permissions), r.Digests.User, r.Digests.Permissions)
+	return codec.AppendUvarints(dst, uint64(r.User)|digestsFollow, uint64(r.Permissions), r.Digests.User, r.Digests.Permissions)
 }
 
 // ReadReader decodes the output of Reader.Append.

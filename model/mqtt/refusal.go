@@ -25,45 +25,75 @@ type Refusal struct {
 }
 
 // noteBlockers notes that a publish is refused for some queues.
-func (t *Table) noteBlockers(blockers []blocker) {
-	now := t.stream.Now()
+func (a *admission) noteBlockers(blockers []blocker) {
+	now := a.table.stream.Now()
 	for _, b := range blockers {
 		if b.refusal == nil || time.Duration(now-b.refusal.At) >= refusalGap {
-			t.refusalSeries++
-			b.refusal = &Refusal{Series: t.refusalSeries}
+			a.refusalSeries++
+			b.refusal = &Refusal{Series: a.refusalSeries}
 		}
-		b.refusal.At, b.refusal.messages, b.refusal.enqueued = now, b.messages(), b.enqueued()
+		b.refusal.At, b.refusal.messages, b.refusal.enqueued = now, b.messages(), b.queue.Enqueued()
 	}
 }
 
-// messages counts those that are queued or in flight.
-func (s *Session) messages() int { return s.queue.length + len(s.flight) }
-
 // RefusalSeries returns the latest Refusal.Series, or 0.
-func (t *Table) RefusalSeries() uint64 { return t.refusalSeries }
+func (t *Table) RefusalSeries() uint64 { return t.admission.refusalSeries }
 
 // RefusingSince describes up to limit sessions and backlogs whose Refusal.Series follows a given one, in that order.
 func (t *Table) RefusingSince(series uint64, limit int) []SessionInfo {
-	bySeries := func(a, b *Session) int { return cmp.Compare(a.refusal.Series, b.refusal.Series) }
-	return t.firstOf(limit, bySeries, func(s *Session) bool { return s.refusal != nil && s.refusal.Series > series })
+	bySeries := func(a, b *mailbox) int { return cmp.Compare(a.refusal.Series, b.refusal.Series) }
+	return t.firstOf(limit, bySeries, func(box *mailbox) bool { return box.refusal != nil && box.refusal.Series > series })
 }
 
 // LargestFull describes up to limit sessions and backlogs whose queues are full at a time, the largest first. A queue counts as full from a
 // refusal until half of it is worked off. After refusalGap it does so only while it has neither taken nor given up a message.
 func (t *Table) LargestFull(limit int, now int64) []SessionInfo {
-	if t.refusalSeries == 0 {
+	if t.admission.refusalSeries == 0 {
 		return nil
 	}
-	return t.firstOf(limit, byCharge, func(s *Session) bool {
-		switch r := s.refusal; {
+	return t.firstOf(limit, byCharge, func(box *mailbox) bool {
+		switch r := box.refusal; {
 		case r == nil:
 			return false
 		case time.Duration(now-r.At) < refusalGap:
-			return s.messages() >= (r.messages+1)/2
-		case s.messages() != r.messages || s.enqueued() != r.enqueued:
+			return box.messages() >= (r.messages+1)/2
+		case box.messages() != r.messages || box.queue.Enqueued() != r.enqueued:
 			return false
 		default: // an offline queue can be full while it is empty, if its share is less than one message
-			return r.messages > 0 || t.absent(s) && t.leftAt(s) <= r.At
+			return r.messages > 0 || box.owner.absent() && box.owner.lastLeft() <= r.At
 		}
 	})
+}
+
+// refusing says since when publishes are refused for a mailbox. Unlike a Refusal it is replicated, because it decides when a slow consumer is
+// closed. It is zero before rules.MQTTQueuesLeaveRoom, and once the mailbox has recovered.
+type refusing struct {
+	// since is the time of the first refusal, and charged is what the mailbox was charged then.
+	since, charged int64
+}
+
+// noteRefusal notes that a session has a publish refused, and returns for how long it has been doing so.
+func (a *admission) noteRefusal(box *mailbox) time.Duration {
+	c, now := &box.refusing, a.table.stream.Now()
+	if c.since == 0 || c.since > now { // the clock may have been set back
+		box.touch()
+		c.since, c.charged = now, box.charged()
+	}
+	return time.Duration(now - c.since)
+}
+
+// noteRecovery forgets the refusals of a session that has worked off half of its queue, or that has room and has had no publish refused for
+// SlowConsumerPatience. Room alone is not enough, because a subscriber that stays too slow has some between any two refusals.
+func (a *admission) noteRecovery(box *mailbox) {
+	c := &box.refusing
+	if c.since == 0 {
+		return
+	}
+
+	// Any refusal in the second of these two periods would have closed the session.
+	calm := time.Duration(a.table.stream.Now()-c.since) >= 2*SlowConsumerPatience
+	if box.charged() <= c.charged/2 || calm && a.full(box, 0) == "" {
+		box.touch()
+		c.since, c.charged = 0, 0
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
 )
 
 // Queues share memory and storage with each other, and with everything else on a server. The table knows neither limit, so the leader
@@ -70,13 +71,13 @@ const (
 )
 
 // QueueStorage returns the bytes that the stream stores only because they wait for sessions. Replicas may differ in it.
-func (t *Table) QueueStorage() int64 { return max(t.stream.Bytes()-t.retainedStorage, 0) }
+func (t *Table) QueueStorage() int64 { return max(t.stream.Bytes()-t.retained.Usage().Storage, 0) }
 
 // StorageBound returns the bound that keeps the queues within some limits. Replicas may differ in it, so it is for a Batch to carry.
 func (t *Table) StorageBound(limits ...StorageLimit) StorageBound {
 	const none = math.MaxInt64
 	own := t.QueueStorage()
-	retained := t.stream.Bytes() - own
+	values := t.stream.Bytes() - own
 
 	var mark, end, ceiling, offline, connected int64 = none, none, none, none, none
 	for _, l := range limits {
@@ -98,8 +99,8 @@ func (t *Table) StorageBound(limits ...StorageLimit) StorageBound {
 		return StorageBound{}
 	}
 
-	pool := Pool{End: max(retained+end, 0), Size: max(end-mark, 1)}
-	return StorageBound{Pool: pool, Ceiling: retained + ceiling, Offline: offline, Connected: connected}
+	pool := Pool{End: max(values+end, 0), Size: max(end-mark, 1)}
+	return StorageBound{Pool: pool, Ceiling: values + ceiling, Offline: offline, Connected: connected}
 }
 
 // values lists the fields in the order of their encoding. None is negative.
@@ -110,7 +111,7 @@ func (r *Room) values() [8]*int64 {
 
 func (r *Room) append(dst []byte) []byte {
 	for _, v := range r.values() {
-		dst = appendUvarints(dst, uint64(*v))
+		dst = codec.AppendUvarints(dst, uint64(*v))
 	}
 	return dst
 }

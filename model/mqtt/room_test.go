@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/model/cost"
+	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 	"weir/spec/ident"
 )
@@ -209,7 +210,7 @@ func TestARefusalOfLongAgoDoesNotCloseACollector(t *testing.T) {
 		if hadRoom {
 			f.take(1, 10)
 		}
-		f.do(publishOp(publisher, "t", uint8(bit(hadRoom)), 1000))
+		f.do(publishOp(publisher, "t", uint8(codec.Bit(hadRoom)), 1000))
 
 		f.offer(300, "t")
 		expect(t, fmt.Sprint("connected, having had room: ", hadRoom), f.isConnected(1), hadRoom)
@@ -365,7 +366,7 @@ func TestEveryQueueThatStopsItsPublisherIsListedAsFull(t *testing.T) {
 		f.now += int64(time.Hour)
 		expect(t, name+": without further publishes", full(), []string{"gone", "group"})
 
-		f.bound, f.queuedMax = func(*Batch) {}, QueuedMax
+		f.bound, f.queues.LengthMax = func(*Batch) {}, QueuedMax
 		expect(t, name+": accepted under a higher limit", f.offer(1, "gone"), 1)
 		expect(t, name+": under a higher limit", full(), []string{"group"})
 	}

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"weir/model/cost"
+	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 )
 
@@ -26,7 +27,7 @@ func (t *Table) numberOf(f Filter) uint32 {
 // SharedFilter returns the filter of the shared subscription for which a message was queued. It is zero for other messages, and once
 // the last member has left.
 func (t *Table) SharedFilter(m *Queued) Filter {
-	if r := t.routes.byShared[m.shared]; r != nil {
+	if r := t.routes.byShared[m.Shared]; r != nil {
 		return r.filter
 	}
 	return Filter{}
@@ -48,10 +49,10 @@ func (r *route) choose() (best *Subscription, examined int) {
 	for i := range r.members {
 		sub := r.members[(start+i)%len(r.members)]
 		s := sub.session
-		if sub.present() && s.queue.length == 0 && s.admits(sub.Options.QoS) {
+		if sub.present() && s.queue.Len() == 0 && s.window.Admits(sub.Options.QoS) {
 			return sub, i + 1
 		}
-		if best == nil || sub.present() && (!best.present() || s.queue.length < best.session.queue.length) {
+		if best == nil || sub.present() && (!best.present() || s.queue.Len() < best.session.queue.Len()) {
 			best = sub
 		}
 	}
@@ -59,31 +60,32 @@ func (r *route) choose() (best *Subscription, examined int) {
 }
 
 // share queues a message for one member of a shared subscription.
-func (t *Table) share(r *route, m Queued) {
+func (r *route) share(m Queued) {
 	sub, examined := r.choose()
-	t.work += cost.Of(examined, cost.Examine)
-	t.steps += examined
 	s := sub.session
-	t.touch(s)
+	t := s.table
+	t.meter.Work += cost.Of(examined, cost.Examine)
+	t.meter.Steps += examined
+	s.touch()
 	t.serial++
-	t.stream.Changed(headSection)
-	s.parts -= t.hashSubscription(sub)
+	t.stream.Changed(codec.HeadSection)
+	s.parts -= sub.hash()
 	sub.chosen = t.serial
-	s.parts += t.hashSubscription(sub)
+	s.parts += sub.hash()
 	r.last = sub
-	m.shared = sub.shared
-	m.round = 0
+	m.Shared = sub.shared
+	m.Round, m.Passage, m.PublishedAtQoS0 = 0, 0, false
 	if t.has(rules.MQTTSharedBacklog) {
-		t.addToBacklog(r, sub, m)
+		r.addToBacklog(sub, m)
 		return
 	}
-	t.forward(sub, m)
+	sub.forward(m)
 }
 
 // handOver gives a message of a session that has ended to another member, if it was queued for a shared subscription.
 func (t *Table) handOver(m Queued) {
-	if r := t.routes.byShared[m.shared]; r != nil {
-		t.share(r, m)
+	if r := t.routes.byShared[m.Shared]; r != nil {
+		r.share(m)
 	}
 }
 
@@ -95,20 +97,20 @@ const (
 
 // passOn gives a message that a session has declined to the next member, if it was queued for a shared subscription. The table knows no
 // permissions, so it tries one member after another. After both rounds nobody may have the message, and it reports false.
-func (t *Table) passOn(from *Session, m Queued) bool {
-	r := t.routes.byShared[m.shared]
+func (s *Session) passOn(m Queued) bool {
+	r := s.table.routes.byShared[m.Shared]
 	if r == nil {
 		return false
 	}
 	rest := r.members
-	if m.round != 0 {
-		rest = rest[r.find(from):]
+	if m.Round != 0 {
+		rest = rest[r.find(s):]
 	}
-	for m.round = max(m.round, roundOfConnected); m.round <= roundOfAll; m.round++ {
+	for m.Round = max(m.Round, roundOfConnected); m.Round <= roundOfAll; m.Round++ {
 		for _, sub := range rest {
-			t.work += cost.Examine
-			if sub.session != from && !sub.suspended && (sub.present() || m.round == roundOfAll) {
-				t.forward(sub, m)
+			s.table.meter.Work += cost.Examine
+			if sub.session != s && !sub.suspended && (sub.present() || m.Round == roundOfAll) {
+				sub.forward(m)
 				return true
 			}
 		}

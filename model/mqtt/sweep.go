@@ -28,8 +28,8 @@ type Sweep struct {
 
 // PlanSweep plans to sweep the queues from a slot on. The table does not change.
 func (t *Table) PlanSweep(from int) (plan Sweep) {
-	expired := len(t.lifetimes.items) - len(t.lifetimes.free) - len(t.removalTimers)
-	if expired < sweptFrom || expired < len(t.held)/sweptShare || !t.has(rules.MQTTKeepsAcknowledged) {
+	expired := t.held.Expired()
+	if expired < sweptFrom || expired < t.held.Len()/sweptShare || !t.has(rules.MQTTKeepsAcknowledged) {
 		return Sweep{Next: from}
 	}
 
@@ -38,10 +38,10 @@ func (t *Table) PlanSweep(from int) (plan Sweep) {
 		slot := (from + i) % slots
 		plan.Next = slot + 1
 		plan.Steps++
-		if s := t.sessions.items[slot]; s != nil && !s.ended && s.expiring > 0 {
-			plan.Steps += s.queue.length
-			if t.hasExpired(s.queue.queueCursor) {
-				control = s.appendQueueName(control)
+		if box := t.mailboxes.Items()[slot]; box != nil && !box.ended && box.queue.MayExpire() {
+			plan.Steps += box.queue.Len()
+			if box.hasExpired() {
+				control = box.appendQueueName(control)
 				plan.Control = control
 				queues++
 			}
@@ -51,9 +51,9 @@ func (t *Table) PlanSweep(from int) (plan Sweep) {
 }
 
 // hasExpired reports whether a sweep would shorten a queue. Expired messages that are in flight keep sweeps due, but no sweep removes them.
-func (t *Table) hasExpired(queue queueCursor) bool {
-	for m := range queue.all {
-		if m.Expires = t.held[m.Seq].expires(); m.expired(t.stream.Now()) {
+func (box *mailbox) hasExpired() bool {
+	for m := range box.queue.Cursor().All {
+		if m.Expires = box.table.held.Get(m.Seq).Expires(); m.Expired(box.table.stream.Now()) {
 			return true
 		}
 	}
@@ -63,15 +63,10 @@ func (t *Table) hasExpired(queue queueCursor) bool {
 // sweepNamed applies the control of a Sweep.
 func (t *Table) sweepNamed(r *fields.Reader) {
 	for r.Len() > 0 {
-		if s := t.findQueue(r); s != nil && s.expiring > 0 {
-			t.extractExpired(s)
-			t.advance(s) // the next one may have another QoS
+		if box := t.findQueue(r); box != nil && box.queue.MayExpire() {
+			box.touch()
+			box.queue.RemoveExpired()
+			box.owner.advance() // the next one may have another QoS
 		}
 	}
-}
-
-// extractExpired takes all expired messages out of a queue.
-func (t *Table) extractExpired(s *Session) {
-	t.extract(s, func(m Queued) bool { return m.expired(t.stream.Now()) })
-	s.swept = s.enqueued()
 }

@@ -13,6 +13,11 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
+	"weir/model/mqtt/internal/containers"
+	"weir/model/mqtt/internal/held"
+	"weir/model/mqtt/internal/queue"
+	"weir/model/mqtt/internal/window"
 	"weir/model/rules"
 	"weir/spec/buggify"
 	"weir/spec/ident"
@@ -76,7 +81,7 @@ func (f *fixture) Size(seq uint64) (int, bool) {
 }
 
 func (f *fixture) queueOf(clientID string) []Queued {
-	return slices.Collect(f.byClientID[clientID].queue.all)
+	return slices.Collect(f.byClientID[clientID].queue.Cursor().All)
 }
 
 // reload saves the sections that have changed, and replaces the table by what the checkpoint holds.
@@ -95,7 +100,7 @@ func (f *fixture) reload(t rapid.TB) {
 		t.Fatalf("the checkpoint has the sections %x, the table %x", saved, all)
 	}
 	loaded := New(f)
-	loaded.bytesMax, loaded.queuedMax, loaded.stepsMax, loaded.run = f.bytesMax, f.queuedMax, f.stepsMax, f.run
+	loaded.bytesMax, loaded.queues.LengthMax, loaded.meter.StepsMax, loaded.queues.RunLength = f.bytesMax, f.queues.LengthMax, f.meter.StepsMax, f.queues.RunLength
 	for section, data := range f.sections {
 		r := fields.NewReader(data)
 		loaded.ReadSection(&r, section, f.has(rules.MQTTPackedQueues))
@@ -198,7 +203,7 @@ func TestReplicasAgree(t *testing.T) {
 		bytesMax := rapid.SampledFrom([]int{2500, StateBytesMax}).Draw(t, "bytes")
 		stepsMax, run := rapid.SampledFrom([]int{1, 3, stepsPerCommand}).Draw(t, "steps"), rapid.Uint64Range(1, 3).Draw(t, "run")
 		for _, f := range both {
-			f.bytesMax, f.queuedMax, f.stepsMax, f.run = bytesMax, 6, stepsMax, run
+			f.bytesMax, f.queues.LengthMax, f.meter.StepsMax, f.queues.RunLength = bytesMax, 6, stepsMax, run
 			f.version = rules.V6
 		}
 		upgradeAt := rapid.IntRange(0, 60).Draw(t, "upgrade")
@@ -225,7 +230,7 @@ func TestReplicasAgree(t *testing.T) {
 			}
 			b.Room = Room{}
 			if round >= upgradeAt && rapid.IntRange(0, 2).Draw(t, "storage") == 2 {
-				b.Room.Storage = StorageBound{Pool: Pool{End: 4, Size: 3}, Ceiling: 5, Offline: 1, Connected: deliveryOverhead + 2}
+				b.Room.Storage = StorageBound{Pool: Pool{End: 4, Size: 3}, Ceiling: 5, Offline: 1, Connected: window.Overhead + 2}
 			}
 			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, SlowConsumerPatience}).Draw(t, "elapsed")
 			ticks := rapid.Bool().Draw(t, "tick")
@@ -266,17 +271,15 @@ func TestReplicasAgree(t *testing.T) {
 }
 
 func checkEqual(t *rapid.T, a, b *fixture) {
-	if a.Digest() != b.Digest() || a.Stats() != b.Stats() || a.Deadline() != b.Deadline() || a.bytes != b.bytes {
+	if a.Digest() != b.Digest() || a.Stats() != b.Stats() || a.Deadline() != b.Deadline() || a.StateBytes() != b.StateBytes() {
 		t.Fatalf("the tables differ: %+v and %+v", a.Stats(), b.Stats())
 	}
-	same := func(a, b held) bool { return a.holders == b.holders && a.expires() == b.expires() }
-	if !maps.EqualFunc(a.held, b.held, same) || !maps.Equal(a.sizes, b.sizes) {
-		t.Fatalf("the holders differ: %v and %v", a.held, b.held)
+	heldByA, heldByB := maps.Collect(a.held.All), maps.Collect(b.held.All)
+	same := func(a, b held.Message) bool { return a.Holders == b.Holders && a.Expires() == b.Expires() }
+	if !maps.EqualFunc(heldByA, heldByB, same) || !maps.Equal(a.sizes, b.sizes) {
+		t.Fatalf("the holders differ: %v and %v", heldByA, heldByB)
 	}
-	needed := slices.DeleteFunc(slices.Sorted(maps.Keys(a.held)), func(seq uint64) bool {
-		l := a.held[seq].life
-		return l != nil && l.removal.at == 0 && l.inFlight == 0
-	})
+	needed := slices.DeleteFunc(slices.Sorted(maps.Keys(heldByA)), func(seq uint64) bool { return heldByA[seq].Removed() })
 	if stored := slices.Sorted(maps.Keys(a.sizes)); !slices.Equal(needed, stored) {
 		t.Fatalf("the messages %v are held, and %v stored", needed, stored)
 	}
@@ -284,19 +287,20 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 	b.Audit()
 	connected := map[string]bool{}
 	for _, s := range a.byClientID {
-		if client := a.clientOf(s.clientID); s.gateway != nil && connected[client] {
+		if client := a.clientOf(s.id); s.gateway != nil && connected[client] {
 			t.Fatalf("the client %q has two connections", client)
 		} else if s.gateway != nil {
 			connected[client] = true
 		}
-		if s.unacked > int(s.window) && !slices.ContainsFunc(s.flight, func(d Delivery) bool { return d.Received }) || s.gateway == nil && s.offered > 0 {
-			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.clientID, s.unacked, s.window)
+		load := s.window.Load()
+		if load.Unacked > load.UnackedMax && !slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Received }) || s.gateway == nil && len(s.Offered(0)) > 0 {
+			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.id, load.Unacked, load.UnackedMax)
 		}
 		source, _ := s.nextSource()
-		hasRoom := source != nil && s.admits(1) || source == s && len(s.memberships) == 0 && s.admits(s.queue.first.QoS)
-		hasRoom = hasRoom && !a.leafs.keepsBack(s, &source.queue.first) && !a.leafs.keepsOverflow(s, &source.queue.first)
-		if s.gateway != nil && hasRoom && s.offered == len(s.flight) && s.advanceAt == 0 {
-			t.Fatalf("a message waits for session %q, which has room", s.clientID)
+		hasRoom := source != nil && s.window.Admits(1) || source == &s.mailbox && len(s.memberships) == 0 && s.window.Admits(s.queue.Front().QoS)
+		hasRoom = hasRoom && (s.leaf == nil || !s.leaf.waitsForStream(new(source.queue.Front())))
+		if s.gateway != nil && hasRoom && len(s.window.Unoffered()) == 0 && s.advanceAt == 0 {
+			t.Fatalf("a message waits for session %q, which has room", s.id)
 		}
 	}
 }
@@ -304,18 +308,18 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 func checkLeavesNothing(t *rapid.T, f *fixture) {
 	f.ExpelAll()
 	for _, clientID := range slices.Sorted(maps.Keys(f.byClientID)) {
-		f.end(f.byClientID[clientID])
+		f.byClientID[clientID].end()
 	}
 	for _, to := range []string{"a", "a.b", "c.b", "$d"} {
-		f.clearRetained([]byte(to))
+		f.retained.Clear([]byte(to))
 	}
 	f.endCommand()
-	for f.sessionTimers.due(f.now) {
+	for f.timers.Due(f.now) {
 		f.Tick()
 	}
 	f.Control(WillsRouted(f.UnroutedWills()))
-	if f.Stats() != (Stats{}) || f.bytes != 0 || f.sum != 0 || len(f.sizes) > 0 || f.Deadline() != 0 || f.routes.byPattern.Len() > 0 {
-		t.Fatalf("%+v, %d bytes and the messages %v are left", f.Stats(), f.bytes, f.sizes)
+	if f.Stats() != (Stats{}) || f.StateBytes() != 0 || f.sum|f.held.Sum()|f.retained.Sum() != 0 || len(f.sizes) > 0 || f.Deadline() != 0 || f.routes.byPattern.Len() > 0 {
+		t.Fatalf("%+v, %d bytes and the messages %v are left", f.Stats(), f.StateBytes(), f.sizes)
 	}
 }
 
@@ -333,7 +337,7 @@ func TestAPacketIDIsNotReusedWhileItIsInFlight(t *testing.T) {
 	f := newFixture()
 	f.version = rules.V6 // later ones skip it
 	f.do(connectOp(1, "a"), subscribeOp(1, "t"), publishOp(1, "t", 1, 0))
-	for number := uint64(2); number <= packetIDs; number++ {
+	for number := uint64(2); number <= window.PacketIDs; number++ {
 		f.do(publishOp(1, "t", 1, 0), Op{Kind: Ack, Conn: 1, PacketID: PacketID(number)})
 	}
 	f.do(publishOp(1, "t", 1, 0), publishOp(1, "t", 1, 0))
@@ -342,7 +346,7 @@ func TestAPacketIDIsNotReusedWhileItIsInFlight(t *testing.T) {
 		t.Fatalf("%+v are offered while the first packet id is in use", offered)
 	}
 	f.do(Op{Kind: Ack, Conn: 1, PacketID: 1}, Op{Kind: Ack, Conn: 1, PacketID: 2})
-	if offered := s.Offered(0); len(offered) != 1 || offered[0].Number != packetIDs+1 || PacketID(offered[0].Number) != 1 {
+	if offered := s.Offered(0); len(offered) != 1 || offered[0].Number != window.PacketIDs+1 || PacketID(offered[0].Number) != 1 {
 		t.Fatalf("%+v are offered after the packet ids have wrapped around", offered)
 	}
 }
@@ -353,7 +357,7 @@ func TestTheWindowIsBounded(t *testing.T) {
 		offered int
 	}{
 		"by bytes": {publishOp(1, "t", 1, WindowBytesMax/4), 4},
-		"at QoS 0": {publishOp(1, "t", 0, 1), unconfirmedMax},
+		"at QoS 0": {publishOp(1, "t", 0, 1), window.UnconfirmedMax},
 	} {
 		f := newFixture()
 		f.do(connectOp(1, "a"), subscribeOp(1, "t"))
@@ -379,7 +383,7 @@ func TestTheWindowOfALoginSurvivesACheckpoint(t *testing.T) {
 
 func TestOnlyLongQueuesLoseMessagesAtTheBoundOfTheAccount(t *testing.T) {
 	f := newFixture()
-	f.queuedMax, f.version = 30, rules.V6
+	f.queues.LengthMax, f.version = 30, rules.V6
 	for i, name := range []string{"long", "short"} {
 		conn := ident.Conn(i + 1)
 		f.do(connectOp(conn, name), subscribeOp(conn, name), Op{Kind: Disconnect, Conn: conn, SessionExpiry: NeverExpires})
@@ -425,7 +429,7 @@ func TestTheFiltersOfASessionFitASection(t *testing.T) {
 	if got := f.do(Op{Kind: Unsubscribe, Conn: 1, Filter: Filter{Pattern: pattern(0)}}, subscribeOp(1, "more")); got != Done {
 		t.Fatalf("after an Unsubscribe: %v", got)
 	}
-	if data, _ := f.AppendSection(nil, sessionSections); len(data)*sessionsPerSection > sectionBytes/2 {
+	if data, _ := f.AppendSection(nil, codec.SessionSections); len(data)*mailboxesPerSection > sectionBytes/2 {
 		t.Fatalf("a session takes %d bytes, which leaves too little of a section for the queues", len(data))
 	}
 }
@@ -443,7 +447,7 @@ func TestOnlySmallWillsAreAcceptedAtAStorageLimit(t *testing.T) {
 
 func TestATickEndsABoundedNumberOfSessions(t *testing.T) {
 	f := newFixture()
-	for i := range timersMax + 1 {
+	for i := range containers.DuePerTick + 1 {
 		f.do(connectOp(1, time.Duration(i).String()), Op{Kind: Disconnect, Conn: 1, SessionExpiry: 1})
 	}
 	f.now = f.Deadline()
@@ -465,7 +469,7 @@ func (f *fixture) tickOut(t *testing.T) (ticks int) {
 }
 
 func TestAnExpulsionLeavesMostWillsToTicks(t *testing.T) {
-	const sessions = 2*timersMax + 1
+	const sessions = 2*containers.DuePerTick + 1
 	f := newFixture()
 	f.do(connectOp(1, "watcher"), subscribeOp(1, "w"))
 	for i := range sessions {
@@ -475,7 +479,7 @@ func TestAnExpulsionLeavesMostWillsToTicks(t *testing.T) {
 		f.do(op)
 	}
 	f.ExpelAll()
-	if got := f.Stats(); got.Connected != 0 || got.Queued != timersMax {
+	if got := f.Stats(); got.Connected != 0 || got.Queued != containers.DuePerTick {
 		t.Fatalf("after the expulsion: %+v", got)
 	}
 	f.tickOut(t)
@@ -528,7 +532,7 @@ func TestACheckpointWritesLittleOfALongQueueAgain(t *testing.T) {
 		data, _ := f.AppendSection(nil, section)
 		written += len(data)
 	}
-	if most := 10 * queuedPerSection; written > most {
+	if most := 10 * queue.RunLength; written > most {
 		t.Errorf("%d bytes are written, want at most %d", written, most)
 	}
 	digest := f.Digest()

@@ -6,30 +6,50 @@ import (
 	"slices"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
 	"weir/spec/splitmix"
 )
 
 // The command that publishes a will gives it only to the sessions of the table. The leader has to route it to NATS subscribers, streams
 // and other systems, and may fail before it has. So the table keeps the will until a leader confirms that it is routed.
-//
-// Such a will is kept in a Session of its own that has ended, and so is saved and counted like any other. No other session that has ended
-// has a will. Its leftAt is when the will was published, and its connections is 1 once the client id has connected again.
 
-// unroutedWills are the sessions that keep a published will. They are derived from Table.sessions.
-type unroutedWills struct {
-	bySerial map[uint64]*Session
-	// current has those whose client id has not connected since. A client id has at most one, as each will needs a connection.
-	current map[string]*Session
+// unroutedWill is such a will. Its mailbox has ended and is always empty, but gives it a slot in the checkpoint, and its number. The id of
+// the mailbox is the client id.
+type unroutedWill struct {
+	mailbox
+	message *Message
+	// publishedAt is in Unix nanoseconds.
+	publishedAt int64
+	// outdated is set once the client id has connected again.
+	outdated bool
 }
 
-func (u *unroutedWills) add(s *Session) {
+// layout has an unrouted will as a session that has ended and still has a will, which no real session does.
+func (w *unroutedWill) layout() (*sessionState, uint32) {
+	state := &w.table.unrouted.scratch
+	*state = sessionState{will: w.message, leftAt: w.publishedAt, connections: codec.Bit(w.outdated), parts: w.table.hashWill(w.message, "")}
+	return state, 0
+}
+
+// unroutedWills indexes the unrouted wills. It is derived from Table.mailboxes.
+type unroutedWills struct {
+	table    *Table
+	bySerial map[uint64]*unroutedWill
+	// current has those that are not outdated, by their client ids. A client id has at most one, as each will needs a connection.
+	current map[string]*unroutedWill
+	// scratch is the result of unroutedWill.layout.
+	scratch sessionState
+}
+
+func (u *unroutedWills) add(w *unroutedWill) {
 	if u.bySerial == nil {
-		u.bySerial, u.current = map[uint64]*Session{}, map[string]*Session{}
+		u.bySerial, u.current = map[uint64]*unroutedWill{}, map[string]*unroutedWill{}
 	}
-	u.bySerial[s.serial] = s
-	if s.connections == 0 {
-		u.current[s.clientID] = s
+	u.bySerial[w.serial] = w
+	if !w.outdated {
+		u.current[w.id] = w
 	}
+	u.table.bytes += willBytes(w.message)
 }
 
 // UnroutedWill is a will that has been published to the sessions, and perhaps to nobody else.
@@ -48,49 +68,50 @@ func (t *Table) UnroutedWills() []uint64 { return slices.Sorted(maps.Keys(t.unro
 
 // UnroutedWill returns the unrouted will with a number, and reports whether there is one.
 func (t *Table) UnroutedWill(number uint64) (UnroutedWill, bool) {
-	s := t.unrouted.bySerial[number]
-	if s == nil {
+	w := t.unrouted.bySerial[number]
+	if w == nil {
 		return UnroutedWill{}, false
 	}
-	token := splitmix.Mix(uint64(s.leftAt)) + number
-	return UnroutedWill{Number: number, Token: token, ClientID: s.clientID, Message: s.will, Outdated: s.connections > 0}, true
+	token := splitmix.Mix(uint64(w.publishedAt)) + number
+	return UnroutedWill{Number: number, Token: token, ClientID: w.id, Message: w.message, Outdated: w.outdated}, true
 }
 
-// keepUnrouted keeps a will that is being published, and returns its number.
-func (t *Table) keepUnrouted(clientID string, will *Message) uint64 {
-	s := t.addSession(clientID)
-	s.ended, s.leftAt = true, t.stream.Now()
-	t.setWill(s, will, "")
-	t.unrouted.add(s)
-	return s.serial
+// keep keeps a will that is being published, and returns its number.
+func (u *unroutedWills) keep(clientID string, will *Message) uint64 {
+	w := &unroutedWill{message: will.clone(), publishedAt: u.table.stream.Now()}
+	u.table.addMailbox(&w.mailbox, w, clientID)
+	w.ended = true
+	u.add(w)
+	return w.serial
 }
 
-// outdateUnrouted notes that a client id has connected.
-func (t *Table) outdateUnrouted(clientID string) {
-	if s := t.unrouted.current[clientID]; s != nil {
-		t.touch(s)
-		s.connections = 1
-		delete(t.unrouted.current, clientID)
+// outdate notes that a client id has connected.
+func (u *unroutedWills) outdate(clientID string) {
+	if w := u.current[clientID]; w != nil {
+		w.touch()
+		w.outdated = true
+		delete(u.current, clientID)
 	}
 }
 
 // WillsRouted returns the control that makes the table forget some unrouted wills.
 func WillsRouted(numbers []uint64) []byte {
-	return appendUvarints(binary.AppendUvarint([]byte{controlWillsRouted}, uint64(len(numbers))), numbers...)
+	return codec.AppendUvarints(binary.AppendUvarint([]byte{controlWillsRouted}, uint64(len(numbers))), numbers...)
 }
 
-func (t *Table) forgetRouted(r *fields.Reader) {
+// forget applies the control of WillsRouted.
+func (u *unroutedWills) forget(r *fields.Reader) {
 	for range r.Count() {
-		s := t.unrouted.bySerial[r.Uvarint()]
-		if s == nil {
+		w := u.bySerial[r.Uvarint()]
+		if w == nil {
 			continue
 		}
 
-		delete(t.unrouted.bySerial, s.serial)
-		if s.connections == 0 {
-			delete(t.unrouted.current, s.clientID)
+		delete(u.bySerial, w.serial)
+		if !w.outdated {
+			delete(u.current, w.id)
 		}
-		t.setWill(s, nil, "")
-		t.remove(s)
+		u.table.bytes -= willBytes(w.message)
+		w.remove()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"weir/model/mqtt/internal/window"
 	"weir/model/rules"
 	"weir/spec/ident"
 )
@@ -96,31 +97,28 @@ func (f *fixture) restored(t rapid.TB, archive []byte) (_ *fixture, ok bool) {
 
 // lasting describes what a backup has to keep.
 func (f *fixture) lasting() (lines []string) {
-	for _, s := range f.sessionsByAge() {
+	for _, s := range f.mailboxesByAge() {
 		if s.ended {
 			continue
 		}
-		add := func(values ...any) { lines = append(lines, fmt.Sprintln(s.clientID, s.backlogFor, values)) }
-		if s.backlogFor == 0 {
-			add(s.expiry, s.lastNumber, slices.Sorted(maps.Keys(s.unreleased)))
+		state, shared := s.owner.layout()
+		add := func(values ...any) { lines = append(lines, fmt.Sprintln(s.id, shared, values)) }
+		if shared == 0 {
+			add(state.expiry, s.window.Counters().LastNumber, slices.Sorted(maps.Keys(state.unreleased)))
 		}
-		for _, sub := range s.subscriptions {
-			options := sub.Options
-			if s.leaf != nil {
-				options.Identifier &^= uint32(WantedLater) // it ends with the connection
-			}
-			add(sub.Filter, options, sub.Reader.withoutDigests())
+		for _, sub := range state.subscriptions {
+			add(sub.Filter, sub.Options, sub.want&^WantedLater, sub.Reader.withoutDigests()) // that want ends with the connection
 		}
-		for _, d := range s.flight {
+		for _, d := range s.window.Deliveries() {
 			if d.QoS > 0 {
-				add(d.Queued, d.Number, d.Received)
+				add(d.Queued, d.Run, d.Number, d.Received)
 			}
 		}
 		position := 0
-		for m := range s.queue.all {
+		for m := range s.queue.Cursor().All {
 			if _, stored := f.Size(m.Seq); stored {
 				position++
-				add(position, m, f.held[m.Seq].expires())
+				add(position, m, f.held.Get(m.Seq).Expires())
 			}
 		}
 	}
@@ -153,7 +151,7 @@ func checkArchive(t *rapid.T, f *fixture) {
 
 func TestACaptureOutlastsChanges(t *testing.T) {
 	f := newFixture()
-	f.run = 4
+	f.queues.RunLength = 4
 	f.away("a", Filter{Pattern: "t"})
 	f.send(10, "t", 1, 0)
 	capture, _ := f.Capture()
@@ -167,7 +165,7 @@ func TestACaptureOutlastsChanges(t *testing.T) {
 
 func TestACaptureSharesTheRunsThatStillWait(t *testing.T) {
 	f := newFixture()
-	f.run = 4
+	f.queues.RunLength = 4
 	f.away("a", Filter{Pattern: "t"})
 	f.send(12, "t", 1, 0)
 	capture, _ := f.Capture()
@@ -182,8 +180,8 @@ func TestACaptureSharesTheRunsThatStillWait(t *testing.T) {
 	f.send(12, "t", 1, 0)
 	for gone := range 4 {
 		expect(t, fmt.Sprint("the shared bytes without ", gone, " runs"), capture.SharedBytes(), runBytes(gone))
-		for range f.run {
-			f.dequeue(capture.runs[0].session)
+		for range f.queues.RunLength {
+			f.byClientID["a"].pop()
 		}
 	}
 }
@@ -203,7 +201,7 @@ func BenchmarkCapture(b *testing.B) {
 
 func TestARecordHoldsTheLargestSession(t *testing.T) {
 	const perSubscription, perPacketID, perDelivery = 32, 18, 44
-	if most := FilterBytesMax + SubscriptionsMax*perSubscription + packetIDs*(1+perPacketID+perDelivery); most > RecordBytesMax {
+	if most := FilterBytesMax + SubscriptionsMax*perSubscription + window.PacketIDs*(1+perPacketID+perDelivery); most > RecordBytesMax {
 		t.Fatalf("a session may take %d bytes", most)
 	}
 }
@@ -266,7 +264,7 @@ func TestAnEvictionBeginsWithWhatWasInFlight(t *testing.T) {
 
 	f.do(connect)
 	expect(t, "offered", f.offered(1), []uint64{0, 3, 4})
-	expect(t, "the first is a PUBREL", f.byClientID["a"].flight[0].Received, true)
+	expect(t, "the first is a PUBREL", f.byClientID["a"].window.Deliveries()[0].Received, true)
 }
 
 func TestExpiredMessagesFreeStorageAndDisplaceNothing(t *testing.T) {
@@ -305,7 +303,7 @@ func TestLimitsReachAbsentSessions(t *testing.T) {
 func TestABroadcastTakesAByteForEachSession(t *testing.T) {
 	const sessions, broadcasts = 20, 2000
 	f := newFixture()
-	f.queuedMax = sessions * broadcasts / (PackedQueuedMax / QueuedMax)
+	f.queues.LengthMax = sessions * broadcasts / (PackedQueuedMax / QueuedMax)
 	for i := range sessions {
 		f.away(fmt.Sprint(i), Filter{Pattern: "t"})
 	}
@@ -325,12 +323,12 @@ func TestDeliveriesGoOnPastMissingAcknowledgements(t *testing.T) {
 	f := newFixture()
 	f.do(connectOp(1, "a"), subscribeOp(1, "t"))
 	s := f.byClientID["a"]
-	missing := []uint64{1, 2, packetIDs + 5}
+	missing := []uint64{1, 2, window.PacketIDs + 5}
 
-	for range 2*packetIDs + 10 {
+	for range 2*window.PacketIDs + 10 {
 		f.do(publishOp(1, "t", 1, 0))
 		if !slices.Contains(missing, f.last) {
-			f.do(Op{Kind: Ack, Conn: 1, PacketID: PacketID(s.lastNumber)})
+			f.do(Op{Kind: Ack, Conn: 1, PacketID: PacketID(s.window.Counters().LastNumber)})
 		}
 	}
 	expect(t, "unacknowledged", f.offered(1), missing)
@@ -375,7 +373,7 @@ func TestAMemberThatIsHeldUpLeavesItsTurnToAnother(t *testing.T) {
 }
 
 func TestWithheldDeliveries(t *testing.T) {
-	const sent = WithheldMax + 1
+	const sent = window.WithheldMax + 1
 	owner := Reader{User: 1, Permissions: 1}
 
 	for name, c := range map[string]struct {
@@ -384,7 +382,7 @@ func TestWithheldDeliveries(t *testing.T) {
 		kept, dropped int
 	}{
 		"another user":           {Reader{User: 2, Permissions: 2}, Refused, sent, 0},
-		"changed permissions":    {Reader{User: 1, Permissions: 2}, Done, WithheldMax, 1},
+		"changed permissions":    {Reader{User: 1, Permissions: 2}, Done, window.WithheldMax, 1},
 		"denied from the outset": {owner, Done, 0, 0},
 	} {
 		f := newFixture()

@@ -50,25 +50,30 @@ func (t *Table) clientOf(sessionID string) string {
 type derivedSessions map[string][]*Session
 
 // name makes a session the one with its id.
-func (t *Table) name(s *Session) {
-	t.byClientID[s.clientID] = s
+func (s *Session) name() {
+	t := s.table
+	t.byClientID[s.id] = s
 	if s.leaf != nil {
-		t.leafs.add(s)
+		t.leafs.add(s.leaf)
 		return
 	}
-	if clientID, derived := CutDerivedID(s.clientID); derived {
+	if clientID, derived := CutDerivedID(s.id); derived {
 		t.derived[clientID] = append(t.derived[clientID], s)
 	}
 }
 
 // unname undoes name.
-func (t *Table) unname(s *Session) {
-	delete(t.byClientID, s.clientID)
+func (s *Session) unname() {
+	t := s.table
+	delete(t.byClientID, s.id)
 	if s.leaf != nil {
-		t.leafs.remove(s)
+		t.leafs.remove(s.leaf)
+		if !t.leafs.hasLinkQueues() {
+			t.retained.DropRemovals() // they are kept only for other systems
+		}
 		return
 	}
-	clientID, derived := CutDerivedID(s.clientID)
+	clientID, derived := CutDerivedID(s.id)
 	if !derived {
 		return
 	}
@@ -94,7 +99,7 @@ func (t *Table) chooseSession(l *Login) string {
 	switch first := t.byClientID[l.ClientID]; {
 	case t.byClientID[own] != nil:
 		return own
-	case !asksForOwn || first == nil || !t.contests(first, c):
+	case !asksForOwn || first == nil || !first.contests(c):
 		return l.ClientID
 	case !l.Clean && c.Reader.MadeAny(first.subscriptions):
 		// Another user has added to this user's session. An empty session would hide from it for good that its messages wait in the first.
@@ -111,7 +116,7 @@ func (t *Table) predecessor(sessionID string) *Session {
 	}
 
 	precedes := func(s *Session) bool {
-		return s != nil && s.clientID != sessionID && (s.gateway != nil || s.will != nil)
+		return s != nil && s.id != sessionID && (s.gateway != nil || s.will != nil)
 	}
 	clientID := t.clientOf(sessionID)
 	if first := t.byClientID[clientID]; precedes(first) {
@@ -119,7 +124,7 @@ func (t *Table) predecessor(sessionID string) *Session {
 	}
 
 	others := t.derived[clientID]
-	t.work += cost.Of(len(others), cost.Examine)
+	t.meter.Work += cost.Of(len(others), cost.Examine)
 	if at := slices.IndexFunc(others, precedes); at >= 0 {
 		return others[at]
 	}

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"weir/model/fields"
+	"weir/model/mqtt/internal/codec"
 )
 
 // A will can outlive its connection, and with it the server's knowledge of the client. So a session stores the author of its will, from
@@ -21,8 +22,8 @@ func (t *Table) Session(clientID string) *Session { return t.byClientID[clientID
 // AuthoredWills yields the sessions that have a will with an author.
 func (t *Table) AuthoredWills() iter.Seq[*Session] {
 	return func(yield func(*Session) bool) {
-		for _, s := range t.sessions.items {
-			if s != nil && s.willAuthor != "" && !yield(s) {
+		for _, box := range t.mailboxes.Items() {
+			if box != nil && box.session != nil && box.session.willAuthor != "" && !yield(box.session) {
 				return
 			}
 		}
@@ -31,7 +32,7 @@ func (t *Table) AuthoredWills() iter.Seq[*Session] {
 
 // WithdrawWill returns the control that discards the present will of the session. It spares the will of a later connection.
 func (s *Session) WithdrawWill() []byte {
-	return appendUvarints(fields.AppendText([]byte{controlWithdrawWill}, s.clientID), s.serial, s.connections)
+	return codec.AppendUvarints(fields.AppendText([]byte{controlWithdrawWill}, s.id), s.serial, s.connections)
 }
 
 func (t *Table) withdrawWill(r *fields.Reader) (withdrawn int) {
@@ -40,7 +41,7 @@ func (t *Table) withdrawWill(r *fields.Reader) (withdrawn int) {
 		return 0
 	}
 
-	t.touch(s)
-	t.setWill(s, nil, "")
+	s.touch()
+	s.setWill(nil, "")
 	return 1
 }

@@ -1,4 +1,4 @@
-package mqtt
+package retained
 
 import (
 	"math"
@@ -20,23 +20,23 @@ const (
 	indexedLevels = 8
 	// depthLevel stands for the number of levels of a topic, which is indexed like one more level.
 	depthLevel = indexedLevels
-	// ordinaryMisses is the number of topics that a walk may pass in vain without extending an index.
-	ordinaryMisses = 64
+	// OrdinaryMisses is the number of topics that a walk may pass in vain without extending an index.
+	OrdinaryMisses = 64
 )
 
 // levelIndex lists the slots of the retained messages by the hash of one level of their topics.
 type levelIndex struct {
 	chains map[uint32]chain
-	// links has the neighbours of each slot in its chain.
-	links []chainLink
+	// neighbours has the slots before and after each slot in its chain.
+	neighbours []neighbourPair
 	// covered is the number of leading slots that are indexed, or math.MaxInt once all are.
 	covered int
 }
 
-// chain is a doubly linked list of count slots. The last slot is its own successor, and the predecessor of the first has no meaning.
+// chain is a list, in both directions, of count slots. The last slot is its own successor, and the predecessor of the first has no meaning.
 type chain struct{ first, count uint32 }
 
-type chainLink struct{ previous, next uint32 }
+type neighbourPair struct{ previous, next uint32 }
 
 // patternHash is levelHash for a pattern, whose depth is open if it ends in ">". In a topic, that token is an ordinary last level.
 func patternHash(pattern string, level int) (hash uint32, ok bool) {
@@ -67,41 +67,41 @@ func levelHash(text string, level int) (hash uint32, ok bool) {
 	return hash, token != "*" && token != ">"
 }
 
-func (x *levelIndex) add(r *retained, level int) {
-	hash, ok := levelHash(r.subject, level)
+func (x *levelIndex) add(r *Value, level int) {
+	hash, ok := levelHash(r.Subject, level)
 	if !ok {
 		return
 	}
-	if missing := r.slot + 1 - len(x.links); missing > 0 {
-		x.links = append(x.links, make([]chainLink, missing)...)
+	if missing := r.slot + 1 - len(x.neighbours); missing > 0 {
+		x.neighbours = append(x.neighbours, make([]neighbourPair, missing)...)
 	}
 	c, slot := x.chains[hash], uint32(r.slot)
-	x.links[slot] = chainLink{previous: slot, next: slot}
+	x.neighbours[slot] = neighbourPair{previous: slot, next: slot}
 	if c.count > 0 {
-		x.links[slot].next = c.first
-		x.links[c.first].previous = slot
+		x.neighbours[slot].next = c.first
+		x.neighbours[c.first].previous = slot
 	}
 	x.chains[hash] = chain{first: slot, count: c.count + 1}
 }
 
-func (x *levelIndex) remove(r *retained, level int) {
-	hash, ok := levelHash(r.subject, level)
+func (x *levelIndex) remove(r *Value, level int) {
+	hash, ok := levelHash(r.Subject, level)
 	if !ok {
 		return
 	}
-	c, slot, link := x.chains[hash], uint32(r.slot), x.links[r.slot]
+	c, slot, around := x.chains[hash], uint32(r.slot), x.neighbours[r.slot]
 	c.count--
 	switch {
 	case c.count == 0:
 		delete(x.chains, hash)
 		return
 	case c.first == slot:
-		c.first = link.next
-	case link.next == slot:
-		x.links[link.previous].next = link.previous
+		c.first = around.next
+	case around.next == slot:
+		x.neighbours[around.previous].next = around.previous
 	default:
-		x.links[link.previous].next = link.next
-		x.links[link.next].previous = link.previous
+		x.neighbours[around.previous].next = around.next
+		x.neighbours[around.next].previous = around.previous
 	}
 	x.chains[hash] = c
 }
@@ -109,7 +109,7 @@ func (x *levelIndex) remove(r *retained, level int) {
 // levelIndexes has the index of each level, or nil.
 type levelIndexes [indexedLevels + 1]*levelIndex
 
-func (xs *levelIndexes) add(r *retained) {
+func (xs *levelIndexes) add(r *Value) {
 	for level, x := range xs {
 		if x != nil && r.slot < x.covered {
 			x.add(r, level)
@@ -117,7 +117,7 @@ func (xs *levelIndexes) add(r *retained) {
 	}
 }
 
-func (xs *levelIndexes) remove(r *retained) {
+func (xs *levelIndexes) remove(r *Value) {
 	for level, x := range xs {
 		if x != nil && r.slot < x.covered {
 			x.remove(r, level)
@@ -126,7 +126,7 @@ func (xs *levelIndexes) remove(r *retained) {
 }
 
 // extend indexes n more slots for each level that would narrow the search for a pattern.
-func (xs *levelIndexes) extend(pattern string, slots []*retained, n int) {
+func (xs *levelIndexes) extend(pattern string, slots []*Value, n int) {
 	// The order of the topics takes care of the levels before the first wildcard.
 	sorted := strings.Count(pattern[:subject.LiteralPrefix(pattern)], ".")
 	for level := min(sorted, depthLevel); level < len(xs); level++ {
@@ -138,7 +138,7 @@ func (xs *levelIndexes) extend(pattern string, slots []*retained, n int) {
 		}
 		x := xs[level]
 		for left := n; left > 0 && x.covered < len(slots); left-- {
-			if r := slots[x.covered]; r != nil && !r.removal {
+			if r := slots[x.covered]; r != nil && !r.Removal {
 				x.add(r, level)
 			}
 			x.covered++
@@ -163,10 +163,10 @@ func (xs *levelIndexes) shortest(pattern string) (index *levelIndex, candidates 
 	return index, candidates
 }
 
-// searchRetained visits the retained messages that match a pattern in the order of their topics, until visit returns false. It returns
+// Search visits the retained messages that match a pattern in the order of their topics, until visit returns false. It returns
 // how many other topics it has looked at. If those would be far more than patience, it gives up and returns an upper estimate.
-func (t *Table) searchRetained(pattern string, patience int, visit func(*retained) bool) (misses int) {
-	index, candidates := t.byLevel.shortest(pattern)
+func (s *Store) Search(pattern string, patience int, visit func(*Value) bool) (misses int) {
+	index, candidates := s.byLevel.shortest(pattern)
 	useIndex := index != nil && int(candidates.count) < patience
 	allowed := patience
 	if useIndex {
@@ -174,38 +174,38 @@ func (t *Table) searchRetained(pattern string, patience int, visit func(*retaine
 	}
 
 	budget, stopped := allowed, false
-	resume, complete := t.byTopic.QueryWithin([]byte(pattern), &budget, func(_ []byte, slot *uint32) bool {
+	resume, complete := s.byTopic.QueryWithin([]byte(pattern), &budget, func(_ []byte, slot *uint32) bool {
 		budget++ // a match is not in vain
-		stopped = !visit(t.retained.items[*slot])
+		stopped = !visit(s.values.Items()[*slot])
 		return !stopped
 	})
 	misses = allowed - budget
-	if misses > ordinaryMisses {
-		t.byLevel.extend(pattern, t.retained.items, misses/2)
+	if misses > OrdinaryMisses {
+		s.byLevel.extend(pattern, s.values.Items(), misses/2)
 	}
 
 	switch {
 	case complete || stopped:
 		return misses
 	case index == nil:
-		return t.byTopic.Len()
+		return s.byTopic.Len()
 	case useIndex:
-		t.visitChain(index, candidates, pattern, string(resume), visit)
+		s.visitChain(index, candidates, pattern, string(resume), visit)
 	}
 	return misses + int(candidates.count)
 }
 
 // visitChain visits the messages of a chain that match a pattern, in the order of their topics and from one topic on.
-func (t *Table) visitChain(x *levelIndex, c chain, pattern, from string, visit func(*retained) bool) {
-	var matches []*retained
+func (s *Store) visitChain(x *levelIndex, c chain, pattern, from string, visit func(*Value) bool) {
+	var matches []*Value
 	slot := c.first
 	for range c.count {
-		if r := t.retained.items[slot]; r.subject >= from && subject.Matches(r.subject, pattern) {
+		if r := s.values.Items()[slot]; r.Subject >= from && subject.Matches(r.Subject, pattern) {
 			matches = append(matches, r)
 		}
-		slot = x.links[slot].next
+		slot = x.neighbours[slot].next
 	}
-	slices.SortFunc(matches, func(a, b *retained) int { return strings.Compare(a.subject, b.subject) })
+	slices.SortFunc(matches, func(a, b *Value) int { return strings.Compare(a.Subject, b.Subject) })
 	for _, r := range matches {
 		if !visit(r) {
 			return

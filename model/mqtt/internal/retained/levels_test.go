@@ -1,4 +1,4 @@
-package mqtt
+package retained
 
 import (
 	"fmt"
@@ -7,18 +7,41 @@ import (
 	"slices"
 	"testing"
 
-	"weir/model/cost"
+	"weir/model/mqtt/internal/effort"
+	"weir/model/mqtt/internal/held"
+	"weir/model/rules"
 )
 
+// fixture is a store in a stream that keeps nothing.
+type fixture struct {
+	*Store
+	last uint64
+}
+
+func newFixture() *fixture {
+	f := new(fixture)
+	f.Store = New(f, held.New(f, new(effort.Meter), func(seq uint64) { f.NoteSoleHolder(seq) }))
+	return f
+}
+
+func (*fixture) Now() int64           { return 1 }
+func (*fixture) Rules() rules.Version { return rules.Latest }
+func (*fixture) Scaled(bound int) int { return bound }
+func (*fixture) Footprint(uint64) int { return 1 }
+func (*fixture) Remove(uint64)        {}
+func (*fixture) Changed(uint64)       {}
+
+// retainTopic replaces the value of a topic, or clears it if the new one has no bytes.
 func (f *fixture) retainTopic(topic string, bytes int) {
-	op := publishOp(1, topic, 1, bytes)
-	op.Message.Retain = true
-	f.do(op)
+	f.Clear([]byte(topic))
+	if bytes > 0 {
+		f.last++
+		f.Put(topic, f.last, 1, 0, Provenance{})
+	}
 }
 
 func TestSearchByLevelsEqualsTheWalk(t *testing.T) {
 	f, random := newFixture(), rand.New(rand.NewPCG(1, 2))
-	f.do(connectOp(1, "c"))
 	kind := func() string { return fmt.Sprint("k", random.IntN(1+random.IntN(30))) }
 	for range 2000 {
 		for range 5 {
@@ -32,8 +55,8 @@ func TestSearchByLevelsEqualsTheWalk(t *testing.T) {
 			want = append(want, string(topic))
 			return true
 		})
-		f.searchRetained(pattern, math.MaxInt, func(r *retained) bool {
-			got = append(got, r.subject)
+		f.Search(pattern, math.MaxInt, func(r *Value) bool {
+			got = append(got, r.Subject)
 			return true
 		})
 		if !slices.Equal(got, want) {
@@ -48,8 +71,7 @@ func TestSearchByLevelsEqualsTheWalk(t *testing.T) {
 // A stored subject may have tokens that look like wildcards, for example if it has come from another system.
 func TestSearchByDepthFindsSubjectsThatEndInAWildcard(t *testing.T) {
 	f := newFixture()
-	f.do(connectOp(1, "c"))
-	for i := range 4 * ordinaryMisses {
+	for i := range 4 * OrdinaryMisses {
 		f.retainTopic(fmt.Sprint("site.", i, ".too.deep"), 1)
 	}
 	want := []string{"site.z.*", "site.z.>", "site.z.a"}
@@ -59,8 +81,8 @@ func TestSearchByDepthFindsSubjectsThatEndInAWildcard(t *testing.T) {
 
 	for range 5 {
 		var got []string
-		f.searchRetained("site.*.*", math.MaxInt, func(r *retained) bool {
-			got = append(got, r.subject)
+		f.Search("site.*.*", math.MaxInt, func(r *Value) bool {
+			got = append(got, r.Subject)
 			return true
 		})
 		if !slices.Equal(got, want) {
@@ -69,25 +91,5 @@ func TestSearchByDepthFindsSubjectsThatEndInAWildcard(t *testing.T) {
 	}
 	if index, _ := f.byLevel.shortest("site.*.*"); index == nil {
 		t.Error("the depth has no index")
-	}
-}
-
-func TestFiltersDoNotEachWalkTheRetainedTopics(t *testing.T) {
-	const topics, filters = 5000, 500
-	f := newFixture()
-	f.do(connectOp(1, "c"))
-	for i := range topics {
-		f.retainTopic(fmt.Sprint("plant.", i, ".state"), 1)
-	}
-	first := subscribeOp(1, "plant.*.alarm")
-	if work := f.Estimate(&first); work < cost.Slice {
-		t.Errorf("a walk past %d topics is estimated at %d", topics, work)
-	}
-
-	for i := range filters {
-		f.sendRetained(&Subscription{Filter: Filter{Pattern: fmt.Sprint("plant.*.alarm", i)}})
-	}
-	if visits := f.work / cost.Visit; visits < topics || visits > 4*topics {
-		t.Errorf("%d filters are charged for %d visits to %d topics", filters, visits, topics)
 	}
 }

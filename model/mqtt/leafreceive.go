@@ -1,0 +1,101 @@
+package mqtt
+
+import (
+	"slices"
+
+	"weir/model/marks"
+	"weir/model/rules"
+)
+
+// This file is the receiving half of a link. The far end sends each message until it is acknowledged, so a message can arrive many times,
+// and at different servers. The table takes it once, because it keeps marks: for each run of the far end's queue, the highest number that it
+// has taken (package marks). One command both publishes a message and advances the mark, so a crash cannot separate the two.
+//
+// Suppose that the mark of a run is 7, and that the far end sends 7, 8 and 9. The table skips 7. If it has no storage for 8, it refuses 8,
+// and then refuses 9 too, because 9 names 8 as the message before it. The mark stays at 7, and both messages stay in the far end's queue.
+
+// receive applies a Cross or a CrossBy for the link of this queue. The outcome is one of these:
+//
+//	Done      The message is published, or nobody wanted it.
+//	Repeated  The message had arrived before, or is a retained value that changes nothing for subscribers.
+//	Refused   Nothing has changed, and the message has to be offered again.
+func (q *leafQueue) receive(op *Op) Outcome {
+	c := &op.Crossing
+	hasPosition := c.At.Number != 0 // a message at QoS 0 that was in no queue has none, and is never sent again
+	switch {
+	case !q.received.Passed(c.After):
+		// The message before this one was refused. Taking this one would move the mark past that message, which would then be lost.
+		return Refused
+	case hasPosition && q.received.Passed(c.At):
+		return Repeated
+	}
+
+	outcome := Done
+	if op.Kind == Cross { // a CrossBy has no message, and only advances the mark
+		outcome = q.publishReceived(op)
+	}
+	if outcome != Refused && hasPosition {
+		q.touch()
+		q.received.Advance(c.At)
+	}
+	return outcome
+}
+
+// publishReceived publishes the message of a Cross that has not arrived before.
+func (q *leafQueue) publishReceived(op *Op) Outcome {
+	t, m := q.table, &op.Message
+	src := q.sourceOf(&op.Crossing)
+	restatementsBefore := len(t.versions.restatements)
+	if m.Retain {
+		if isNews := t.versions.compareReceived(m, &src); !isNews {
+			return Repeated
+		}
+	}
+
+	matches := t.routes.match(m.Subject)
+	if op.Unshared {
+		matches = slices.DeleteFunc(matches, func(r *route) bool { return r.filter.Group != "" })
+	}
+	if src.onlyNewVersion {
+		matches = nil
+	}
+
+	// Only a lack of storage is a reason to refuse. A refusal stops all topics of the link, so one session with a full queue must not cause
+	// it. As for an import, the leader makes that session give up messages instead.
+	noStorageToPassOn := t.leafs.refuses(m, &src)
+	if !t.has(rules.MQTTStoresOrRefuses) { // the earlier rule also refused a message that frees storage by clearing a value
+		noStorageToPassOn = t.leafs.lacksStorage(m, &src) && t.leafs.hasRecipients(m, &src)
+	}
+	if !t.admission.takes(m, matches, t.leafs.storageFull) || noStorageToPassOn {
+		t.versions.restatements = t.versions.restatements[:restatementsBefore] // no subscriber has got the message that lost
+		return Refused
+	}
+
+	t.distribute(m, matches, &src)
+	if src.onlyNewVersion {
+		return Repeated
+	}
+	return Done
+}
+
+// sourceOf returns the source of a message that the far end has sent.
+func (q *leafQueue) sourceOf(c *Crossing) source {
+	src := source{from: &q.Session, origin: q.login.Sends, crossing: c, onward: c.Passage & Onward, outdated: c.Passage&Replaced != 0}
+	if c.Passage&Sideways != 0 {
+		src.origin |= FromSibling
+	}
+	return src
+}
+
+// Ignores reports whether nobody wants a message from the far end of the leaf queue s. The leader then proposes a CrossBy in the place of the
+// Cross, which keeps the message out of the log. The replicated state does not change.
+func (t *Table) Ignores(s *Session, m *Message, c *Crossing) bool {
+	if m.Retain || t.routes.subscriptions > 0 && len(t.routes.match(m.Subject)) > 0 {
+		return false
+	}
+	src := s.leaf.sourceOf(c)
+	return !t.leafs.hasRecipients(m, &src)
+}
+
+// Received returns the marks of the messages that the table has taken from the far end of a leaf queue. The table keeps owning them.
+func (s *Session) Received() *marks.List { return &s.leaf.received }
