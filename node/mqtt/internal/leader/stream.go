@@ -28,7 +28,7 @@ type ledStream struct {
 	term        uint64
 	attachments []*attachment
 	// absent has the monotonic time since which each gateway that has connections is absent.
-	absent map[ident.Server]int64
+	absent map[mqtt.GatewayID]int64
 	// entryWork estimates the commands since the leader last ended an entry.
 	entryWork cost.Work
 	busy      bool // in Leader.busy
@@ -104,12 +104,12 @@ func (ls *ledStream) attach(server ident.Server, attempt uint64, b *mqtt.Batch) 
 
 // carryAbsence lets the absence of a restarted server run on for its former clients, in case the table keeps them.
 func (ls *ledStream) carryAbsence(table *mqtt.Table, server ident.Server) {
-	former := mqtt.FormerRun(server)
-	if gateway := table.Gateway(former); gateway != nil && gateway.Connected() > 0 {
+	former := mqtt.GatewayID{Server: server, FormerRun: true}
+	if gateway := table.GatewayOf(former); gateway != nil && gateway.Connected() > 0 {
 		return // they are from an earlier restart, and a crash loop must not postpone their wills
 	}
 
-	if since, absent := ls.absent[server]; absent {
+	if since, absent := ls.absent[mqtt.GatewayID{Server: server}]; absent {
 		ls.absent[former] = since
 	} else {
 		delete(ls.absent, former)
@@ -299,14 +299,14 @@ func (ls *ledStream) check() {
 		if gateway.Connected() > 0 && (!present || gateway.Server != l.Self) {
 			l.armCheck()
 		}
-		since, absent := ls.absent[gateway.Server]
+		since, absent := ls.absent[gateway.GatewayID]
 		switch {
 		case present:
-			delete(ls.absent, gateway.Server)
+			delete(ls.absent, gateway.GatewayID)
 		case !absent:
-			ls.absent[gateway.Server] = l.Step.Mono
+			ls.absent[gateway.GatewayID] = l.Step.Mono
 		case time.Duration(l.Step.Mono-since) >= AbsenceMax && ls.writable():
-			delete(ls.absent, gateway.Server)
+			delete(ls.absent, gateway.GatewayID)
 			ls.expel(gateway)
 		}
 	}
@@ -314,7 +314,7 @@ func (ls *ledStream) check() {
 
 func (ls *ledStream) present(gateway *mqtt.Gateway) bool {
 	a := ls.attachment(gateway.Server)
-	if a == nil || a.epoch != gateway.Epoch {
+	if a == nil || gateway.FormerRun || a.epoch != gateway.Epoch {
 		return false
 	}
 	p := ls.leader.Peers.Get(gateway.Server)
@@ -322,13 +322,9 @@ func (ls *ledStream) present(gateway *mqtt.Gateway) bool {
 }
 
 func (ls *ledStream) expel(gateway *mqtt.Gateway) {
-	server := gateway.Server
-	if restarted := mqtt.FormerRun(server); restarted == ls.leader.Self || ls.leader.Groups.Catalog().Server(restarted) != nil {
-		server = restarted
-	}
 	ls.leader.Step.Log(event.Info, fmt.Sprintf("MQTT: %d connections of account %q count as broken, because server %s has not kept them for %v",
-		gateway.Connected(), ls.account, server.Short(), AbsenceMax))
+		gateway.Connected(), ls.account, gateway.Server.Short(), AbsenceMax))
 	ls.withdrawWillsOf(gateway)
-	ls.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, ignoreResult)
+	ls.proposeCommand(&mqtt.Batch{Server: gateway.Server, FormerRun: gateway.FormerRun, Epoch: gateway.Epoch, Expel: true}, nil, 0, ignoreResult)
 	ls.addWork(cost.Slice)
 }

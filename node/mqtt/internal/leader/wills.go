@@ -79,7 +79,7 @@ func (ls *ledStream) expectClient(server ident.Server) {
 		return
 	}
 	a.hadClient = true
-	if former := table.Gateway(mqtt.FormerRun(server)); former != nil {
+	if former := table.GatewayOf(mqtt.GatewayID{Server: server, FormerRun: true}); former != nil {
 		ls.withdrawWillsOf(former)
 	}
 }
