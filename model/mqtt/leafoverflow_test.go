@@ -44,3 +44,14 @@ func TestOnlyTheMessagesOfASlowStreamAndThoseBehindThemWait(t *testing.T) {
 	expectCrossing("when the stream has caught up", "reading")
 	expect(t, "the streams that operators are told of", f.Leafs()[0].Leaf.SlowStreams, "")
 }
+
+func TestWhatOvertakesASlowStreamIsBounded(t *testing.T) {
+	const tillConn, sales = depotConn, overtakingBytesMax / LeafWindowBytesMax
+	f := newFixture()
+	f.do(connectOp(deviceConn, "meter"), connectOp(tillConn, "till"), openOp(hubConn))
+	f.do(selectOp(hubConn, Interest{Pattern: "reading", Want: WantedByStream | WantedLater}), publishOp(deviceConn, "reading", 1, 1))
+	f.do(slices.Repeat([]Op{publishOp(tillConn, "sale", 1, LeafWindowBytesMax)}, sales+1)...)
+
+	info := f.Leafs()[0]
+	expect(t, "the messages in flight, and those that wait", []int{info.InFlight, info.Queued}, []int{sales, 2})
+}
