@@ -123,21 +123,22 @@ func (box *mailbox) hasUpkeep(s *sessionState, shared uint32) bool {
 }
 
 func (sub *Subscription) append(dst []byte, packed bool) []byte {
-	dst = codec.AppendUvarints(sub.appendOptions(sub.Filter.Append(dst), sub.want), uint64(sub.shared), sub.chosen)
+	dst = codec.AppendUvarints(sub.EncodedOptions().Append(sub.Filter.Append(dst)), uint64(sub.shared), sub.chosen)
 	if packed {
 		dst = fields.AppendBool(sub.Reader.Append(dst), sub.suspended)
 	}
 	return dst
 }
 
-// appendOptions appends the options with a want. The filter of a leaf queue has no identifier, so its want is encoded in that place.
-func (sub *Subscription) appendOptions(dst []byte, want Want) []byte {
+// EncodedOptions returns the options as checkpoints and the frames between servers have them. The filter of a leaf queue has no identifier,
+// so its want is encoded in that place.
+func (sub *Subscription) EncodedOptions() Options {
 	options := sub.Options
-	options.Identifier |= uint32(want)
-	return options.Append(dst)
+	options.Identifier |= uint32(sub.want)
+	return options
 }
 
-// assign gives a subscription that has just been decoded to its session, and undoes appendOptions.
+// assign gives a subscription that has just been decoded to its session, and undoes EncodedOptions.
 func (sub *Subscription) assign(s *Session) {
 	sub.session = s
 	if s.leaf != nil {

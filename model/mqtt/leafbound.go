@@ -7,7 +7,7 @@ import "weir/model/rules"
 //
 //  1. messages that have expired,
 //  2. best-effort messages, which nobody at the far end would have got after an outage anyway,
-//  3. its oldest durable message. That is a loss, and is counted and reported.
+//  3. its oldest message, even if that is durable. That is a loss, and is counted and reported.
 //
 // Storage is different. If a queue wants a message for which there is no storage, the publish is refused, so the publisher still has it.
 

@@ -11,6 +11,9 @@ import (
 // with a Want, and the queue keeps them as the subscriptions of its session. The first list of a connection is complete, and later lists
 // have only changes. When the link fails, the queue keeps the filters of streams and persistent sessions, and forgets the others.
 
+// Want returns who wants the messages at the far end, if the subscription is a filter of a leaf queue, and otherwise 0.
+func (sub *Subscription) Want() Want { return sub.want }
+
 // applySelect applies a SelectLeaf.
 func (q *leafQueue) applySelect(args *LeafArgs) {
 	hadSlowStreams := q.slow.any()
@@ -101,7 +104,8 @@ func (q *leafQueue) wantIn(r *route) Want {
 
 // isDurable reports whether the far end needs a message of the queue even after an outage, by the filters that the queue has now.
 func (q *leafQueue) isDurable(m *Queued) bool {
-	return q.wantsThatKeep(m) != 0 && q.hasFilterFor(m, q.wantsThatKeep(m))
+	wants := q.wantsThatKeep(m)
+	return wants != 0 && q.hasFilterFor(m, wants)
 }
 
 // wantsThatKeep returns the wants that would make a message of the queue durable. There are none if its publisher has got no acknowledgement,

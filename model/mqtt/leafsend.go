@@ -155,7 +155,7 @@ func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
 			q.sync.lastAcked = q.position(d)
 		}
 	}
-	// The far end also settles the messages that its permissions forbid, or one of them would stop the link for ever.
+	// A message that the permissions of the link forbid is settled too, or it would stop the link for ever. That is a loss.
 	for range min(ack.Forbidden, uint64(len(settled))) {
 		q.noteDrop(NotPermitted)
 	}
