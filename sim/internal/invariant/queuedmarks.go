@@ -198,7 +198,7 @@ func (q *queueView) asksFor(op *mqtt.Op) bool {
 		promised |= mqtt.WantedByStream
 	}
 	return slices.ContainsFunc(q.Subscriptions, func(filter *mqtt.Subscription) bool {
-		return mqtt.Want(filter.Options.Identifier)&promised != 0 && subject.Matches(op.Message.Subject, filter.Filter.Pattern)
+		return filter.Want()&promised != 0 && subject.Matches(op.Message.Subject, filter.Filter.Pattern)
 	})
 }
 

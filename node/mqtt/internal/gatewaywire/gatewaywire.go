@@ -304,7 +304,7 @@ func (e *Event) Append(dst []byte) []byte {
 	case Noticed:
 		dst = binary.AppendUvarint(e.Notice.Append(dst), uint64(len(e.Subscriptions)))
 		for _, sub := range e.Subscriptions {
-			dst = sub.Options.Append(sub.Filter.Append(dst))
+			dst = sub.EncodedOptions().Append(sub.Filter.Append(dst))
 			if e.Notice.Outcome == mqtt.Contested {
 				dst = sub.Reader.Append(dst)
 			}
