@@ -51,7 +51,7 @@ func (t *Table) retain(subject string, m Queued, p provenance) {
 	t.indexRetained(r, m.Expires)
 	t.retainedStorage += int64(t.hold(r.seq).size)
 	t.stream.Changed(retainedSection(r.slot))
-	t.versions.trimRemovals(RemovalsMax)
+	t.versions.trimRemovals(t.stream.Scaled(RemovalsMax))
 }
 
 func (t *Table) indexRetained(r *retained, expires int64) {

@@ -48,6 +48,7 @@ func (f *fixture) Now() int64                           { return f.now }
 func (f *fixture) Emit(kind effect.Kind) *effect.Effect { return f.effects.Add(kind) }
 func (f *fixture) Rules() rules.Version                 { return f.version }
 func (f *fixture) Buggify() *buggify.Replicated         { return nil }
+func (f *fixture) Scaled(bound int) int                 { return bound }
 func (f *fixture) Footprint(seq uint64) int             { return f.sizes[seq] }
 func (f *fixture) Subject(seq uint64) string            { return f.subjects[seq] }
 func (f *fixture) Writable() bool                       { return true }

@@ -70,6 +70,9 @@ func (s *sessionStore) Rules() rules.Version { return s.machine.version }
 // Buggify implements mqtt.Stream.
 func (s *sessionStore) Buggify() *buggify.Replicated { return s.machine.Buggify() }
 
+// Scaled implements mqtt.Stream.
+func (s *sessionStore) Scaled(bound int) int { return s.machine.Scale().Of(bound) }
+
 func (s *sessionStore) Emit(kind effect.Kind) *effect.Effect { return s.machine.entry.Emit(kind) }
 
 // Writable is false if an operator has given the stream a configuration under which it takes only certain messages.
