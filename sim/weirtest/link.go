@@ -189,6 +189,9 @@ func (k *leafLink) send(from *conn, data []byte) {
 		k.stalled = append(k.stalled, chunk{from, data})
 		return
 	}
+	if o := from.c.observer(); o != nil {
+		o.Carried(k.site.c.siteName(), from == k.dialed, data)
+	}
 	to := k.dialed
 	if from == to {
 		to = k.accepted
