@@ -182,7 +182,7 @@ func (o *observer) checkConnections(c *Cluster) {
 			})
 		}
 		o.connect(partKey{site, evidence.Servers}, slices.ContainsFunc(site.servers, apart))
-		if site.site > 0 {
+		if !site.isHub() {
 			o.connect(partKey{site, evidence.Link}, slices.ContainsFunc(site.servers, unlinked))
 		}
 	}
