@@ -75,6 +75,8 @@ func (o *observer) lifeOf(s *server) *observedLife {
 	return o.lives[s]
 }
 
+var observedEffects = []effect.Kind{effect.Store, effect.Forget, effect.ForgetSet, effect.MaxDeliveries, effect.MQTTDropped}
+
 // observeEntry is the engine's Config.Observe.
 func (s *server) observeEntry(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect) {
 	s.noteStored(group, index, digest, effects)
@@ -84,7 +86,7 @@ func (s *server) observeEntry(group ident.Group, index uint64, digest func() uin
 	}
 	entry := appliedEntry{group: group, index: index}
 	for _, f := range effects {
-		if f.Kind == effect.Store || f.Kind == effect.Forget || f.Kind == effect.ForgetSet || f.Kind == effect.MQTTDropped {
+		if slices.Contains(observedEffects, f.Kind) {
 			f.Subject, f.Header, f.Payload = bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
 			entry.effects = append(entry.effects, f)
 		}
@@ -149,6 +151,8 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 		if queue := f.Name + string(f.Payload); f.Kind == effect.MQTTDropped && f.Seq > g.dropped[queue] {
 			g.dropped[queue] = f.Seq
 			o.Dropped(g.stream, f.Name, f.Reason, int(f.Count))
+		} else if f.Kind == effect.MaxDeliveries {
+			o.GaveUp(g.stream, f.Seq)
 		}
 	}
 	for _, f := range entry.effects {

@@ -25,6 +25,8 @@ type Witness interface {
 	Stored(s Stream, seq uint64, subject string, header, payload []byte)
 	// Removed says that a stream has removed the messages from first to last, or only those among them that are in a set, unless that is nil.
 	Removed(s Stream, first, last uint64, set *seqset.Set)
+	// GaveUp says that a consumer has reached max_deliver for a message.
+	GaveUp(s Stream, seq uint64)
 	// Dropped says that the stream of the MQTT sessions has counted lost messages for a session or for the queue of a link.
 	Dropped(s Stream, queue, reason string, count int)
 	// Reached says that the servers of a site have counted a limit so many more times. It comes when a server ends, and on request.
