@@ -53,15 +53,26 @@ func TestOrdinarySeedsDrawEveryRow(t *testing.T) {
 	}
 }
 
-func TestMostSeedsAreNotTakenOver(t *testing.T) {
-	left := 1000
+// latest has the scenarios that run alone and check what the latest release has added. New code has the most bugs.
+var latest = []string{"link-queues"}
+
+func TestLatestScenariosGetATenthOfTheSeedsAndMostAreNotTakenOver(t *testing.T) {
+	const all = 100_000
+	left, ofLatest := all, 0
 	for _, row := range Rows {
-		if row.Alone && fits(row, 3) {
-			left -= left * row.PerMille / 1000
+		if !row.Alone || !fits(row, 3) {
+			continue
+		}
+		taken := left * row.PerMille / 1000
+		if left -= taken; slices.Contains(latest, row.Name) {
+			ofLatest += taken
 		}
 	}
-	if left < 670 {
-		t.Errorf("rows that run alone leave %d of 1000 seeds to the others, want two thirds; lower their shares", left)
+	if ofLatest < all*99/1000 {
+		t.Errorf("%v get %d of %d seeds, want a tenth", latest, ofLatest, all)
+	}
+	if left+ofLatest < all*2/3 {
+		t.Errorf("the other rows that run alone leave %d of %d seeds, want two thirds; lower their shares", left+ofLatest, all)
 	}
 }
 

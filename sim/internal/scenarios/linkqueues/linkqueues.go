@@ -20,9 +20,10 @@ import (
 	"weir/sim/internal/sites"
 )
 
-// Row is the scenario's entry in the table.
+// Row is the scenario's entry in the table. As the scenario of the latest release, it gets a tenth of all seeds. The rows before it leave
+// it 68 in 100.
 var Row = scenario.Row{
-	Name: "link-queues", PerMille: 22, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	Name: "link-queues", PerMille: 148, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 40 * time.Second},
 }
 
