@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -36,11 +37,11 @@ func (r *run) createBucket(s step) {
 }
 
 // openBucket returns nil if there is no bucket, or if the client does not reach it.
-func (r *run) openBucket(who client, name string) (kv jetstream.KeyValue) {
+func (r *run) openBucket(who client, name string, more ...nats.Option) (kv jetstream.KeyValue) {
 	if r.bucket == nil {
 		return nil
 	}
-	js := r.jetStream(who, r.bucket.site, name)
+	js := r.jetStream(who, r.bucket.site, name, more...)
 	q := r.ask(step{verb: "open", name: bucketName}, who, nil)
 	if !r.conclude(q, r.persist(func(ctx context.Context) (err error) { kv, err = js.KeyValue(ctx, bucketName); return err })) {
 		return nil
@@ -106,11 +107,11 @@ func (r *run) listKeys(s step) {
 }
 
 func (r *run) watch(s step) {
-	w := &watcher{step: s, client: r.clientOf(s), values: map[string]string{}}
+	w := &watcher{step: s, client: r.clientOf(s), since: time.Now(), connection: &connection{}, values: map[string]string{}}
 	// The context ends after the connection, because nats.go could otherwise stop the watcher under a mutex.
 	ctx, cancel := context.WithCancel(context.Background())
 	r.t.Cleanup(cancel)
-	kv := r.openBucket(w.client, "watcher")
+	kv := r.openBucket(w.client, "watcher", r.follow(w.connection)...)
 	if kv == nil {
 		return
 	}

@@ -117,6 +117,11 @@ func serverConfig(s story, site string, users []step) []byte {
 		set(file, "jetstream.max_file_store", here.number("max_file_store"))
 	}
 
+	if !here.has("no_mqtt") {
+		file["mqtt"] = block(here, "mqtt.", false)
+		set(file, "mqtt.port", 1883)
+	}
+
 	logins := []object{{"user": "admin"}}
 	for _, user := range users {
 		logins = append(logins, userConfig(user))
@@ -125,16 +130,18 @@ func serverConfig(s story, site string, users []step) []byte {
 		accounts["B"], leafNodes["port"] = importerConfig(options, a), 7422
 		var links []object
 		for _, leaf := range s.leaves() {
-			links = append(links, linkUser(leaf, hub))
+			links = append(links, linkUser(leaf.name, leaf, hub), linkUser(leaf.name+secondLogin, leaf, hub))
 		}
-		if hub.has("link_users") && len(links) > 0 {
+		switch {
+		case hub.has("callout") || len(links) == 0:
+		case hub.has("link_users"):
 			set(leafNodes, "authorization.users", links)
-		} else {
+		default:
 			logins = append(logins, links...)
 		}
 	} else {
 		remote := block(here, "remote.", false)
-		remote["url"], remote["account"] = fmt.Sprintf("nats-leaf://%s:%s@hub.example", site, password), "A"
+		remote["url"], remote["account"] = fmt.Sprintf("nats-leaf://%s:%s@hub.example", cmp.Or(here.text("login"), site), password), "A"
 		if here.has("servers") || hub.has("servers") {
 			delete(remote, "hub") // with reversed roles, a cluster on either side would need other remotes
 		}
@@ -142,7 +149,7 @@ func serverConfig(s story, site string, users []step) []byte {
 	}
 
 	// The users of the leafnodes block would inherit the default permissions too, and cannot have their own.
-	inherited := s.find("user", "alice").has("inherited") && !hub.has("link_users")
+	inherited := s.find("user", "alice").has("inherited") && !hub.has("link_users", "callout")
 	for _, login := range logins {
 		login["password"] = password
 		if _, restricted := login["permissions"]; inherited && !restricted {
@@ -155,6 +162,23 @@ func serverConfig(s story, site string, users []step) []byte {
 	}
 	a["users"] = logins
 	return encode(file)
+}
+
+// quotas are the options of sites and of the account that the operator lifts at the end of a story.
+var quotas = []string{"max_file_store", "jetstream.max_file", "jetstream.max_memory", "jetstream.max_streams"}
+
+func (s story) hasQuota() bool {
+	return slices.ContainsFunc(s, func(step step) bool { return step.has(quotas...) })
+}
+
+// withAmpleQuotas returns a step whose quotas no story reaches.
+func (s step) withAmpleQuotas() step {
+	for _, quota := range quotas {
+		if s.has(quota) {
+			s = s.with(map[string]string{quota: "1000000000"})
+		}
+	}
+	return s
 }
 
 // leaves returns the steps that declare leaf nodes.
@@ -195,8 +219,11 @@ func checked(user step) bool {
 	return user.has("check_reads") && user.has("subscribe.allow") && !user.has("padding") && !strings.Contains(user.text("subscribe.allow"), "[*")
 }
 
-func linkUser(site, hub step) object {
-	login := object{"user": site.name, "password": password}
+// secondLogin ends the name of the other user with which a leaf node can log in.
+const secondLogin = "-renewed"
+
+func linkUser(name string, site, hub step) object {
+	login := object{"user": name, "password": password}
 	if hub.has("link_users") {
 		login["account"] = "A"
 		return login

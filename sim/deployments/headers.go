@@ -73,7 +73,7 @@ func (m *message) messageID() string {
 	return strconv.Itoa(m.id)
 }
 
-// copies is how often a NATS client sends the message.
+// copies is how often a NATS client sends the message at once.
 func (m *message) copies() int {
 	if m.text("id") == "retried" {
 		return 2
@@ -112,6 +112,8 @@ func (l *ledger) noteAnswer(to string, data []byte) {
 func (l *ledger) understands(s *stream, m *message) bool {
 	config := s.config()
 	switch {
+	case m.fromMQTT():
+		return true
 	case m.scheduled() || (m.has("ttl") && !config.has("allow_msg_ttl")) || m.has("increment") != config.has("allow_msg_counter"):
 		return false
 	case m.has("rollup"):

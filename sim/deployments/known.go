@@ -16,7 +16,8 @@ import (
 // The lines "needs" and "about" are patterns for a step, in which | separates alternatives. The bug is a suspect for a finding if that breaks
 // one of its rules, the story has all the steps that it needs, and the finding concerns all the steps that it is about. A finding without a
 // suspect fails the test. For any other finding, the story is played again without the bug's trigger, which is its first line "needs". So an
-// open bug hides only a bug that breaks the same rule about such steps, and that goes away with the trigger too.
+// open bug hides only a bug that breaks the same rule about such steps, and that goes away with the trigger too. A failure prints the steps
+// that it is about, with what has happened to its message as further options; see verdict.circumstances.
 type openBug struct {
 	name  string
 	rules []string

@@ -74,6 +74,7 @@ func (s story) typo(st step) string {
 	}
 	names := map[string][]string{
 		"account": {"A"}, "user": users[:2], "reload": users, "fault": append(slices.Collect(maps.Keys(faultKinds)), "reload-link"),
+		"backup": append(users[2:], "hub"), "rebuild": append(users[2:], "hub"), "finalize": append(users[2:], "hub"), "relogin": users[2:],
 	}
 	if valid := names[st.verb]; valid != nil && !slices.Contains(valid, st.name) {
 		return notAmong("name", st.name, valid)
@@ -117,7 +118,7 @@ func (s story) lack(i int) string {
 	}
 	declaringVerbs, names := []string{"stream"}, []string{st.name}
 	switch st.verb {
-	case "update", "purge", "stepdown", "get", "inspect":
+	case "update", "purge", "stepdown", "get", "inspect", "restore", "unpurge":
 	case "stream":
 		names = st.list("from")
 	case "consume":

@@ -34,7 +34,7 @@ func (l *ledger) sites() []string {
 // linkDenies reports whether the hub's user for a site has been denied to publish or to subscribe to a subject, from a time on.
 func (l *ledger) linkDenies(site, action, name string, since time.Time) bool {
 	allows := func(p permissions) bool { return !matchesAny(name, p.list("link."+action+".deny")) }
-	return !l.site("hub").has("link_users") && !slices.ContainsFunc(l.rightsSince(site, since), allows)
+	return !l.site("hub").has("link_users", "callout") && !slices.ContainsFunc(l.rightsSince(site, since), allows)
 }
 
 // everDenied returns the subjects that a rule of a link has ever kept from passing from one site to another.
@@ -43,7 +43,7 @@ func (l *ledger) everDenied(from, to string) (denied []string) {
 		return nil
 	}
 	denied = append(l.site(from).list("remote.deny_exports"), l.site(to).list("remote.deny_imports")...)
-	if l.site("hub").has("link_users") {
+	if l.site("hub").has("link_users", "callout") {
 		return denied
 	}
 	for _, p := range l.rights[from] {
@@ -80,39 +80,6 @@ func (l *ledger) queuedFor(s *stream, m *message) bool {
 	return m.fromMQTT() && m.number("qos") > 0 && m.site != s.site && !betweenLeaves(m.site, s.site) && !hasSourceThere
 }
 
-// precedesQueue reports whether a message for a stream has met a fault of a link that has never been undisturbed since the first MQTT client
-// came. A leaf node queues even then, unless a restart has made it forget its hub.
-func (l *ledger) precedesQueue(s *stream, m *message) bool {
-	if !l.queuedFor(s, m) || m.site != "hub" && !l.restartedSince(m.site, s.since) {
-		return false
-	}
-	mayBreakLink := func(f fault) bool {
-		return f.name != "slow-disk" && f.name != "disconnect" && f.begins.Sub(m.sent) <= transit
-	}
-	if !slices.ContainsFunc(l.faultsAt(m.site, s.site, m.sent), mayBreakLink) {
-		return false
-	}
-
-	// Any calm period ends just before a fault, so no other moments need to be tried.
-	beginsQueue := func(who client, came time.Time) bool {
-		return who.account() == "A" && !came.IsZero() && slices.ContainsFunc(l.faults, func(f fault) bool {
-			t := latest(came, f.begins.Add(-transit-time.Nanosecond))
-			return !t.After(m.sent) && l.calmDuring(who.site, "hub", t, t) && l.calmDuring(m.site, s.site, t, t)
-		})
-	}
-	subscribed := func(r *receiver) bool { return r.verb == "device" && beginsQueue(r.client, r.since) }
-	published := func(other *message) bool { return other.fromMQTT() && beginsQueue(other.client, other.sent) }
-	return !slices.ContainsFunc(l.receivers, subscribed) && !slices.ContainsFunc(l.messages, published)
-}
-
-// writtenOnBothSides reports whether a message is retained, and another site has written its topic at about that time or during a fault.
-func (l *ledger) writtenOnBothSides(m *message) bool {
-	return m.has("retain") && slices.ContainsFunc(l.messages, func(other *message) bool {
-		unaware := other.sent.Sub(m.sent).Abs() <= transit || !l.calm(other, m.site) || !l.calm(m, other.site)
-		return other.has("retain") && other.subject == m.subject && other.site != m.site && unaware
-	})
-}
-
 // crosses reports whether the rules of the links have let a subject pass from one site to another, at or after a time.
 func (l *ledger) crosses(from, to, name string, since time.Time) bool {
 	denied := matchesAny(name, append(l.site(from).list("remote.deny_exports"), l.site(to).list("remote.deny_imports")...))
@@ -131,7 +98,7 @@ func (l *ledger) mayHold(s *stream) (filters []string) {
 
 // narrow reports whether a link between two sites has an allow list, which has neither renamed subjects nor those of objects.
 func (l *ledger) narrow(a, b string) bool {
-	return a != b && !l.site("hub").has("link_users") && (l.site(a).has("narrow_link") || l.site(b).has("narrow_link"))
+	return a != b && !l.site("hub").has("link_users", "callout") && (l.site(a).has("narrow_link") || l.site(b).has("narrow_link"))
 }
 
 // arrives returns the subject under which a publish is allowed to reach the clients and streams at a place, or "" if it is not.
@@ -337,29 +304,22 @@ func (r *receiver) startsLate() bool {
 	return r.has("deliver_policy") && r.text("deliver_policy") != "by_start_sequence"
 }
 
-// wants reports whether a worker has asked for a message, has the right to it, and would recognize it.
-func (v *verdict) wants(w *receiver, m *message) bool {
+// selected reports whether a worker has asked for a message, and would recognize it.
+func (v *verdict) selected(w *receiver, m *message) bool {
 	ways := v.ways(w.stream, m)
 	selected := len(ways) > 0 && !slices.ContainsFunc(ways, func(way way) bool { return !w.selects(way.name) })
-	return selected && !w.since.IsZero() && v.mayRead(w.client, w.stream, w.filters()) && !(w.has("headers_only") && m.fromMQTT())
+	return selected && !w.since.IsZero() && !(w.has("headers_only") && m.fromMQTT())
 }
 
-// nowSelects reports whether the present configuration of a mirror or source selects a message of an origin.
-func (l *ledger) nowSelects(s, origin *stream, m *message) bool {
-	config, held := s.config(), origin.holds[m.id]
+// selects reports whether a configuration of a mirror or source selects a message of an origin.
+func (v *verdict) selects(s *stream, config step, origin *stream, m *message) bool {
 	switch {
-	case config.has("from.opt_start_seq") && (len(held) == 0 || held[0] < uint64(config.number("from.opt_start_seq"))):
+	case config.has("from.opt_start_seq") && (!origin.took(m) || origin.copies[m.id][0].seq < uint64(config.number("from.opt_start_seq"))):
 		return false
 	case config.has("from.opt_start_time") && !m.sent.After(s.since):
 		return false
 	}
-	return !slices.ContainsFunc(l.ways(origin, m), func(w way) bool { return !matchesAny(w.name, filtersOfCopy(config)) })
-}
-
-// competes reports whether an origin is a work queue with more takers than one copy. Only the first of them gets a subject.
-func (l *ledger) competes(origin *stream) bool {
-	read := slices.ContainsFunc(origin.readers, func(w *receiver) bool { return !w.refused })
-	return origin.everRetains("workqueue") && (read || len(origin.feeds) > 0 || len(l.copiesOf(origin)) > 1)
+	return !slices.ContainsFunc(v.ways(origin, m), func(w way) bool { return !matchesAny(w.name, filtersOfCopy(config)) })
 }
 
 // storedNames returns the subjects that guard the copies of a message in the streams of an account.
@@ -407,18 +367,62 @@ func (l *ledger) limitsConsumers(s *stream) bool {
 	return l.story.find("account", "A").has("jetstream.max_consumers") || s != nil && s.ever("max_consumers")
 }
 
-// known reports whether a subscription or a stream that was confirmed at a time was known to all servers when a message was sent.
-func known(since time.Time, m *message) bool {
-	return !since.IsZero() && m.sent.Sub(since) > stepGap/2
+// listens reports whether a subscriber has asked for a message in time, has the right to it, and would recognize it.
+func (v *verdict) listens(r *receiver, m *message) bool {
+	unrecognized := m.clears() || (r.verb == "device" && m.has("increment")) // MQTT 3.1.1 has no headers, and an increment has no payload
+	return !m.scheduled() && !unrecognized && v.subscribed(r, m)
 }
 
-// listens reports whether a subscriber has asked for a message in time, and has the right to it.
-func (l *ledger) listens(r *receiver, m *message) bool {
-	name, filter := l.due(m, r.client), r.pattern()
-	unrecognized := r.verb == "device" && m.has("increment") // MQTT 3.1.1 has no headers, and an increment has no payload
-	return name != "" && !m.scheduled() && !unrecognized && subject.Matches(name, filter) && known(r.since, m) &&
-		l.always(r.user, func(p permissions) bool { return p.allows(filter) && p.mayGet(name) })
+// subscribed reports whether a subscriber has asked for a message in time, and has the right to it. A session has its subscription with the
+// SUBACK, also for the other end of a link that stays up. All others have it once the servers on the way have learned of it.
+func (v *verdict) subscribed(r *receiver, m *message) bool {
+	name, filter := v.due(m, r.client), r.pattern()
+	if name == "" || r.since.IsZero() || !subject.Matches(name, filter) {
+		return false
+	}
+	way := v.outages(m.site, r.site)
+	known := way.learned(r.since)
+	switch {
+	case r.verb == "listen":
+		known = way.with(r.connection).learned(r.since)
+	case m.acknowledged() && r.persists() && (r.site == m.site || (!betweenLeaves(m.site, r.site) && !way.broken(m.underWay().widened(0, election)))):
+		known = r.since
+	}
+	return m.sent.After(known) && v.always(r.user, func(p permissions) bool { return p.allows(filter) && p.mayGet(name) })
 }
+
+// group returns the members of a subscriber's queue group or shared subscription that may get a message. A group belongs to its account.
+func (l *ledger) group(r *receiver, m *message) []*receiver {
+	return slices.DeleteFunc(slices.Clone(l.receivers), func(other *receiver) bool {
+		if r.has("share") {
+			return !other.has("share") || other.pattern() != r.pattern()
+		}
+		return other.text("queue") != r.text("queue") || other.account() != r.account() || !subject.Matches(l.due(m, r.client), other.name)
+	})
+}
+
+// contested reports whether another user's connection with a device's client id can still be open, because an outage has hidden its end.
+func (v *verdict) contested(q *request) bool {
+	return slices.ContainsFunc(v.receivers, func(former *receiver) bool {
+		sameID := former.verb == "device" && former.name == q.name && former.site == q.site && former.asked.Before(q.asked)
+		return sameID && former.user != q.user && !v.outages(q.site, q.site).calm(period{former.asked, q.asked})
+	})
+}
+
+// mayRead reports whether a client is entitled to what filters select in a stream, and no link is in its way.
+func (l *ledger) mayRead(who client, s *stream, filters []string) bool {
+	return l.entitled(who, s, filters) && !l.hindered(who.site, s)
+}
+
+// hindered reports whether a link between a stream and another site is denied a subject that the stream may have. That can stop the readers
+// and copies of its other subjects too.
+func (l *ledger) hindered(site string, s *stream) bool {
+	denied := append(l.everDenied(s.site, site), l.everDenied(site, s.site)...)
+	return len(denied) > 0 && slices.ContainsFunc(l.mayHold(s), func(filter string) bool { return overlapsAny(filter, denied) })
+}
+
+// hasInputs reports whether a stream gets messages from other streams.
+func (s *stream) hasInputs() bool { return s.ever("from") || s.config().isArchive() }
 
 // pattern returns the subject of a subscriber.
 func (r *receiver) pattern() string {
@@ -428,22 +432,12 @@ func (r *receiver) pattern() string {
 	return r.text("subject")
 }
 
-// queueGroup returns the members of a subscriber's group in its account whose subject matches a message.
-func (l *ledger) queueGroup(r *receiver, m *message) []*receiver {
-	return slices.DeleteFunc(slices.Clone(l.receivers), func(other *receiver) bool {
-		return other.text("queue") != r.text("queue") || other.account() != r.account() || !subject.Matches(l.due(m, r.client), other.name)
-	})
-}
-
-// contested reports whether another user's connection with a device's client id can still be open, because a fault has hidden its end.
-func (l *ledger) contested(q *request) bool {
-	return slices.ContainsFunc(l.receivers, func(former *receiver) bool {
-		sameID := former.verb == "device" && former.name == q.name && former.site == q.site && former.asked.Before(q.asked)
-		return sameID && former.user != q.user && !l.calmDuring(q.site, q.site, former.asked, q.asked)
-	})
-}
-
 // sharesSession reports whether several devices have had a subscriber's client id, so that its session may have their subscriptions too.
 func (l *ledger) sharesSession(r *receiver) bool {
 	return r.verb == "device" && slices.ContainsFunc(l.receivers, func(other *receiver) bool { return other != r && other.name == r.name })
+}
+
+// captures reports whether a stream may get a message on its subjects, and not only from an origin.
+func (v *verdict) captures(s *stream, m *message) bool {
+	return slices.ContainsFunc(v.ways(s, m), func(w way) bool { return w.origin == nil })
 }

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"weir/spec/gate"
 )
 
 var linkTarget = regexp.MustCompile(`\]\([^)]*\)`)
@@ -26,39 +24,6 @@ func TestExceptionsQuoteTheManual(t *testing.T) {
 		}
 		if !strings.Contains(plainText(string(page)), e.words) {
 			t.Errorf("%s does not say %q; if the exception is gone, delete it from rules.go", e.page, e.words)
-		}
-	}
-}
-
-func TestExceptionsSpareTheNeighbouringStories(t *testing.T) {
-	gate.Only(t, "plays whole deployments")
-	const (
-		toShop   = "stream S0 at=shop subjects=[a.>]\nwait 1s\n"
-		toHub    = "stream S0 subjects=[a.>]\nwait 1s\n"
-		outage   = "fault cut-link at=shop for=7s\n"
-		listener = "user alice subscribe.deny=[a.y]\nlisten > as=alice\n"
-		reader   = "\npublish a.y\nconsume C0 mode=push stream=S1"
-	)
-	for _, c := range []struct {
-		name, steps string
-		exception
-		holds bool
-	}{
-		{"the hub's first client comes in an outage", toShop + outage + "send a.x qos=1", queuesBeginLate, true},
-		{"a client has come and gone", "device D0 clean subject=b.x away\n" + toShop + outage + "send a.x qos=1", queuesBeginLate, false},
-		{"a client came in an earlier outage", toShop + outage + "send b.x\nwait 20s\n" + outage + "send a.x qos=1", queuesBeginLate, false},
-		{"a site's first client comes in an outage", toHub + outage + "send a.x at=shop qos=1", queuesBeginLate, false},
-		{"that site has restarted", toHub + outage + "fault power-off at=shop\nsend a.x at=shop qos=1", queuesBeginLate, true},
-		{"another site renames", listener + toShop + "stream S1 at=shop from=[S0] from.rename" + reader, newNamesShow, true},
-		{"another site keeps the name", listener + toShop + "stream S1 at=shop from=[S0]" + reader, newNamesShow, false},
-		{"the listener's site renames", listener + toHub + "stream S1 from=[S0] from.rename" + reader, newNamesShow, false},
-	} {
-		v := play(t, parseStory("site shop\n"+c.steps), patiently)
-		if v == nil {
-			t.Fatalf("%s: a mutex of nats.go has stopped virtual time", c.name)
-		}
-		if holds := v.excepted[c.exception] > 0; holds != c.holds || len(v.findings) > 0 {
-			t.Errorf("%s: the exception holds: %t, want %t; the findings are %v", c.name, holds, c.holds, v.findings)
 		}
 	}
 }

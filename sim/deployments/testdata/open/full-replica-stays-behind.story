@@ -12,6 +12,6 @@ stream S0 num_replicas=3 subjects=[a.>]
 stream S1 from=[S0]
 device D2
 stream S2
-publish a.x count=30
+publish a.x count=20
 fault shutdown
 publish a.x count=30 server=1 size=419430

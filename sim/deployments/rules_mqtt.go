@@ -1,0 +1,332 @@
+package deployments
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/mqtt"
+	"weir/model/subject"
+)
+
+// judgeMQTT has the rules for MQTT's publishers, for retained values, and for the queues of links.
+func (v *verdict) judgeMQTT() {
+	topics := map[string][]*message{}
+	for _, m := range v.messages {
+		if !m.fromMQTT() || m.sent.IsZero() {
+			continue
+		}
+		v.concernMessage(m, m.site, nil)
+		v.judgePublisher(m)
+		for _, site := range m.carriedTo {
+			v.concernMessage(m, site, nil)
+			// A new queue takes everything until the other end has said what it wants.
+			v.demand("carried-for-receiver", v.wantedBeyond(m, site) || v.precedesQueue(m, site) || v.rebuiltOnTheWay(m, site),
+				"%v has crossed the link to %s, where nobody wants it", m, site)
+		}
+		if m.has("retain") {
+			topics[m.subject] = append(topics[m.subject], m)
+		}
+	}
+	for _, topic := range slices.Sorted(maps.Keys(topics)) {
+		v.judgeTopic(topic, topics[topic])
+	}
+	for _, d := range v.drops {
+		v.concern(v.site(d.site), step{"drop", d.reason, nil}.marked("of-link", d.ofLink() && !d.ofStream()).marked("of-stream", d.ofStream()))
+		v.demand("dropped-for-cause", v.necessary(d), "the queue %s at %s has dropped %d messages (%s) without need", d.queue, d.site, d.count, d.reason)
+	}
+	for _, site := range v.sites() {
+		v.judgeLeftovers(site)
+	}
+}
+
+// judgePublisher says that a publish at QoS 1 or 2 gets its ack, unless the run shows why not.
+func (v *verdict) judgePublisher(m *message) {
+	if m.number("qos") == 0 || m.has("will") || v.due(m, m.client) == "" || m.text("expiry") == malformedExpiry {
+		return
+	}
+	trying := soonAfter(period{m.sent, m.lastSent})
+	refuses := func(s *stream) bool { return len(v.ways(s, m)) > 0 && s.site == m.site && v.lacksRoom(s, m, trying) }
+	v.demand("acknowledged", m.acknowledged() || slices.ContainsFunc(v.streams, refuses) ||
+		v.except(publishersStop, v.sessionsLackRoom(m.site, m.number("size"), trying) || v.atStreamLimit(m.site, sessionStream, trying.to)) ||
+		v.except(faultsFail, !v.outages(m.site, m.site, m.connection).calm(trying)), "the publisher has no ack for %v: %q", m, m.refusal)
+}
+
+// The queues of links.
+
+// sitesBetween returns the sites that a message passes on its way from one to another, with both ends.
+func sitesBetween(a, b string) []string {
+	if betweenLeaves(a, b) {
+		return []string{a, "hub", b}
+	}
+	return slices.Compact([]string{a, b})
+}
+
+// lostOnTheWay reports whether the run shows why a stream or a subscriber at a site lacks a message that MQTT has acknowledged. Each
+// reported drop excuses one message at each receiver.
+func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
+	passed := sitesBetween(m.site, site)
+	own := func(d *drop) bool {
+		switch to := destination.(type) {
+		case *stream:
+			return d.ofStream() && strings.Contains(d.queue, to.name)
+		case *receiver:
+			return to.verb == "device" && (strings.HasPrefix(d.queue, to.name) || (d.queue == "" && to.has("share")))
+		}
+		return false
+	}
+	for _, d := range v.drops {
+		leadsThere := d.ofLink() && !d.ofStream() && d.site != site &&
+			(d.site != "hub" || strings.HasPrefix(d.queue, linkQueuePrefix+site))
+		if slices.Contains(passed, d.site) && !d.at.Before(m.sent) && (leadsThere || (d.site == site && own(d))) && v.spend(destination, d, d.count) {
+			return v.except(queuesOverflow, true)
+		}
+	}
+	return v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site))
+}
+
+// keepsNothing reports whether a link has broken under a message, and had no queue because one of its ends had no storage for that.
+func (v *verdict) keepsNothing(m *message, to string) bool {
+	return m.site != to && v.outages(m.site, to).broken(m.underWay()) && slices.ContainsFunc(sitesBetween(m.site, to), func(site string) bool {
+		return v.cannotHaveSessions(site, m.underWay().widened(recovery, 0))
+	})
+}
+
+// reported reports whether a site has counted a limit often enough to excuse one more message at a stream or a subscriber.
+func (v *verdict) reported(destination any, l limitAt) bool {
+	return v.spend(destination, l, v.reached[l])
+}
+
+// linkReserveBytes is what the queues of links may hold beside any quota.
+const linkReserveBytes = 4 << 20
+
+// necessary reports whether a queue was at its documented bound when it dropped messages.
+func (v *verdict) necessary(d *drop) bool {
+	at := moment(d.at).widened(transit, 0)
+	waiting, site := v.sessionsAt(d.site).loadDuring(at, nil).messages, v.site(d.site)
+	ofImporter := slices.ContainsFunc(v.streams, func(s *stream) bool { return s.account() == "B" && strings.Contains(d.queue, s.name) })
+	switch {
+	case d.ofStream() && !ofImporter:
+		return false // the senders can keep what a stream does not take
+	case d.reason == "permissions":
+		return v.rightsChange()
+	case d.reason == "storage" || d.reason == "slow_consumer":
+		// The queues of links may have a third of the free storage and of their reserve. A session loses messages only when all queues have more.
+		st := v.storage(d.site, false, at)
+		if d.ofLink() && st.quota > 0 {
+			st.quota = max(st.quota, st.streams) + v.scaled(d.site, linkReserveBytes)
+		}
+		return st.queuesHave(3, v.largestMessage())
+	}
+	return above(site, "mqtt.max_queued", waiting) || (d.ofLink() && waiting > v.linkQueueMax(d.site))
+}
+
+func (l *ledger) largestMessage() (bytes int) {
+	for _, s := range l.story.all("send") {
+		bytes = max(bytes, s.number("size"))
+	}
+	return bytes + headerBytes
+}
+
+// mayWait reports whether a message had to wait at a link in a period: for a stream that wants it and has no room, for the storage of a
+// site, or because a full stream had taken half of what a site may keep for it.
+func (v *verdict) mayWait(m *message, to string, p period) bool {
+	passed := sitesBetween(m.site, to)[1:]
+	return slices.ContainsFunc(v.streams, func(s *stream) bool {
+		if !slices.Contains(passed, s.site) {
+			return false
+		}
+		st := v.storage(s.site, s.inMemory(), p)
+		// MQTT has a reserve of its own, and a stream that discards old messages needs no more than it has reserved.
+		turns := s.config().has("max_bytes") && !s.discardsNew() && st.streams-s.loadDuring(p, nil).bytes+s.config().number("max_bytes") <= st.quota
+		blocked := v.full(s, m, p) || (st.lacks(v.largestMessage()) && !turns)
+		crowds := 2*v.sessionsAt(s.site).loadDuring(p, nil).messages >= v.linkQueueMax(s.site) || v.storage(s.site, false, p).queuesHave(12, 0)
+		return blocked && (len(v.ways(s, m)) > 0 || crowds)
+	})
+}
+
+// wantedBeyond reports whether a message has had a reason to cross the link that leads to a site. A hub that has MQTT, or may pass messages
+// on, takes them all. A leaf node with MQTT takes those of the hub, and all retained ones.
+func (v *verdict) wantedBeyond(m *message, site string) bool {
+	hasMQTT := !v.site(site).has("no_mqtt")
+	if v.site(site).has("remote.hub") || site == "hub" && (hasMQTT || len(v.sites()) > 2 || v.servers("hub") > 1) {
+		return true
+	}
+	if site != "hub" && hasMQTT && (m.site == "hub" || m.has("retain")) {
+		return true
+	}
+	// Whoever reads a stream or a whole account from beyond the link can get any message, and a leaf cluster passes messages around.
+	return site == m.site || slices.ContainsFunc(v.story, func(s step) bool {
+		there := v.clientOf(s).site == site
+		switch s.verb {
+		case "listen":
+			return there && (s.name == ">" || subject.Matches(m.subject, s.name))
+		case "device":
+			return there && s.has("subject") && subject.Matches(m.subject, s.text("subject"))
+		case "stream":
+			return there && (s.has("from") || s.isArchive() || matchesAny(m.subject, s.list("subjects")))
+		case "account":
+			return site == "hub" && s.has("stream_import", "mapping")
+		}
+		return there && (s.verb == "consume" || s.verb == "get")
+	})
+}
+
+// judgeLeftovers says that a site ends without queued messages, once every session is back and has had the time to take its own.
+func (v *verdict) judgeLeftovers(site string) {
+	abandoned := slices.ContainsFunc(v.receivers, func(r *receiver) bool {
+		return r.verb == "device" && (!r.connection.isUp() || r.ended != forever || r.user != "admin" || r.since.IsZero())
+	})
+	if abandoned || v.site(site).has("volume") {
+		return
+	}
+	for _, e := range v.sessionsAt(site).entries {
+		if m := e.message; m != nil && !m.has("retain") && !e.undone && v.now.Sub(e.life.from) > recovery {
+			v.concernMessage(m, site, nil)
+			v.demand("drained", e.life.to != forever, "%s still keeps %v", site, m)
+		}
+	}
+}
+
+// willRepeats reports whether a message is a will that an outage may have published a second time.
+func (v *verdict) willRepeats(m *message, site string) bool { return m.has("will") && !v.calm(m, site) }
+
+// Retained values.
+
+// judgeTopic says on which value of a topic each site, each persistent subscriber and each stream ends.
+func (v *verdict) judgeTopic(topic string, values []*message) {
+	for _, site := range v.sites() {
+		retained, surveyed := v.retained[site]
+		if !surveyed {
+			continue
+		}
+		last := retained[topic]
+		if last != nil {
+			v.concernMessage(last, site, nil)
+			v.demand("retained-by-right", v.arrives(last, client{site: site}) != "", "%s retains %v, which nothing allows to get there", site, last)
+		}
+		for _, m := range values {
+			if v.concernMessage(m, site, nil); v.mustRetain(m, site) {
+				v.demand("retained", v.endsOn(last, m, values) || v.replacedOnTheWay(m, site, values) || v.lostRemoval(m, site), "%s retains %v in place of %v", site, last, m)
+			}
+		}
+		for _, r := range v.receivers {
+			if r.verb == "device" && r.site == site {
+				v.judgeLastHeard(r, topic, last)
+			}
+		}
+	}
+	for _, s := range v.streams {
+		v.judgeLastStored(s, values)
+	}
+}
+
+// mustRetain reports whether a message has certainly become the value of its topic at its own site, and may go on to another.
+func (v *verdict) mustRetain(m *message, site string) bool {
+	stored := m.acknowledged() || (m.number("qos") == 0 && v.calm(m, m.site))
+	if m.number("qos") == 0 || m.has("will") {
+		stored = stored && !v.sessionsLackRoom(m.site, m.number("size"), soonAfter(m.underWay())) && !v.atStreamLimit(m.site, sessionStream, m.sent)
+	}
+	return stored && v.due(m, client{site: site}) != "" && !v.rebuiltOnTheWay(m, site)
+}
+
+// endsOn reports whether the last value of a topic is a message, or may have replaced it. last is nil if the topic has no value.
+func (v *verdict) endsOn(last, m *message, values []*message) bool {
+	return slices.ContainsFunc(values, func(other *message) bool {
+		// A site that has no room for a value at QoS 0 does not keep the outdated one either.
+		unretained := func(site string) bool {
+			return v.sessionsLackRoom(site, other.number("size"), soonAfter(other.underWay()))
+		}
+		removes := other.clears() || (other != m && other.number("qos") == 0 && slices.ContainsFunc(v.sites(), unretained))
+		return (other == last || (last == nil && removes)) && (other == m || v.mayFollow(other, m))
+	})
+}
+
+// replacedOnTheWay reports whether a value that may not get to a site can have replaced a message before it got there.
+func (v *verdict) replacedOnTheWay(m *message, site string, values []*message) bool {
+	return m.site != site && slices.ContainsFunc(values, func(other *message) bool {
+		return v.due(other, client{site: site}) == "" && v.mayFollow(other, m)
+	})
+}
+
+// mayFollow reports whether a site may have stored one MQTT message after another.
+func (v *verdict) mayFollow(later, earlier *message) bool {
+	if later.first() == earlier.first() && (later.acknowledged() || v.calm(later, later.site)) {
+		return later.id > earlier.id
+	}
+	storedBy := later.underWay().to
+	if !later.acknowledged() || later.has("will") {
+		storedBy = v.outages(later.site, later.site).learned(storedBy)
+		if !v.calm(later, later.site) {
+			storedBy = forever
+		}
+	}
+	return !storedBy.Before(earlier.sent)
+}
+
+// lostRemoval reports whether a message has removed a value during an outage, and so many removals have followed that it is forgotten. A
+// queue that holds the message for a stream or a persistent session does not forget it.
+func (v *verdict) lostRemoval(m *message, site string) bool {
+	removals := len(slices.DeleteFunc(slices.Clone(v.messages), func(other *message) bool { return !other.clears() || other.sent.IsZero() }))
+	tooMany := slices.ContainsFunc(sitesBetween(m.site, site), func(passed string) bool { return removals > v.scaled(passed, mqtt.RemovalsMax) })
+	queued := m.acknowledged() && len(v.drops) == 0 && slices.ContainsFunc(v.receivers, func(r *receiver) bool {
+		return r.site == site && r.persists() && r.ended == forever && v.subscribed(r, m)
+	})
+	return v.except(removalsAreLost, m.clears() && tooMany && !queued && !v.outages(m.site, site).calm(since(m.sent)))
+}
+
+// judgeLastHeard says that a persistent subscriber that has stayed connected ends on the value that its site retains.
+func (v *verdict) judgeLastHeard(r *receiver, topic string, last *message) {
+	if last == nil || !r.persists() || r.has("share") || len(r.connection.down) > 0 || r.ended != forever || v.sharesSession(r) || !v.listens(r, last) {
+		return
+	}
+	for _, a := range slices.Backward(r.arrivals) {
+		if a.subject == topic && a.has("retain") {
+			v.concernMessage(last, r.site, nil, r.step)
+			lost := func() bool {
+				return v.sessionsLackRoom(r.site, last.number("size"), since(last.sent)) || v.lostOnTheWay(r, last, r.site)
+			}
+			v.demand("ends-on-retained", a.message == last || lost(), "%s of %v ends on %v, and its site retains %v", r.name, r.client, a.message, last)
+			return
+		}
+	}
+}
+
+// judgeLastStored says that a stream that has got a value from the queue of a link also gets the one that had replaced it meanwhile.
+func (v *verdict) judgeLastStored(s *stream, values []*message) {
+	last := values[0]
+	for _, m := range values {
+		if m.site != last.site {
+			return // if both sides have changed a topic, a stream can end on the value that has lost
+		}
+		if m.sent.After(last.sent) {
+			last = m
+		}
+	}
+	for _, m := range values {
+		replaced := m != last && !v.mayFollow(m, last) && s.took(m) && v.queuedFor(s, m) && !s.hasInputs()
+		// The rule "stored" covers a successor that was acknowledged.
+		if !replaced || last.clears() || last.acknowledged() || !v.mustRetain(last, s.site) || !v.addresses(s, last) {
+			continue
+		}
+		arrived := s.copies[m.id][0].life.from
+		if v.linkWasDown(m.site, s.site, period{last.sent, last.sent.Add(transit)}) && arrived.Sub(last.sent) > transit {
+			v.concernMessage(last, s.site, s)
+			v.demand("ends-on-retained", v.has(s, last) || v.lacksRoom(s, last, since(last.sent)) || v.lostOnTheWay(s, last, s.site),
+				"%s ends on %v, which %v had replaced", s.name, m, last)
+		}
+	}
+}
+
+// writtenOnBothSides reports whether a message is retained, and another site has written its topic without knowing of it.
+func (v *verdict) writtenOnBothSides(m *message) bool {
+	return m.has("retain") && slices.ContainsFunc(v.messages, func(other *message) bool {
+		if !other.has("retain") || other.subject != m.subject || other.site == m.site {
+			return false
+		}
+		first := earliest(m.sent, other.sent)
+		waited := v.mayWait(m, other.site, since(first)) || v.mayWait(other, m.site, since(first))
+		return other.sent.Sub(m.sent).Abs() <= transit+time.Second || !v.calm(other, m.site) || !v.calm(m, other.site) || waited
+	})
+}

@@ -1,0 +1,519 @@
+package deployments
+
+import (
+	"slices"
+	"time"
+)
+
+// judgeStream says what a stream may store, what it must store, and what may or must remove it again.
+func (v *verdict) judgeStream(s *stream) {
+	for _, m := range v.messages {
+		v.concernMessage(m, s.site, s)
+		v.judgeArrival(s, m)
+		if s.took(m) {
+			v.judgeCopies(s, m)
+			v.judgeHeaders(s, m)
+		}
+		if m.duplicateIn[s.name] {
+			hasOriginal := slices.ContainsFunc(v.twins(m), func(twin *message) bool { return len(v.ways(s, twin)) > 0 })
+			v.demand("deduplicated", hasOriginal || m.sends*len(v.ways(s, m)) > 1, "%s takes %v for a duplicate of nothing", s.name, m)
+		}
+		for _, e := range s.copies[m.id] {
+			v.judgeKeeping(s, e)
+			v.judgeRemoval(s, e)
+		}
+	}
+}
+
+// What a stream must store.
+
+// judgeArrival says that a message takes each way into a stream that is promised to it.
+func (v *verdict) judgeArrival(s *stream, m *message) {
+	if m.clears() {
+		return // nothing tells one empty message from another
+	}
+	for _, w := range v.ways(s, m) {
+		switch {
+		case w.origin != nil:
+			v.judgeCopying(s, w.origin, m)
+		case w.republisher != nil:
+			v.judgeRecapture(s, w.republisher, m)
+		case m.ackedBy[s.name]:
+			v.demand("stored", v.has(s, m) || v.unfired(s, m), "%s has acknowledged %v, and not stored it", s.name, m)
+		case !v.addresses(s, m):
+		case m.acknowledged():
+			v.judgeAcknowledged(s, m)
+		case m.number("qos") == 0:
+			v.judgeUnacknowledged(s, m)
+		}
+	}
+}
+
+// addresses reports whether a message was meant for a stream that the servers on its way knew.
+func (v *verdict) addresses(s *stream, m *message) bool {
+	addressed := func(m *message) bool { return v.due(m, s.client) != "" && v.understands(s, m) }
+	if m.has("batch") && slices.ContainsFunc(m.together, func(member *message) bool { return !addressed(member) }) {
+		return false
+	}
+	alone := m.site == s.site && v.servers(s.site) == 1 && m.sent.After(s.since)
+	return addressed(m) && (alone || m.sent.After(v.outages(m.site, s.site).learned(s.since)))
+}
+
+// has reports whether a stream has stored a message on its subjects, or need not have.
+func (v *verdict) has(s *stream, m *message) bool {
+	arriving := since(m.sent)
+	if s.took(m) || !s.everRetains("interest") {
+		return s.took(m)
+	}
+	if v.calm(m, s.site) && !s.hasInputs() && !m.scheduled() && !v.mayWait(m, s.site, soonAfter(m.underWay())) {
+		arriving = m.underWay().widened(0, stepGap/2)
+	}
+	return v.unwanted(s, m, arriving)
+}
+
+// unwanted reports whether a message has come to an interest stream, in a period, when none of its readers waited for it. The stream need
+// not store such a message.
+func (v *verdict) unwanted(s *stream, m *message, arriving period) bool {
+	waits := func(w *receiver) bool {
+		return v.selected(w, m) && w.text("mode") != "ordered" && w.since.Before(arriving.from) && !w.ended.Before(arriving.to) && !v.forgotConsumer(w)
+	}
+	copies := func(c *stream) bool {
+		return v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && v.follows(c, s, arriving.from.Add(-transit)) &&
+			!v.restoredDuring(s, arriving)
+	}
+	return slices.ContainsFunc(v.configsDuring(s, arriving), step.isInterest) && !slices.ContainsFunc(s.readers, waits) &&
+		!slices.ContainsFunc(v.copiesOf(s), copies)
+}
+
+// judgeAcknowledged is promise 8: the stream gets what MQTT has acknowledged, however long it has to wait for a link or for room.
+func (v *verdict) judgeAcknowledged(s *stream, m *message) {
+	if !v.has(s, m) {
+		v.demand("stored", v.mayLack(s, m), "MQTT has acknowledged %v, and %s has not stored it", m, s.name)
+		return
+	}
+	v.demand("stored", true, "")
+	if s.took(m) && m.site != s.site {
+		soon := period{m.sent, m.confirmed.Add(promptness)}
+		late := s.copies[m.id][0].life.from.After(soon.to)
+		v.demand("stored-promptly", !late || !v.outages(m.site, s.site).calm(soon) || v.mayWait(m, s.site, soon),
+			"%v has waited for %v, although its link worked and %s had room", m, s.copies[m.id][0].life.from.Sub(m.confirmed), s.name)
+	}
+}
+
+// promptness is more than a message waits at a working link, even while the stream of another message is found to be full.
+const promptness = 5 * time.Second
+
+// mayLack reports whether the run shows why a stream lacks a message that MQTT has acknowledged.
+func (v *verdict) mayLack(s *stream, m *message) bool {
+	way, waiting := v.outages(m.site, s.site), since(m.sent)
+	// A work queue makes room in a subject by itself. Under the policy limits, the subject can be full for ever.
+	underLimits := slices.ContainsFunc(v.configsDuring(s, waiting), func(c step) bool { return !c.removesOnAck() })
+	refuses := v.neverTakes(s, m, waiting) || (m.site != s.site && underLimits && v.subjectFull(s, m, waiting))
+	// No ack covers a will, a stream with no_ack or that of another account, so nothing waits for room there.
+	unrefusable := m.has("will") || s.ever("no_ack") || s.account() != m.account()
+	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
+		v.except(willsAreMissed, m.has("will") && v.reported(s, limitAt{m.site, "mqtt_will"})) ||
+		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, soonAfter(m.underWay())))) ||
+		v.except(messagesExpire, m.expires() && m.site != s.site && (!way.calm(m.underWay()) || v.mayWait(m, s.site, soonAfter(m.underWay())))) ||
+		v.lostOnTheWay(s, m, s.site) ||
+		v.except(refusalsAreAcked, refuses && v.reported(s, limitAt{s.site, "mqtt_refused"}))
+}
+
+// judgeUnacknowledged says that a publish without a promise still arrives, and gets its PubAck, unless the run shows why not.
+func (v *verdict) judgeUnacknowledged(s *stream, m *message) {
+	duplicate := m.duplicateIn[s.name] || slices.ContainsFunc(v.twins(m), func(twin *message) bool { return len(v.ways(s, twin)) > 0 })
+	sending := period{m.sent, m.sent}
+	if m.has("batch") {
+		sending = period{m.first().sent, m.together[len(m.together)-1].sent}
+	}
+	way := v.outages(m.site, s.site, m.connection)
+	excused := func() bool {
+		return v.lacksRoom(s, m, soonAfter(sending)) || v.except(coreIsLossy, way.broken(sending)) || v.except(faultsFail, !way.calm(sending))
+	}
+	switch {
+	case answers(s, m):
+		v.demand("acknowledged", m.duplicateIn[s.name] || excused(), "%s has not acknowledged %v: %q", s.name, m, m.refusal)
+	case !m.scheduled():
+		v.demand("stored", v.has(s, m) || duplicate || excused() || (m.has("retain") && v.lostOnTheWay(s, m, s.site)), "%s has not stored %v", s.name, m)
+	}
+}
+
+// answers reports whether the PubAck of a stream can reach a publisher. None returns through the import of a stream, which is how messages
+// get into the account B, and only the first answer returns through the import of a service.
+func answers(s *stream, m *message) bool {
+	if m.fromMQTT() || s.ever("no_ack") {
+		return false
+	}
+	answeredByAnother := len(m.ackedBy) > 0 || m.refusal != ""
+	return m.account() == s.account() || (s.account() != "B" && !answeredByAnother)
+}
+
+// unfired reports whether the run shows why a schedule has not fired. Neither max_age nor the retention policy is such a reason.
+func (v *verdict) unfired(s *stream, m *message) bool {
+	removed := slices.ContainsFunc(s.entries, func(e *entry) bool {
+		return e.schedule == m && (v.purged(s, e) || v.rolledUp(s, e) || v.displaced(s, e) || v.forgotten(s, e))
+	})
+	return m.scheduled() && (m.cancelled || removed || v.lacksRoom(s, m, since(m.sent)))
+}
+
+// judgeCopying is promise 5: a mirror or source takes what its origin has stored, unless the origin has lost it too early.
+func (v *verdict) judgeCopying(s, origin *stream, m *message) {
+	if !origin.took(m) {
+		return
+	}
+	promised := v.mayCopy(s, origin) && (!s.ever("allow_msg_counter") || (m.has("increment") && origin.ever("allow_msg_counter")))
+	missed := func(e *entry) bool {
+		turn := v.turnToCopy(s, origin, e)
+		due := v.passedOverByCopy(s, origin, e, turn) || (promised && (v.hadTimeToCopy(s, origin, e) || !v.mayNotCopy(s, origin, e)))
+		return due && !v.unwanted(s, m, turn)
+	}
+	v.demand("copied", s.took(m) || !slices.ContainsFunc(origin.copies[m.id], missed), "%s has not copied %v from %s", s.name, m, origin.name)
+}
+
+// mayCopy reports whether no rule of a link stands between a mirror or source and its origin.
+func (v *verdict) mayCopy(s, origin *stream) bool {
+	return v.adjoin(origin.site, s.site) && !v.hindered(s.site, origin)
+}
+
+// selectsThroughout reports whether a mirror or source has had one configuration in a period, and that selects a message of an origin.
+func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) bool {
+	configs := v.configsDuring(s, period{latest(p.from, s.since), latest(p.to, s.since)})
+	return len(configs) == 1 && v.selects(s, configs[0], origin, m)
+}
+
+// follows reports whether an origin has known at a time that a mirror or source reads it. A restart or a restore can make it forget that.
+func (v *verdict) follows(s, origin *stream, t time.Time) bool {
+	known := s.since
+	for _, declared := range s.declared {
+		if declared.from.Before(t) {
+			known = declared.to
+		}
+	}
+	idle := period{s.lastStored(t), t}
+	return v.outages(origin.site, s.site).learned(known).Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
+}
+
+// lastStored returns when a stream has last stored a message before a time, or when it was created.
+func (s *stream) lastStored(before time.Time) time.Time {
+	for _, e := range slices.Backward(s.entries) {
+		if e.life.from.Before(before) && !e.undone {
+			return e.life.from
+		}
+	}
+	return s.created
+}
+
+// turnToCopy returns the time in which a mirror or source has come to an entry: before it has taken a later one of the same kind.
+func (v *verdict) turnToCopy(s, origin *stream, e *entry) period {
+	turn := since(latest(e.life.from, s.created))
+	takesAll := !s.ever("from.filter_subject") && v.mayCopy(s, origin)
+	for _, later := range origin.entries[slices.Index(origin.entries, e):] {
+		m := later.message
+		if m != nil && later.seq > e.seq && (takesAll || later.subject == e.subject) && s.took(m) && len(origin.copies[m.id])*len(v.ways(s, m)) == 1 {
+			turn.to = earliest(turn.to, s.copies[m.id][0].life.from)
+		}
+	}
+	return turn
+}
+
+// passedOverByCopy reports whether an entry was still there at the end of its turn. No outage excuses that, because a mirror or source keeps
+// the order of its origin.
+func (v *verdict) passedOverByCopy(s, origin *stream, e *entry, turn period) bool {
+	startsLater := s.ever("from.opt_start_seq", "from.opt_start_time") && !v.selects(s, s.configs[0], origin, e.message)
+	return turn.to != forever && e.life.contains(turn.to) && !startsLater && !v.restoredDuring(origin, turn) && !v.mayForget(origin, turn) &&
+		!v.neverTakes(s, e.message, turn) && !v.subjectFull(s, e.message, turn)
+}
+
+// copyTime is more than a mirror or source that has room needs for a message in calm times.
+const copyTime = stepGap / 2
+
+// hadTimeToCopy reports whether an entry was there for a calm moment in which a mirror or source selected it, and had room.
+func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
+	for i, config := range s.configs {
+		from := latest(e.life.from, s.declared[i].to)
+		copying := period{from, from.Add(copyTime)}
+		replaced := i+1 < len(s.configs) && s.declared[i+1].from.Before(copying.to)
+		if !replaced && e.life.contains(copying.to) && v.selects(s, config, origin, e.message) && !origin.everRetains("workqueue") &&
+			v.outages(origin.site, s.site).calm(copying) && !v.mayHaveStopped(s, origin, copying.to) && !v.wasFull(s, origin, e, copying.to) {
+			return true
+		}
+	}
+	return false
+}
+
+// wasFull reports whether a mirror or source had no room for an entry of its origin by a time, or has recently had none for another.
+func (v *verdict) wasFull(s, origin *stream, e *entry, t time.Time) bool {
+	return v.lacksRoom(s, e.message, period{e.life.from.Add(-recovery), t}) || v.stoppedAtOversized(s, origin, e)
+}
+
+// mayHaveStopped reports whether an origin has gone back or lost its consumers by a time, which stops a mirror, and a source with a
+// consumer of the client's making.
+func (v *verdict) mayHaveStopped(s, origin *stream, t time.Time) bool {
+	idle := period{s.lastStored(forever), t} // it was still running when it last stored a message
+	return s.ever("mirror", "from.consumer") && idle.from.Before(t) &&
+		(v.mayForget(origin, idle) || v.except(restoresGoBack, v.restoredDuring(origin, idle) || v.restoredDuring(s, idle)))
+}
+
+// mayNotCopy reports whether the run shows why a mirror or source lacks an entry of its origin at the end.
+func (v *verdict) mayNotCopy(s, origin *stream, e *entry) bool {
+	m := e.message
+	switch {
+	case v.mayHaveStopped(s, origin, e.life.to):
+		return true
+	case origin.stillHolds(e):
+		return !v.selects(s, s.config(), origin, m) || v.lacksRoom(s, m, moment(v.now)) || v.stoppedAtOversized(s, origin, e)
+	case v.forgotten(origin, e), v.removedEarly(origin, e), !v.selectsThroughout(s, origin, m, e.life), v.neverTakes(s, m, e.life):
+		return true
+	}
+	// Only acks can have removed it, and the origin waits for a mirror or source once that has reached it.
+	return !v.follows(s, origin, e.life.from) && (!origin.everRetains("workqueue") || v.except(queuesCompete, v.takenByAnother(origin, e, s)))
+}
+
+// stoppedAtOversized reports whether a copy has stopped before an entry, at a message that it can never take. It keeps the origin's order.
+func (v *verdict) stoppedAtOversized(s, origin *stream, e *entry) bool {
+	return s.ever("max_msg_size", "max_bytes") && slices.ContainsFunc(origin.entries, func(earlier *entry) bool {
+		return earlier.seq < e.seq && earlier.message != nil && v.neverTakes(s, earlier.message, moment(v.now))
+	})
+}
+
+// judgeRecapture says that a stream captures what another has stored and republished.
+func (v *verdict) judgeRecapture(s, from *stream, m *message) {
+	// Without their payloads, an MQTT message cannot be recognized, and twins are duplicates.
+	anonymous := from.ever("republish.headers_only") && (m.fromMQTT() || len(v.twins(m)) > 0)
+	if !from.took(m) || anonymous || !v.adjoin(from.site, s.site) || v.narrow(from.site, s.site) {
+		return
+	}
+	way, stored := v.outages(from.site, s.site), moment(from.copies[m.id][0].life.from)
+	if stored.from.Before(way.learned(s.since)) {
+		return
+	}
+	refused := func() bool {
+		return (v.lacksRoom(s, m, soonAfter(stored)) || s.ever("allow_msg_counter")) && v.reached[limitAt{s.site, "capture_refused"}] > 0
+	}
+	v.demand("recaptured", v.has(s, m) || refused() || v.except(coreIsLossy, !way.calm(stored)), "%s lacks the republished %v", s.name, m)
+}
+
+// What a stream may store.
+
+// judgeCopies says how often and where a stream may have stored a message.
+func (v *verdict) judgeCopies(s *stream, m *message) {
+	ways, copies := v.ways(s, m), s.copies[m.id]
+	if !v.demand("stored-by-right", len(ways) > 0, "%s has %v, which nothing allows to get there", s.name, m) {
+		return
+	}
+	allowed := len(ways) * m.sends
+	if m.number("qos") == 2 && !s.ever("duplicate_window", "max_age") && len(v.upstream(s)) == 1 {
+		allowed = len(ways) // the stream recognizes the repetition
+	}
+	v.demand("stored-once", len(copies) <= allowed || v.willRepeats(m, s.site) || v.wentBackUpstream(s, m),
+		"%s has stored %v %d times", s.name, m, len(copies))
+
+	if m.previous == nil || m.scheduled() || len(ways) > 1 || ways[0].republisher != nil || !s.took(m.previous) {
+		return
+	}
+	inOrder := slices.Index(s.entries, s.copies[m.previous.id][0]) < slices.Index(s.entries, copies[0])
+	v.demand("stored-in-order", inOrder || v.mayReorder(s, m), "%s has stored %v before the one that was sent first", s.name, m)
+}
+
+// mayReorder reports whether the run shows why a message has overtaken the one that its client has sent before.
+func (v *verdict) mayReorder(s *stream, m *message) bool {
+	sending := period{m.previous.sent, m.sent}
+	if v.wentBackUpstream(s, m.previous) || v.except(resendsReorder, m.fromMQTT() && m.previous.sends > 1) {
+		return true
+	}
+	// Only the way to the stream that captures the message can reorder it. Mirrors and sources keep the order of that stream.
+	return slices.ContainsFunc(m.connection.down, sending.overlaps) || slices.ContainsFunc(v.upstream(s), func(u *stream) bool {
+		way, across := v.outages(m.site, u.site), u.site != m.site
+		changedFilter := len(u.configs) > 1 && u.hasInputs() && m.subject != m.previous.subject
+		return changedFilter || v.captures(u, m) &&
+			(v.except(linksReorder, across && !v.queuedFor(u, m) && way.broken(sending)) ||
+				v.except(qos0Reorders, m.fromMQTT() && m.number("qos") == 0 && (across || !way.calm(sending))))
+	})
+}
+
+// wentBackUpstream reports whether a restart or a restore has set back a stream or a queue on the way of a message, which then comes again.
+func (v *verdict) wentBackUpstream(s *stream, m *message) bool {
+	return slices.ContainsFunc(v.upstream(s), func(u *stream) bool {
+		return v.mayForget(u, since(m.sent)) || v.except(restoresGoBack, v.restoredSince(u, m.sent) || v.rebuiltOnTheWay(m, u.site))
+	})
+}
+
+// judgeHeaders says what a stream does for the id, the batch or the increment of a client's publish.
+func (v *verdict) judgeHeaders(s *stream, m *message) {
+	e := s.copies[m.id][0]
+	switch {
+	case s.hasInputs() || len(v.ways(s, m)) == 0 || v.restoredSince(s, s.created):
+	case m.has("id"):
+		const shortestWindow = 5 * time.Second
+		repeats := slices.ContainsFunc(append(v.twins(m), m), func(twin *message) bool {
+			return slices.ContainsFunc(s.copies[twin.id], func(other *entry) bool {
+				return other != e && other.life.from.Sub(e.life.from).Abs() < shortestWindow-transit
+			})
+		})
+		v.demand("deduplicated", !repeats || v.mayForget(s, since(s.created)), "%s has the id of %v twice", s.name, m)
+	case m.text("batch") == "atomic":
+		v.demand("atomic", !slices.ContainsFunc(m.together, func(member *message) bool { return !v.has(s, member) }),
+			"%s has %v, but not the rest of its batch", s.name, m)
+	case m.has("increment") && s.stillHolds(e):
+		// A counter starts again when its last message is removed.
+		sum, complete := 0, true
+		for _, other := range s.entries {
+			if other.subject == e.subject && other.seq <= e.seq && other.message != nil {
+				sum, complete = sum+increment, complete && s.stillHolds(other)
+			}
+		}
+		if complete {
+			v.demand("counted", s.totals[m.id] == sum, "%s has the total %d for %v, and not %d", s.name, s.totals[m.id], m, sum)
+		}
+	}
+}
+
+// What may remove a message.
+
+// judgeKeeping is promise 1: an entry stays until a client, the retention policy or a limit removes it.
+func (v *verdict) judgeKeeping(s *stream, e *entry) {
+	if e.life.from.After(s.surveyed) {
+		return
+	}
+	sealed := s.config().has("sealed") && s.declared[slices.IndexFunc(s.configs, step.isSealed)].to.Before(e.life.to)
+	if sealed && !s.everRetains("workqueue") {
+		// Acks go on removing messages, but not from a stream that has got interest retention only once it was sealed.
+		wasInterest := slices.ContainsFunc(s.configs, func(c step) bool { return c.isInterest() && !c.isSealed() })
+		byAck := wasInterest && e.life.to != forever && len(s.readers)+len(v.copiesOf(s)) > 0
+		v.demand("sealed", s.stillHolds(e) || v.forgotten(s, e) || byAck, "%s has lost %v after it was sealed", s.name, e.message)
+		return
+	}
+	kept := s.stillHolds(e) || v.forgotten(s, e) || (e.life.to != forever && (v.consumed(s, e) || v.removedEarly(s, e)))
+	v.demand("kept", kept, "%s has stored %v, and has lost it", s.name, e.message)
+}
+
+// consumed reports whether the retention policy may have removed an entry. For an interest stream, the rules of its readers say who had
+// to get the message first.
+func (v *verdict) consumed(s *stream, e *entry) bool {
+	return slices.ContainsFunc(v.configsDuring(s, moment(e.life.to)), step.isInterest) || (s.everRetains("workqueue") && v.takenByAnother(s, e, nil))
+}
+
+// takenByAnother reports whether a worker has taken a job from a work queue, or a mirror or source other than the given one.
+func (v *verdict) takenByAnother(queue *stream, e *entry, copying *stream) bool {
+	m := e.message
+	return slices.ContainsFunc(queue.readers, func(w *receiver) bool {
+		unrecognized := w.has("headers_only") && m.fromMQTT() // only its payload says which message it is
+		unseen := w.ackPolicy() != "explicit" && (w.ended != forever || !v.mayRead(w.client, queue, w.filters()))
+		return w.got[m.id] > 0 || (!w.refused && w.selects(e.subject) && (unrecognized || unseen || v.lostInDelivery(w, e)))
+	}) || slices.ContainsFunc(v.copiesOf(queue), func(c *stream) bool {
+		return c != copying && len(v.ways(c, m)) > 0 && (c.ever("allow_msg_counter") || v.keepsJob(c, m))
+	})
+}
+
+// keepsJob reports whether a copy of a work queue has made use of a job. An interest stream has lost the job if nobody has asked for it.
+func (v *verdict) keepsJob(s *stream, m *message) bool {
+	if !s.everRetains("interest") {
+		return s.took(m)
+	}
+	declines := func(w *receiver) bool {
+		return !w.refused && (!v.selected(w, m) || w.ended != forever || w.startsLate())
+	}
+	if !s.took(m) {
+		return len(v.copiesOf(s)) > 0 || slices.ContainsFunc(s.readers, declines)
+	}
+	return len(s.holds[m.id]) > 0 || len(s.readers)+len(v.copiesOf(s)) > 0 || len(s.configs) > 1
+}
+
+// removedEarly reports whether a client or a limit had a reason to remove an entry at the time of its removal, whoever had read it.
+func (v *verdict) removedEarly(s *stream, e *entry) bool {
+	return v.purged(s, e) || v.rolledUp(s, e) || v.except(limitsRemove, v.expired(s, e) || v.displaced(s, e))
+}
+
+func (v *verdict) purged(s *stream, e *entry) bool {
+	return slices.ContainsFunc(s.purges, func(p purge) bool { return p.contains(e.life.to) })
+}
+
+func (v *verdict) expired(s *stream, e *entry) bool {
+	m := e.message
+	age := e.life.to.Sub(m.sent) + time.Millisecond
+	return slices.ContainsFunc(v.configsDuring(s, moment(e.life.to)), func(c step) bool {
+		hasTTL := m.has("ttl") && c.has("allow_msg_ttl", "subject_delete_marker_ttl", "allow_msg_schedules")
+		return (hasTTL && age >= m.duration("ttl")) || (c.has("max_age") && age >= c.duration("max_age"))
+	})
+}
+
+// displaced reports whether a stream was above a limit when it removed an entry. One that discards new messages removes old ones only when
+// an update has lowered its limit.
+func (v *verdict) displaced(s *stream, e *entry) bool {
+	return slices.ContainsFunc(v.configsDuring(s, moment(e.life.to)), func(c step) bool {
+		updated := c.String() != s.configs[0].String()
+		tooMany := above(c, "max_msgs", e.crowd.messages) || above(c, "max_bytes", e.crowd.bytes)
+		return (tooMany && (updated || !c.has("discard"))) ||
+			(above(c, "max_msgs_per_subject", e.alike) && (updated || !c.has("discard_new_per_subject")))
+	})
+}
+
+// rolledUp reports whether a later entry has replaced an entry. A rollup of all subjects that comes from another stream spares the other
+// subjects of other inputs.
+func (v *verdict) rolledUp(s *stream, e *entry) bool {
+	return s.rollsUp() && slices.ContainsFunc(s.entries, func(later *entry) bool {
+		rollup := later.message
+		if later.seq <= e.seq || later.life.from.After(e.life.to) || !(later.rollsUp || (rollup != nil && rollup.has("rollup"))) {
+			return false
+		}
+		if later.subject == e.subject || rollup == nil || rollup.text("rollup") != "all" {
+			return later.subject == e.subject
+		}
+		return slices.ContainsFunc(v.ways(s, rollup), func(by way) bool {
+			sameInput := func(w way) bool { return by.origin == w.origin && by.republisher == w.republisher }
+			return by.direct() || (e.message != nil && slices.ContainsFunc(v.ways(s, e.message), sameInput))
+		})
+	})
+}
+
+// forgotten reports whether a restore or a restart has taken an entry away. Under persist_mode, a restart takes only the newest entries.
+func (v *verdict) forgotten(s *stream, e *entry) bool {
+	outlived := slices.ContainsFunc(s.entries, func(newer *entry) bool {
+		return newer.seq > e.seq && newer.life.from.After(e.life.from) && s.stillHolds(newer) && v.outages(s.site, s.site).calm(period{e.life.from, newer.life.from})
+	})
+	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
+}
+
+// mayForget reports whether a stream that does not sync its messages has been through a restart in a period.
+func (v *verdict) mayForget(s *stream, p period) bool {
+	stopped := slices.ContainsFunc(v.outages(s.site, s.site).breaks, p.overlaps)
+	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, p)) || v.except(asyncForgets, s.ever("persist_mode") && stopped)
+}
+
+// What must remove a message.
+
+// judgeRemoval says which entries a stream may no longer hold at the end.
+func (v *verdict) judgeRemoval(s *stream, e *entry) {
+	if !s.stillHolds(e) || s.ever("sealed") || v.restoredSince(s, e.life.from) {
+		return
+	}
+	m, config := e.message, s.config()
+	age := s.surveyed.Sub(latest(e.life.from, s.declared[len(s.declared)-1].to)) - transit
+	var newer load
+	newerAlike, replaced := 0, false
+	for _, later := range s.entries {
+		if later.seq > e.seq && later.message != nil && later.life.to == forever && s.stillHolds(later) {
+			newer.messages, newer.bytes = newer.messages+1, newer.bytes+later.message.number("size")
+			if later.subject == e.subject {
+				newerAlike++
+				replaced = replaced || (later.message.has("rollup") && !s.hasInputs() && !v.losesRollup(s, later.message))
+			}
+		}
+	}
+	purged := slices.ContainsFunc(s.purges, func(p purge) bool { return p.confirmed && p.from.After(e.life.from) })
+	// A job stays until each mirror and source of its queue has it too.
+	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 &&
+		slices.ContainsFunc(s.readers, func(w *receiver) bool { return w.confirmed[storedMessage{m, e.seq}] > 0 })
+
+	gone := func(why string, applies bool) {
+		v.demand("removed", !applies || v.mayForget(s, e.life), "%s still has %v despite %s", s.name, m, why)
+	}
+	gone("a purge", purged)
+	gone("a rollup", replaced)
+	gone("its ack", finished)
+	gone("its TTL", m.has("ttl") && !m.scheduled() && !s.hasInputs() && config.has("allow_msg_ttl") && age > m.duration("ttl"))
+	gone("max_age", !m.has("ttl") && config.has("max_age") && age > config.duration("max_age"))
+	gone("max_msgs", above(config, "max_msgs", newer.messages+1))
+	gone("max_bytes", above(config, "max_bytes", newer.bytes))
+	gone("max_msgs_per_subject", above(config, "max_msgs_per_subject", newerAlike+1))
+}
