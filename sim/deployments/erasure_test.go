@@ -111,7 +111,8 @@ func eraseFromStream(v *verdict, s *stream, m *message, try func(string, func(*v
 		}
 	}, func() string {
 		switch {
-		case v.due(m, v.upstream(s)[len(v.upstream(s))-1].client) == "" || slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return !v.mayCopy(s, u) }):
+		case v.due(m, v.upstream(s)[len(v.upstream(s))-1].client) == "" ||
+			slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return !v.mayCopy(s, u) }):
 			return "rights have changed, or a link is denied a subject"
 		case s.everRetains("interest"):
 			return "an interest stream need not have had a reader"

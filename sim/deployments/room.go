@@ -147,7 +147,8 @@ func (v *verdict) sessionsLackRoom(site string, bytes int, p period) bool {
 // cannotHaveSessions reports whether a site lacked the stream of the sessions in a period, and had no storage to create it.
 func (v *verdict) cannotHaveSessions(site string, p period) bool {
 	missing := period{p.from, earliest(p.to, cmp.Or(v.sessionsAt(site).began, forever))}
-	return v.lacksSessions(site, p) && (v.storage(site, false, missing).lacksReserved(0) || v.story.find("account", "A").has("jetstream.max_bytes_required"))
+	return v.lacksSessions(site, p) &&
+		(v.storage(site, false, missing).lacksReserved(0) || v.story.find("account", "A").has("jetstream.max_bytes_required"))
 }
 
 func (l *ledger) lacksSessions(site string, p period) bool {

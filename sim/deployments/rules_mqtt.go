@@ -34,7 +34,8 @@ func (v *verdict) judgeMQTT() {
 	}
 	for _, d := range v.drops {
 		v.concern(v.site(d.site), step{"drop", d.reason, nil}.marked("of-link", d.ofLink() && !d.ofStream()).marked("of-stream", d.ofStream()))
-		v.demand("dropped-for-cause", v.necessary(d), "the queue %s at %s has dropped %d messages (%s) without need", d.queue, d.site, d.count, d.reason)
+		v.demand("dropped-for-cause", v.necessary(d),
+			"the queue %s at %s has dropped %d messages (%s) without need", d.queue, d.site, d.count, d.reason)
 	}
 	for _, site := range v.sites() {
 		v.judgeLeftovers(site)
@@ -146,6 +147,11 @@ func (v *verdict) mayWait(m *message, to string, p period) bool {
 	})
 }
 
+// heldBack reports whether an outage or a lack of room has kept a message waiting on its way to a site.
+func (v *verdict) heldBack(m *message, to string, way outages) bool {
+	return way.met(m.underWay().widened(election, transit)) || v.mayWait(m, to, soonAfter(m.underWay()))
+}
+
 // wantedBeyond reports whether a message has had a reason to cross the link that leads to a site. A hub that has MQTT, or may pass messages
 // on, takes them all. A leaf node with MQTT takes those of the hub, and all retained ones.
 func (v *verdict) wantedBeyond(m *message, site string) bool {
@@ -208,7 +214,8 @@ func (v *verdict) judgeTopic(topic string, values []*message) {
 		}
 		for _, m := range values {
 			if v.concernMessage(m, site, nil); v.mustRetain(m, site) {
-				v.demand("retained", v.endsOn(last, m, values) || v.replacedOnTheWay(m, site, values) || v.lostRemoval(m, site), "%s retains %v in place of %v", site, last, m)
+				v.demand("retained", v.endsOn(last, m, values) || v.replacedOnTheWay(m, site, values) || v.lostRemoval(m, site),
+					"%s retains %v in place of %v", site, last, m)
 			}
 		}
 		for _, r := range v.receivers {
@@ -278,7 +285,8 @@ func (v *verdict) lostRemoval(m *message, site string) bool {
 
 // judgeLastHeard says that a persistent subscriber that has stayed connected ends on the value that its site retains.
 func (v *verdict) judgeLastHeard(r *receiver, topic string, last *message) {
-	if last == nil || !r.persists() || r.has("share") || len(r.connection.down) > 0 || r.ended != forever || v.sharesSession(r) || !v.listens(r, last) {
+	stayed := len(r.connection.down) == 0 && r.ended == forever && !v.sharesSession(r)
+	if last == nil || !r.persists() || r.has("share") || !stayed || !v.listens(r, last) {
 		return
 	}
 	for _, a := range slices.Backward(r.arrivals) {

@@ -38,7 +38,8 @@ func (v *verdict) judgeRequest(q *request) {
 		}
 	case "inspect":
 		if v.mayManage(q.client, q.stream.site) {
-			v.demand("consumers-listed", q.denial == "" && (q.listed == nil || containsAll(q.listed, q.want) || v.lostConsumers(q.stream, q.stream.created)),
+			complete := q.listed == nil || containsAll(q.listed, q.want) || v.lostConsumers(q.stream, q.stream.created)
+			v.demand("consumers-listed", q.denial == "" && complete,
 				"%q shows %v instead of %v %s", q.step, q.listed, q.want, q.denial)
 		}
 	case "list", "watch":

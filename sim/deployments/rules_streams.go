@@ -3,6 +3,8 @@ package deployments
 import (
 	"slices"
 	"time"
+
+	"weir/sim/internal/evidence"
 )
 
 // judgeStream says what a stream may store, what it must store, and what may or must remove it again.
@@ -112,7 +114,6 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	// No ack covers a will, a stream with no_ack or that of another account, so nothing waits for room there.
 	unrefusable := m.has("will") || s.ever("no_ack") || s.account() != m.account()
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
-		v.except(willsAreMissed, m.has("will") && v.reported(s, limitAt{m.site, "mqtt_will"})) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, soonAfter(m.underWay())))) ||
 		v.except(messagesExpire, m.expires() && m.site != s.site && (!way.calm(m.underWay()) || v.mayWait(m, s.site, soonAfter(m.underWay())))) ||
 		v.lostOnTheWay(s, m, s.site) ||
@@ -134,7 +135,8 @@ func (v *verdict) judgeUnacknowledged(s *stream, m *message) {
 	case answers(s, m):
 		v.demand("acknowledged", m.duplicateIn[s.name] || excused(), "%s has not acknowledged %v: %q", s.name, m, m.refusal)
 	case !m.scheduled():
-		v.demand("stored", v.has(s, m) || duplicate || excused() || (m.has("retain") && v.lostOnTheWay(s, m, s.site)), "%s has not stored %v", s.name, m)
+		v.demand("stored", v.has(s, m) || duplicate || excused() || (m.has("retain") && v.lostOnTheWay(s, m, s.site)),
+			"%s has not stored %v", s.name, m)
 	}
 }
 
@@ -312,23 +314,9 @@ func (v *verdict) judgeCopies(s *stream, m *message) {
 		return
 	}
 	inOrder := slices.Index(s.entries, s.copies[m.previous.id][0]) < slices.Index(s.entries, copies[0])
-	v.demand("stored-in-order", inOrder || v.mayReorder(s, m), "%s has stored %v before the one that was sent first", s.name, m)
-}
-
-// mayReorder reports whether the run shows why a message has overtaken the one that its client has sent before.
-func (v *verdict) mayReorder(s *stream, m *message) bool {
-	sending := period{m.previous.sent, m.sent}
-	if v.wentBackUpstream(s, m.previous) || v.except(resendsReorder, m.fromMQTT() && m.previous.sends > 1) {
-		return true
-	}
-	// Only the way to the stream that captures the message can reorder it. Mirrors and sources keep the order of that stream.
-	return slices.ContainsFunc(m.connection.down, sending.overlaps) || slices.ContainsFunc(v.upstream(s), func(u *stream) bool {
-		way, across := v.outages(m.site, u.site), u.site != m.site
-		changedFilter := len(u.configs) > 1 && u.hasInputs() && m.subject != m.previous.subject
-		return changedFilter || v.captures(u, m) &&
-			(v.except(linksReorder, across && !v.queuedFor(u, m) && way.broken(sending)) ||
-				v.except(qos0Reorders, m.fromMQTT() && m.number("qos") == 0 && (across || !way.calm(sending))))
-	})
+	reconnected := !m.acknowledged() && slices.ContainsFunc(m.connection.down, period{m.previous.sent, m.sent}.overlaps)
+	v.demand("stored-in-order", inOrder || reconnected || v.wentBackUpstream(s, m.previous),
+		"%s has stored %v before the one that was sent first", s.name, m)
 }
 
 // wentBackUpstream reports whether a restart or a restore has set back a stream or a queue on the way of a message, which then comes again.
@@ -469,14 +457,15 @@ func (v *verdict) rolledUp(s *stream, e *entry) bool {
 // forgotten reports whether a restore or a restart has taken an entry away. Under persist_mode, a restart takes only the newest entries.
 func (v *verdict) forgotten(s *stream, e *entry) bool {
 	outlived := slices.ContainsFunc(s.entries, func(newer *entry) bool {
-		return newer.seq > e.seq && newer.life.from.After(e.life.from) && s.stillHolds(newer) && v.outages(s.site, s.site).calm(period{e.life.from, newer.life.from})
+		return newer.seq > e.seq && newer.life.from.After(e.life.from) && s.stillHolds(newer) &&
+			v.outages(s.site, s.site).calm(period{e.life.from, newer.life.from})
 	})
 	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
 }
 
 // mayForget reports whether a stream that does not sync its messages has been through a restart in a period.
 func (v *verdict) mayForget(s *stream, p period) bool {
-	stopped := slices.ContainsFunc(v.outages(s.site, s.site).breaks, p.overlaps)
+	stopped := slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, p.overlaps)
 	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, p)) || v.except(asyncForgets, s.ever("persist_mode") && stopped)
 }
 

@@ -61,7 +61,8 @@ func (v *verdict) judgeHearing(r *receiver, m *message) {
 
 	if len(members) > 1 {
 		mayRepeat := func(member *receiver) bool { return v.mayRepeat(member, m) || v.sharesSession(member) }
-		v.demand("heard-once-by-group", got <= m.sends || slices.ContainsFunc(members, mayRepeat), "the group of %v has got %v %d times", r.client, m, got)
+		v.demand("heard-once-by-group", got <= m.sends || slices.ContainsFunc(members, mayRepeat),
+			"the group of %v has got %v %d times", r.client, m, got)
 	}
 }
 
@@ -88,13 +89,11 @@ func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 	case m.has("will") && v.sessionsLackRoom(r.site, 0, soonAfter(m.underWay())):
 		return v.except(publishersStop, true)
 	case m.acknowledged() && r.persists():
-		return v.except(messagesExpire, m.expires() && (way.met(m.underWay().widened(election, transit)) || v.mayWait(m, r.site, soonAfter(m.underWay())))) || v.lostOnTheWay(r, m, r.site)
+		return v.except(messagesExpire, m.expires() && v.heldBack(m, r.site, way)) || v.lostOnTheWay(r, m, r.site)
 	case v.except(coreIsLossy, way.broken(m.underWay())):
 		return true
 	case m.fromMQTT() && r.verb == "device" && v.sessionsLackRoom(r.site, m.number("size"), soonAfter(m.underWay())):
 		return v.except(publishersStop, true) // a full queue misses what its subscriber wants at QoS 0
-	case m.has("will"):
-		return v.except(willsAreMissed, v.reported(r, limitAt{m.site, "mqtt_will"})) || v.lostOnTheWay(r, m, r.site)
 	}
 	// What has waited at a link, for a receiver without a session, is lost if the link breaks meanwhile.
 	waited := m.acknowledged() && m.site != r.site && v.mayWait(m, r.site, soonAfter(m.underWay())) && way.broken(since(m.sent))

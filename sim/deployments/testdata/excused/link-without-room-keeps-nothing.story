@@ -1,9 +1,7 @@
-# A link keeps nothing if an account cannot have the stream of the sessions.
+# A link keeps nothing if one of its ends has no storage for the stream of the sessions, and a post there fails.
 
-site hub
-site shop
-account A jetstream.max_bytes_required
-stream S0 at=shop max_bytes=100000 subjects=[a.>]
-wait 1s
-fault cut-link at=shop for=2.5s
+site depot max_file_store=131072
+stream S0 at=depot max_bytes=131072 subjects=[a.*]
+fault cut-link at=depot
 send a.x qos=1
+send a.y at=depot post qos=1
