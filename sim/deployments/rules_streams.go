@@ -89,11 +89,7 @@ func (v *verdict) unwanted(s *stream, m *message, arriving period) bool {
 
 // judgeAcknowledged is promise 8: the stream gets what MQTT has acknowledged, however long it has to wait for a link or for room.
 func (v *verdict) judgeAcknowledged(s *stream, m *message) {
-	if !v.has(s, m) {
-		v.demand("stored", v.mayLack(s, m), "MQTT has acknowledged %v, and %s has not stored it", m, s.name)
-		return
-	}
-	v.demand("stored", true, "")
+	v.demand("stored", v.has(s, m) || v.mayLack(s, m), "MQTT has acknowledged %v, and %s has not stored it", m, s.name)
 	if s.took(m) && m.site != s.site {
 		soon := period{m.sent, m.confirmed.Add(promptness)}
 		late := s.copies[m.id][0].life.from.After(soon.to)
@@ -115,7 +111,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	unrefusable := m.has("will") || s.ever("no_ack") || s.account() != m.account()
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, soonAfter(m.underWay())))) ||
-		v.except(messagesExpire, m.expires() && m.site != s.site && (!way.calm(m.underWay()) || v.mayWait(m, s.site, soonAfter(m.underWay())))) ||
+		v.except(messagesExpire, m.expires() && m.site != s.site && v.heldBack(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
 		v.except(refusalsAreAcked, refuses && v.reported(s, limitAt{s.site, "mqtt_refused"}))
 }

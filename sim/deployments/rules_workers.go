@@ -123,7 +123,12 @@ func (v *verdict) hadTime(w *receiver, e *entry) bool {
 	}
 	life := period{w.asked, idleUntil}
 	forgot := (w.has("mem_storage") || w.stream.ever("storage", "persist_mode")) && slices.ContainsFunc(v.way(w).breaks, life.overlaps)
-	return e.life.contains(idleUntil) && idleUntil.Before(w.ended) && v.steady(w, period{from, idleUntil}) && !forgot
+	return e.life.contains(idleUntil) && idleUntil.Before(w.ended) && v.steady(w, period{from, idleUntil}) && !forgot && !v.stalled(w, life)
+}
+
+// stalled reports whether an ordered consumer has needed a replacement in a period, which a limit on consumers can refuse.
+func (v *verdict) stalled(w *receiver, p period) bool {
+	return v.except(watchersStall, w.text("mode") == "ordered" && v.limitsConsumers(w.stream) && !v.steady(w, p))
 }
 
 // steady reports whether a worker was served by one leader and without an outage in a period.
@@ -148,7 +153,7 @@ func (v *verdict) mayMiss(w *receiver, e *entry) bool {
 		return true
 	case w.text("mode") == "ordered":
 		// It holds nothing back, and its library replaces it after an outage.
-		return !s.stillHolds(e) || v.except(watchersStall, v.limitsConsumers(s) && !v.steady(w, since(w.asked)))
+		return !s.stillHolds(e) || v.stalled(w, since(w.asked))
 	}
 	return false
 }

@@ -1,4 +1,4 @@
-# A site whose sessions have no room drops a message of another account.
+# An account whose sessions have no room misses a message of another account.
 
 site hub max_file_store=131072
 account A service_import

@@ -1,4 +1,4 @@
-# An offline session stops its publishers and misses a will, and it loses what max_queued or a lifetime takes.
+# An offline session stops its publishers, and loses what max_queued or a lifetime takes.
 
 site hub max_file_store=131072
 site shop mqtt.max_queued=8
