@@ -82,6 +82,9 @@ func (v *verdict) lacksRoom(s *stream, m *message, p period) bool {
 	if !m.fromMQTT() && !m.has("every") {
 		coming = max(coming, m.position()*(m.number("size")+headerBytes))
 	}
+	if v.site(s.site).has("volume") {
+		coming *= len(m.together) // the log has the whole burst before any of it is applied
+	}
 	return v.neverTakes(s, m, p) || v.full(s, m, p) || v.storage(s.site, s.inMemory(), p).lacks(coming)
 }
 

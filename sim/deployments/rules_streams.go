@@ -218,7 +218,7 @@ func (v *verdict) turnToCopy(s, origin *stream, e *entry) period {
 // the order of its origin.
 func (v *verdict) passedOverByCopy(s, origin *stream, e *entry, turn period) bool {
 	startsLater := s.ever("from.opt_start_seq", "from.opt_start_time") && !v.selects(s, s.configs[0], origin, e.message)
-	return turn.to != forever && e.life.contains(turn.to) && !startsLater && !v.restoredDuring(origin, turn) && !v.mayForget(origin, turn) &&
+	return e.life.to.After(turn.to) && !startsLater && !v.restoredDuring(origin, turn) && !v.mayForget(origin, turn) &&
 		!v.neverTakes(s, e.message, turn) && !v.subjectFull(s, e.message, turn)
 }
 

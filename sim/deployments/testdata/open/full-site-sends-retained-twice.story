@@ -1,5 +1,5 @@
 # A retained message at QoS 0 crosses a link twice if its site has no storage for it.
-breaks heard-once|stored-once|heard-once-by-group
+breaks heard-once|carried-for-receiver|stored-once|heard-once-by-group
 needs site|account max_file_store|jetstream.max_file
 about send retain across storage-full
 
