@@ -80,8 +80,9 @@ func (v *verdict) unwanted(s *stream, m *message, arriving period) bool {
 		return v.selected(w, m) && w.text("mode") != "ordered" && w.since.Before(arriving.from) && !w.ended.Before(arriving.to) && !v.forgotConsumer(w)
 	}
 	copies := func(c *stream) bool {
-		return v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && v.follows(c, s, arriving.from.Add(-transit)) &&
-			!v.restoredDuring(s, arriving)
+		// Only a message that it has taken shows that it has reached its origin.
+		reached := len(originsOf(c.config())) == 1 && c.lastStored(arriving.from).After(c.declaredBefore(arriving.from)) && v.follows(c, s, arriving.from)
+		return reached && v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && !v.restoredDuring(s, arriving)
 	}
 	return slices.ContainsFunc(v.configsDuring(s, arriving), step.isInterest) && !slices.ContainsFunc(s.readers, waits) &&
 		!slices.ContainsFunc(v.copiesOf(s), copies)
@@ -181,14 +182,19 @@ func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) boo
 
 // follows reports whether an origin has known at a time that a mirror or source reads it. A restart or a restore can make it forget that.
 func (v *verdict) follows(s, origin *stream, t time.Time) bool {
-	known := s.since
+	idle := period{s.lastStored(t), t}
+	return v.outages(origin.site, s.site).learned(s.declaredBefore(t)).Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
+}
+
+// declaredBefore returns when the last declaration of a stream was confirmed that was asked for before a time, or else the first.
+func (s *stream) declaredBefore(t time.Time) time.Time {
+	confirmed := s.since
 	for _, declared := range s.declared {
 		if declared.from.Before(t) {
-			known = declared.to
+			confirmed = declared.to
 		}
 	}
-	idle := period{s.lastStored(t), t}
-	return v.outages(origin.site, s.site).learned(known).Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
+	return confirmed
 }
 
 // lastStored returns when a stream has last stored a message before a time, or when it was created.
@@ -230,6 +236,9 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 	for i, config := range s.configs {
 		from := latest(e.life.from, s.declared[i].to)
 		copying := period{from, from.Add(copyTime)}
+		if config.isInterest() {
+			copying = soonAfter(copying) // it rests while it has no reader, and takes a moment to notice one
+		}
 		replaced := i+1 < len(s.configs) && s.declared[i+1].from.Before(copying.to)
 		if !replaced && e.life.contains(copying.to) && v.selects(s, config, origin, e.message) && !origin.everRetains("workqueue") &&
 			v.outages(origin.site, s.site).calm(copying) && !v.mayHaveStopped(s, origin, copying.to) && !v.wasFull(s, origin, e, copying.to) {
@@ -241,7 +250,11 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 
 // wasFull reports whether a mirror or source had no room for an entry of its origin by a time, or has recently had none for another.
 func (v *verdict) wasFull(s, origin *stream, e *entry, t time.Time) bool {
-	return v.lacksRoom(s, e.message, period{e.life.from.Add(-recovery), t}) || v.stoppedAtOversized(s, origin, e)
+	recently := period{e.life.from.Add(-recovery), t}
+	stoppedAt := func(earlier *entry) bool {
+		return earlier.seq < e.seq && earlier.message != nil && v.subjectFull(s, earlier.message, recently)
+	}
+	return v.lacksRoom(s, e.message, recently) || v.stoppedAtOversized(s, origin, e) || slices.ContainsFunc(origin.entries, stoppedAt)
 }
 
 // mayHaveStopped reports whether an origin has gone back or lost its consumers by a time, which stops a mirror, and a source with a

@@ -39,7 +39,7 @@ func (v *verdict) judgeRight(r *receiver, m *message) {
 
 // judgeHearing says that a subscriber, or some member of its group, gets a message unless the run shows why not.
 func (v *verdict) judgeHearing(r *receiver, m *message) {
-	if !v.listens(r, m) && !r.hasNeighbours(m) {
+	if !v.listens(r, m) && (!r.hasNeighbours(m) || v.sharesSession(r)) {
 		return
 	}
 	members, rule := []*receiver{r}, "heard"
@@ -104,7 +104,7 @@ func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 // before any restore.
 func (v *verdict) overtaken(r *receiver, m *message) bool {
 	i := slices.IndexFunc(r.arrivals, func(a arrival) bool { return a.first() == m.first() && a.id > m.id })
-	if i < 0 || !m.acknowledged() || !r.persists() || r.has("share") {
+	if i < 0 || !m.acknowledged() || !r.persists() || r.has("share") || v.sharesSession(r) {
 		return false
 	}
 	waiting := period{m.sent, r.arrivals[i].at}
