@@ -159,7 +159,7 @@ func (v *verdict) wantedBeyond(m *message, site string) bool {
 	if v.site(site).has("remote.hub") || site == "hub" && (hasMQTT || len(v.sites()) > 2 || v.servers("hub") > 1) {
 		return true
 	}
-	if site != "hub" && hasMQTT && (m.site == "hub" || m.has("retain")) {
+	if site != "hub" && hasMQTT && (m.site == "hub" || v.site(m.site).has("remote.hub") || m.has("retain")) {
 		return true
 	}
 	// Whoever reads a stream or a whole account from beyond the link can get any message, and a leaf cluster passes messages around.

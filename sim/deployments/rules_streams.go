@@ -183,7 +183,11 @@ func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) boo
 // follows reports whether an origin has known at a time that a mirror or source reads it. A restart or a restore can make it forget that.
 func (v *verdict) follows(s, origin *stream, t time.Time) bool {
 	idle := period{s.lastStored(t), t}
-	return v.outages(origin.site, s.site).learned(s.declaredBefore(t)).Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
+	known := v.outages(origin.site, s.site).learned(s.declaredBefore(t))
+	if s.site != origin.site || s.account() != origin.account() {
+		known = known.Add(2 * transit) // it has to create a consumer there, after it has given up that of its former filter
+	}
+	return known.Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
 }
 
 // declaredBefore returns when the last declaration of a stream was confirmed that was asked for before a time, or else the first.
