@@ -109,6 +109,9 @@ func (v *verdict) storage(site string, inMemory bool, p period) (st storage) {
 		return st
 	}
 
+	if v.site(site).has("volume") {
+		p = p.widened(time.Minute, 0) // files shrink some time after their messages are gone
+	}
 	for name, h := range v.histories { // order-free: sums
 		if name.Site == site && name.Name == sessionStream {
 			st.sessions += h.loadDuring(p, nil).bytes

@@ -110,11 +110,17 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	refuses := v.neverTakes(s, m, waiting) || (m.site != s.site && underLimits && v.subjectFull(s, m, waiting))
 	// No ack covers a will, a stream with no_ack or that of another account, so nothing waits for room there.
 	unrefusable := m.has("will") || s.ever("no_ack") || s.account() != m.account()
+	heldBack, arriving := m.site != s.site && v.heldBack(m, s.site, way), soonAfter(m.underWay())
+	if heldBack {
+		arriving = waiting
+	}
+	// Reports name no messages, so a refused message may have used up the report of a dropped one.
+	mayBeDropped := heldBack && len(v.drops) > 0
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
-		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, soonAfter(m.underWay())))) ||
-		v.except(messagesExpire, m.expires() && m.site != s.site && v.heldBack(m, s.site, way)) ||
+		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, arriving))) ||
+		v.except(messagesExpire, m.expires() && heldBack) ||
 		v.lostOnTheWay(s, m, s.site) ||
-		v.except(refusalsAreAcked, refuses && v.reported(s, limitAt{s.site, "mqtt_refused"}))
+		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
 }
 
 // judgeUnacknowledged says that a publish without a promise still arrives, and gets its PubAck, unless the run shows why not.
@@ -184,10 +190,17 @@ func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) boo
 func (v *verdict) follows(s, origin *stream, t time.Time) bool {
 	idle := period{s.lastStored(t), t}
 	known := v.outages(origin.site, s.site).learned(s.declaredBefore(t))
-	if s.site != origin.site || s.account() != origin.account() {
-		known = known.Add(2 * transit) // it has to create a consumer there, after it has given up that of its former filter
+	if s.isRemote(origin) {
+		known = known.Add(renewalTime)
 	}
 	return known.Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
+}
+
+// renewalTime is more than a mirror or source needs to replace its consumer at a remote origin, when its filter has changed.
+const renewalTime = 2 * transit
+
+func (s *stream) isRemote(origin *stream) bool {
+	return s.site != origin.site || s.account() != origin.account()
 }
 
 // declaredBefore returns when the last declaration of a stream was confirmed that was asked for before a time, or else the first.
@@ -239,6 +252,9 @@ const copyTime = stepGap / 2
 func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 	for i, config := range s.configs {
 		from := latest(e.life.from, s.declared[i].to)
+		if i > 0 && s.isRemote(origin) {
+			from = latest(from, s.declared[i].to.Add(renewalTime))
+		}
 		copying := period{from, from.Add(copyTime)}
 		if config.isInterest() {
 			copying = soonAfter(copying) // it rests while it has no reader, and takes a moment to notice one

@@ -216,7 +216,8 @@ func (r *run) failOver(s step) {
 	entangled := slices.ContainsFunc(r.streams, func(s *stream) bool {
 		return len(r.upstream(s)) > 1 || slices.ContainsFunc(s.readers, func(w *receiver) bool { return w.site != s.site })
 	})
-	if r.standby == nil || r.hub == r.standby || entangled || r.hasOtherData("hub") {
+	inGroup := slices.ContainsFunc(r.receivers, func(member *receiver) bool { return member.site == "hub" && member.has("queue", "share") })
+	if r.standby == nil || r.hub == r.standby || entangled || inGroup || r.hasOtherData("hub") {
 		return
 	}
 	r.awaitCalm()
