@@ -9,8 +9,12 @@ import (
 
 // This file draws what the MQTT sessions get from leaf connections, importing accounts and NATS clients.
 
-// The connections of leaf queues follow those of the two clients. A hub and two leaf nodes take turns at them.
-const firstLeafConn, leafConns = 3, 3
+// The connections of leaf queues follow those of the two clients. A hub and two leaf nodes take turns at them. A parked queue has a
+// connection of its own, because no gateway gives it filters.
+const (
+	firstLeafConn, leafConns = 3, 3
+	parkedConn               = firstLeafConn + leafConns
+)
 
 // linkControl returns a control that concerns leaf queues, or nil.
 func (g *generator) linkControl(sessions *mqtt.Table) []byte {
@@ -58,6 +62,10 @@ func (g *generator) linkOp() mqtt.Op {
 		}
 	default:
 		op.Kind, op.Message, op.AtLeafNode = mqtt.Post, g.mqttMessage(), g.oneIn(4)
+	}
+
+	if login := op.Leaf.Login; login != nil && login.Stream != "" || login == nil && op.Kind != mqtt.SelectLeaf && g.oneIn(10) {
+		op.Conn = parkedConn
 	}
 
 	// Two such messages fill the first window of a leaf queue.

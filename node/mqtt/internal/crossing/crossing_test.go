@@ -143,6 +143,24 @@ func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 	}
 }
 
+// TestFiltersThatHardlyMergeBecomeOne uses pairs of filters. A wildcard cannot stand for their first token, so each column merges one pair.
+func TestFiltersThatHardlyMergeBecomeOne(t *testing.T) {
+	var f Filters
+	f.Reset()
+	for i := range FiltersMax + columnsMax {
+		f.Set(Sessions, fmt.Sprintf("$p%d.%d", i/2, i%2), mqtt.WantedBySession)
+	}
+	if frame, _ := f.TakeFrame(); len(frame.Interests) != FiltersMax {
+		t.Fatalf("%d columns leave %d filters, want %d", columnsMax, len(frame.Interests), FiltersMax)
+	}
+
+	f.Set(Sessions, "$one.more", mqtt.WantedBySession)
+	frame, _ := f.TakeFrame()
+	if diff := cmp.Diff([]mqtt.Interest{{Pattern: ">", Want: mqtt.WantedBySession}}, frame.Interests); diff != "" {
+		t.Error(diff)
+	}
+}
+
 // TestWindowFollowsTheRate sends through a connection with a round trip of 100 ms.
 func TestWindowFollowsTheRate(t *testing.T) {
 	const size, roundTrip = 1000, int64(100 * time.Millisecond)
