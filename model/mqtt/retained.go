@@ -11,6 +11,9 @@ import (
 	"weir/model/rules"
 )
 
+// RemovalsMax bounds the removed values that a table remembers for the systems at the far ends of its links.
+const RemovalsMax = retained.RemovalsMax
+
 // isOwnValue reports whether no leaf queue has brought a retained message. It is false for nil.
 func isOwnValue(v *retained.Value) bool {
 	if v == nil {
