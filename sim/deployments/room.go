@@ -82,9 +82,6 @@ func (v *verdict) lacksRoom(s *stream, m *message, p period) bool {
 	if !m.fromMQTT() && !m.has("every") {
 		coming = max(coming, m.position()*(m.number("size")+headerBytes))
 	}
-	if v.site(s.site).has("volume") {
-		coming *= len(m.together) // the log has the whole burst before any of it is applied
-	}
 	return v.neverTakes(s, m, p) || v.full(s, m, p) || v.storage(s.site, s.inMemory(), p).lacks(coming)
 }
 
@@ -110,7 +107,12 @@ func (v *verdict) storage(site string, inMemory bool, p period) (st storage) {
 	}
 
 	if v.site(site).has("volume") {
-		p = p.widened(time.Minute, 0) // files shrink some time after their messages are gone
+		// The log has what was sent, even if no stream has kept it, and files shrink only some time later.
+		for _, m := range v.messages {
+			if p.widened(time.Minute, 0).contains(m.sent) {
+				st.streams += m.number("size")
+			}
+		}
 	}
 	for name, h := range v.histories { // order-free: sums
 		if name.Site == site && name.Name == sessionStream {
