@@ -39,7 +39,7 @@ func (v *verdict) judgeRight(r *receiver, m *message) {
 
 // judgeHearing says that a subscriber, or some member of its group, gets a message unless the run shows why not.
 func (v *verdict) judgeHearing(r *receiver, m *message) {
-	if !v.listens(r, m) && (!r.hasNeighbours(m) || v.sharesSession(r)) {
+	if !v.listens(r, m) && (!r.hasNeighbours(m) || v.inheritsShare(r)) {
 		return
 	}
 	members, rule := []*receiver{r}, "heard"
@@ -70,7 +70,12 @@ func (v *verdict) judgeHearing(r *receiver, m *message) {
 // Whatever its rights and however new its subscription, it is then due that message too.
 func (r *receiver) hasNeighbours(m *message) bool {
 	inside := m.previous != nil && m.position() < len(m.together) && !m.has("numbered", "retain") && m.acknowledged()
-	return inside && r.persists() && !r.has("share") && r.got[m.previous.id] > 0 && r.got[m.id+1] > 0
+	return inside && r.persists() && r.got[m.previous.id] > 0 && r.got[m.id+1] > 0
+}
+
+// inheritsShare reports whether the session of a subscriber may have a shared subscription, its own or that of a device with its client id.
+func (l *ledger) inheritsShare(r *receiver) bool {
+	return slices.ContainsFunc(l.receivers, func(other *receiver) bool { return other.name == r.name && other.has("share") })
 }
 
 // persists reports whether a subscriber has an MQTT session that keeps messages while it is offline.
@@ -104,7 +109,7 @@ func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 // before any restore.
 func (v *verdict) overtaken(r *receiver, m *message) bool {
 	i := slices.IndexFunc(r.arrivals, func(a arrival) bool { return a.first() == m.first() && a.id > m.id })
-	if i < 0 || !m.acknowledged() || !r.persists() || r.has("share") || v.sharesSession(r) {
+	if i < 0 || !m.acknowledged() || !r.persists() || v.inheritsShare(r) {
 		return false
 	}
 	waiting := period{m.sent, r.arrivals[i].at}

@@ -1,4 +1,4 @@
-breaks copied
+breaks kept
 
 stream S0 subject_delete_marker_ttl=5s subjects=[a.>]
 stream S1 subjects=[b.>]
