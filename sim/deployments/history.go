@@ -67,14 +67,19 @@ func (l *ledger) sessionsAt(site string) *history {
 // took reports whether the stream has ever stored a message.
 func (h *history) took(m *message) bool { return len(h.copies[m.id]) > 0 }
 
-// loadDuring returns all that the stream has held at some moment of a period, of the entries that count. With nil, all do.
-func (h *history) loadDuring(p period, counts func(*entry) bool) (sum load) {
-	for _, e := range h.entries {
-		if e.life.overlaps(p) && (counts == nil || counts(e)) {
-			sum.messages, sum.bytes = sum.messages+1, sum.bytes+e.bytes
+// loadDuring returns the most that the stream has held at one moment of a period, of the entries that count. With nil, all do.
+func (h *history) loadDuring(p period, counts func(*entry) bool) (peak load) {
+	stored := slices.DeleteFunc(slices.Clone(h.entries), func(e *entry) bool { return !e.life.overlaps(p) || (counts != nil && !counts(e)) })
+	removed := slices.SortedFunc(slices.Values(stored), func(a, b *entry) int { return a.life.to.Compare(b.life.to) })
+	var held load
+	for _, e := range stored {
+		for ; removed[0].life.to.Before(e.life.from); removed = removed[1:] {
+			held.messages, held.bytes = held.messages-1, held.bytes-removed[0].bytes
 		}
+		held.messages, held.bytes = held.messages+1, held.bytes+e.bytes
+		peak = load{max(peak.messages, held.messages), max(peak.bytes, held.bytes)}
 	}
-	return sum
+	return peak
 }
 
 func (h *history) store(e *entry) {

@@ -39,6 +39,11 @@ func (v *verdict) judgeMQTT() {
 	}
 	for _, site := range v.sites() {
 		v.judgeLeftovers(site)
+		if _, surveyed := v.retained[site]; v.retained != nil && !v.site(site).has("no_mqtt") {
+			v.concern(v.site(site))
+			v.demand("available", surveyed || v.sessionsLackRoom(site, 0, moment(v.now)) || v.atStreamLimit(site, sessionStream, v.now),
+				"nobody can subscribe to the retained messages of %s", site)
+		}
 	}
 }
 
@@ -87,6 +92,11 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 	return v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site))
 }
 
+// droppedBehind reports whether a site on the way of a message to another has reported any drop since the message was sent.
+func (l *ledger) droppedBehind(m *message, to string) bool {
+	return slices.ContainsFunc(l.drops, func(d *drop) bool { return slices.Contains(sitesBetween(m.site, to), d.site) && !d.at.Before(m.sent) })
+}
+
 // keepsNothing reports whether a link has broken under a message, and had no queue because one of its ends had no storage for that.
 func (v *verdict) keepsNothing(m *message, to string) bool {
 	return m.site != to && v.outages(m.site, to).broken(m.underWay()) && slices.ContainsFunc(sitesBetween(m.site, to), func(site string) bool {
@@ -120,7 +130,14 @@ func (v *verdict) necessary(d *drop) bool {
 		}
 		return st.queuesHave(3, v.largestMessage())
 	}
-	return above(site, "mqtt.max_queued", waiting) || (d.ofLink() && waiting > v.linkQueueMax(d.site))
+	if !d.ofLink() {
+		return above(site, "mqtt.max_queued", waiting)
+	}
+	// max_queued bounds the queue of a link only while that link is down.
+	down := slices.ContainsFunc(v.sites(), func(other string) bool {
+		return other != d.site && !betweenLeaves(d.site, other) && v.outages(d.site, other).broken(at)
+	})
+	return (down && above(site, "mqtt.max_queued", waiting)) || waiting > v.linkQueueMax(d.site)
 }
 
 func (l *ledger) largestMessage() (bytes int) {
@@ -277,7 +294,7 @@ func (v *verdict) mayFollow(later, earlier *message) bool {
 func (v *verdict) lostRemoval(m *message, site string) bool {
 	removals := len(slices.DeleteFunc(slices.Clone(v.messages), func(other *message) bool { return !other.clears() || other.sent.IsZero() }))
 	tooMany := slices.ContainsFunc(sitesBetween(m.site, site), func(passed string) bool { return removals > v.scaled(passed, mqtt.RemovalsMax) })
-	queued := m.acknowledged() && len(v.drops) == 0 && slices.ContainsFunc(v.receivers, func(r *receiver) bool {
+	queued := m.acknowledged() && !v.droppedBehind(m, site) && slices.ContainsFunc(v.receivers, func(r *receiver) bool {
 		return r.site == site && r.persists() && r.ended == forever && v.subscribed(r, m)
 	})
 	return v.except(removalsAreLost, m.clears() && tooMany && !queued && !v.outages(m.site, site).calm(since(m.sent)))

@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"weir/sim/internal/evidence"
@@ -15,6 +16,10 @@ func (v *verdict) judgeStream(s *stream) {
 		if s.took(m) {
 			v.judgeCopies(s, m)
 			v.judgeHeaders(s, m)
+		}
+		for _, seq := range s.holds[m.id] {
+			v.demand("stored-by-right", slices.ContainsFunc(s.copies[m.id], func(e *entry) bool { return e.seq == seq }),
+				"a client finds %v in %s under the sequence %d, under which it was never stored", m, s.name, seq)
 		}
 		if m.duplicateIn[s.name] {
 			hasOriginal := slices.ContainsFunc(v.twins(m), func(twin *message) bool { return len(v.ways(s, twin)) > 0 })
@@ -115,7 +120,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 		arriving = waiting
 	}
 	// Reports name no messages, so a refused message may have used up the report of a dropped one.
-	mayBeDropped := heldBack && len(v.drops) > 0
+	mayBeDropped := heldBack && v.droppedBehind(m, s.site)
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, arriving))) ||
 		v.except(messagesExpire, m.expires() && heldBack) ||
@@ -492,9 +497,12 @@ func (v *verdict) forgotten(s *stream, e *entry) bool {
 	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
 }
 
-// mayForget reports whether a stream that does not sync its messages has been through a restart in a period.
+// mayForget reports whether a stream in memory has been through a restart in a period, or one that does not sync through a power cut.
 func (v *verdict) mayForget(s *stream, p period) bool {
-	stopped := slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, p.overlaps)
+	cutsPower := func(f fault) bool {
+		return f.site == s.site && strings.HasSuffix(f.name, "power-off") && f.widened(0, transit).overlaps(p)
+	}
+	stopped := slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, p.overlaps) && slices.ContainsFunc(v.faults, cutsPower)
 	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, p)) || v.except(asyncForgets, s.ever("persist_mode") && stopped)
 }
 

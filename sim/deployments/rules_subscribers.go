@@ -136,7 +136,8 @@ func (v *verdict) judgeHeard(r *receiver, m *message) {
 	}
 	if m.previous != nil && r.got[m.previous.id] > 0 && v.listens(r, m.previous) {
 		// A retained message that a queue has dropped still comes later, as the value of its topic.
-		v.demand("heard-in-order", r.firstArrival(m.previous) < first || (m.has("retain") && len(v.drops) > 0) || v.rebuiltOnTheWay(m.previous, r.site),
+		cameAsValue := m.has("retain") && v.droppedBehind(m.previous, r.site)
+		v.demand("heard-in-order", r.firstArrival(m.previous) < first || cameAsValue || v.rebuiltOnTheWay(m.previous, r.site),
 			"%s of %v has got %v before the one that was sent first", r.name, r.client, m)
 	}
 	if m.expires() && v.outages(m.site, r.site).calm(since(m.sent)) && !v.mayWait(m, r.site, soonAfter(m.underWay())) {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 var linkTarget = regexp.MustCompile(`\]\([^)]*\)`)
@@ -24,6 +26,22 @@ func TestExceptionsQuoteTheManual(t *testing.T) {
 		}
 		if !strings.Contains(plainText(string(page)), e.words) {
 			t.Errorf("%s does not say %q; if the exception is gone, delete it from rules.go", e.page, e.words)
+		}
+	}
+}
+
+// An exception that excuses a leak must not hold for the stories next to its own.
+func TestOnlyRenamingAtAnotherSiteExcusesALeak(t *testing.T) {
+	gate.Only(t, "plays whole deployments")
+	const listener, reader = "site shop\nuser alice subscribe.deny=[a.y]\nlisten > as=alice\n", "\npublish a.y\nconsume C0 mode=push stream=S1"
+	for streams, excused := range map[string]bool{ // order-free: independent cases
+		"stream S0 at=shop subjects=[a.>]\nwait 1s\nstream S1 at=shop from=[S0] from.rename": true,
+		"stream S0 at=shop subjects=[a.>]\nwait 1s\nstream S1 at=shop from=[S0]":             false,
+		"stream S0 subjects=[a.>]\nwait 1s\nstream S1 from=[S0] from.rename":                 false,
+	} {
+		v := mustPass(t, parseStory(listener+streams+reader))
+		if got := v.excepted[newNamesShow] > 0; got != excused {
+			t.Errorf("with the streams\n%s\nthe exception holds: %t, want %t", streams, got, excused)
 		}
 	}
 }

@@ -35,12 +35,16 @@ func (v *verdict) judgeDelivery(w *receiver, m *message) {
 	if !w.stream.took(m) || !v.selected(w, m) {
 		return
 	}
-	// A worker that refuses a message has a right to the next attempt only while there is one.
-	served := w.done[m.id] || (w.got[m.id] > 0 && (w.has("max_deliver") || w.ended != forever || len(w.stream.holds[m.id]) == 0))
 	missed := func(e *entry) bool {
+		if refused := w.got[m.id] > 0; refused {
+			// The worker has a right to the next attempt while there is one.
+			wasLast := w.has("max_deliver") && (e.givenUp || w.got[m.id] >= w.number("max_deliver"))
+			return !wasLast && v.mayRead(w.client, w.stream, w.filters()) && !v.mayMiss(w, e)
+		}
 		return v.passedOver(w, e) || (v.mayRead(w.client, w.stream, w.filters()) && !w.skips(e) && (v.hadTime(w, e) || !v.mayMiss(w, e)))
 	}
-	v.demand("delivered", served || !slices.ContainsFunc(w.stream.copies[m.id], missed), "%s has not got %v from %s", w.name, m, w.stream.name)
+	v.demand("delivered", w.done[m.id] || !slices.ContainsFunc(w.stream.copies[m.id], missed),
+		"%s has not got %v from %s", w.name, m, w.stream.name)
 }
 
 // skips reports whether the deliver policy of a consumer may leave out an entry.
