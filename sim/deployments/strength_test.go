@@ -15,7 +15,7 @@ import (
 // These checks keep the fixed cases from becoming weaker unnoticed. A change of the generator draws other cases, and can move the figures.
 
 // noticedMin is how many erased arrivals in 100 the rules must notice. Raise a figure when the rules have become stronger.
-var noticedMin = map[string]float64{atStreams: 94, atCopies: 86, atWorkers: 88, atSessions: 80, atTheEnd: 99}
+var noticedMin = map[string]float64{atStreams: 94, atCopies: 86, atWorkers: 88, atSessions: 86, atTheEnd: 99}
 
 func (c *campaign) checkStrength(t *testing.T) {
 	for _, rule := range slices.Sorted(maps.Keys(promises)) {
