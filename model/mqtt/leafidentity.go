@@ -9,25 +9,27 @@ import (
 	"weir/model/subject"
 )
 
-// A site is a leaf node that dials a hub. When a link comes up, the hub has to give the site the queue that it has kept for that site: with a
-// new queue the site would miss its backlog, and with the queue of another site it would take that site's messages. The hub knows a site by
-// its name, its user and its data directory. Operators change each of these, so a site keeps its queue if one of the three changes:
+// This file finds the leaf queue (leafqueue.go) that belongs to a login, which is the description of the system at the far end of a link.
 //
-//	what has changed    for example              the site keeps its queue if
-//	the name            a new container          it has the same JetStream domain, and no connection holds the queue
-//	the user            new credentials          it has a name, and the new user may read all that the queue keeps
-//	the data directory  a restore on a new disk  its sessions come from a backup, and no connection holds the queue
+// A site is a system that dials this one, usually a leaf node that dials its hub. When the link comes up, the site has to get the queue that
+// was kept for it: with a new queue it would miss its backlog, and with the queue of another site it would take that site's messages. A site
+// is known by its name, its user and its data directory. Operators change each of these, so a site keeps its queue if one of them changes.
+// A server without a server_name makes up a new name at each start, so for such an unnamed site the JetStream domain stands in for the name.
+//
+//	what has changed               for example              the site keeps its queue if
+//	the name                       a new container          it has the same domain, and no connection holds the queue
+//	the domain of an unnamed site  an edited configuration  no connection holds the queue
+//	the user                       new credentials          it has a name, and the new user may read all that the queue keeps
+//	the data directory             a restore on a new disk  its sessions come from a backup, and no connection holds the queue
 //
 // Suppose that the sites north and south are installed from one disk image, and share a user. South differs from north only in its name, but
 // north holds the queue or has another domain. So south gets a queue of its own, and from then on each site matches its own queue exactly.
-//
-// A server without a server_name makes up a new name at each start. Its domain therefore stands in for its name.
 
 // LeafIdentity is what a far end is known by, apart from LeafLogin.Name. It needs rules.MQTTSitesKeepQueues, and is zero before.
 type LeafIdentity struct {
-	// Account is a digest of the account at the far end, and is never 0.
+	// Account is a digest of the account at the far end. It is 0 only in the zero LeafIdentity.
 	Account uint64
-	// User is a digest of the user of the connection. It is 0 for all users whom a callout has admitted without naming them.
+	// User is a digest of the user of the connection. It is 0 for all users whom an auth callout has admitted without naming them.
 	User uint64
 	// Directory is a digest of the far end's data directory, or 0 if the far end keeps no queues.
 	Directory uint64
@@ -37,7 +39,9 @@ type LeafIdentity struct {
 	Named, Restored bool
 }
 
-func (id *LeafIdentity) known() bool { return id.Account != 0 }
+func (id *LeafIdentity) known() bool        { return id.Account != 0 }
+func (id *LeafIdentity) hasOwnUser() bool   { return id.User != 0 }
+func (id *LeafIdentity) hasDirectory() bool { return id.Directory != 0 }
 
 func (id *LeafIdentity) append(dst []byte) []byte {
 	dst = fields.AppendText(codec.AppendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
@@ -45,19 +49,26 @@ func (id *LeafIdentity) append(dst []byte) []byte {
 }
 
 func readLeafIdentity(r *fields.Reader) LeafIdentity {
-	return LeafIdentity{User: r.Uvarint(), Account: r.Uvarint(), Directory: r.Uvarint(), Domain: string(r.Bytes()), Named: r.Bool(), Restored: r.Bool()}
+	return LeafIdentity{
+		User: r.Uvarint(), Account: r.Uvarint(), Directory: r.Uvarint(), Domain: string(r.Bytes()), Named: r.Bool(), Restored: r.Bool(),
+	}
 }
 
 // FarSystem returns a number that is the same for all accounts and users of the far end, or 0 if its data directory is not known.
 func (l *LeafLogin) FarSystem() uint64 {
 	id := &l.Identity
-	if id.Directory == 0 {
+	if !id.hasDirectory() {
 		return 0
 	}
+
+	const (
+		neverZero = 1 // is set in each result, because 0 stands for an unknown system
+		ofDomain  = 0 // a third input, so that a domain does not hash like a name with the same text
+	)
 	if !id.Named {
-		return codec.Hash(id.Directory, codec.HashBytes([]byte(id.Domain)), 0) | 1
+		return codec.Hash(id.Directory, codec.HashBytes([]byte(id.Domain)), ofDomain) | neverZero
 	}
-	return codec.Hash(id.Directory, codec.HashBytes([]byte(l.Name))) | 1
+	return codec.Hash(id.Directory, codec.HashBytes([]byte(l.Name))) | neverZero
 }
 
 // agreement says in which parts two logins agree. All its fields are false unless both logins have an identity, with the same account.
@@ -74,48 +85,52 @@ func (l *LeafLogin) agreementWith(other *LeafLogin) agreement {
 		return agreement{}
 	}
 	return agreement{
-		name: a.Named && b.Named && l.Name == other.Name, unnamed: !a.Named && !b.Named,
-		user: a.User == b.User, directory: a.Directory != 0 && a.Directory == b.Directory, domain: a.Domain == b.Domain,
+		name:      a.Named && b.Named && l.Name == other.Name,
+		unnamed:   !a.Named && !b.Named,
+		user:      a.User == b.User,
+		directory: a.hasDirectory() && a.Directory == b.Directory,
+		domain:    a.Domain == b.Domain,
 	}
 }
 
 // nameOrDomain reports whether the two logins have the same name, or else no names and the same domain.
 func (same agreement) nameOrDomain() bool { return same.name || same.unnamed && same.domain }
 
-// replaces reports whether a far end is a new system in the place of a former one, so that it may yet get the former system's
-// streams (leafawait.go). A hub with another name is a standby, and not a rebuilt hub.
-func (l *LeafLogin) replaces(former *LeafLogin) bool {
-	same := l.agreementWith(former)
-	standby := l.Identity.Named && former.Identity.Named && l.Name != former.Name
-	return l.System != former.System && !same.directory && !standby
+// isRebuildOf reports whether a far end seems to be the former far end of its queue, set up anew on an empty disk. The queue then holds back
+// messages until an operator has restored the streams there (leafawait.go).
+func (l *LeafLogin) isRebuildOf(former *LeafLogin) bool {
+	hasOtherData := l.System != former.System && !l.agreementWith(former).directory
+	// A system with another configured name is a different one, such as a standby hub, and is not expected to get the former one's streams.
+	hasOtherName := l.Identity.Named && former.Identity.Named && l.Name != former.Name
+	return hasOtherData && !hasOtherName
 }
 
-// find returns the queue of a far end or of a stream, or nil.
+// find returns the queue of a far end, or the parked queue of a stream (leafparked.go). It returns nil if there is none.
 func (set *leafQueues) find(login *LeafLogin) *leafQueue {
-	// A queue stays with its stream, and with the side that dials.
+	// A parked queue is only for its stream. The queue for a system that this one dials is never given to a site, nor the reverse.
 	candidates := slices.DeleteFunc(set.all(), func(q *leafQueue) bool {
-		return q.login.Stream != login.Stream || (q.login.Remote != 0) != (login.Remote != 0)
+		return q.login.Stream != login.Stream || q.login.isDialed() != login.isDialed()
 	})
-	if login.Remote == 0 && login.Identity.known() {
+	if !login.isDialed() && login.Identity.known() {
 		return findSite(candidates, login)
 	}
 
 	// A remote is an entry of this system's configuration that names a far end to dial. The queue of a remote goes to whichever system answers
 	// there. If the remote's addresses have been edited, its queue is still found as long as the account has no other remote.
-	// Logins without an identity, and those of streams, are found by System alone.
+	// For a site without an identity, only the first rule can match. It also matches the parked queue of a stream, whose System is 0.
 	return cmp.Or(
 		firstWhere(candidates, func(q *leafQueue) bool { return q.login.System == login.System }),
-		firstWhere(candidates, func(q *leafQueue) bool { return login.Remote != 0 && q.login.Remote == login.Remote }),
+		firstWhere(candidates, func(q *leafQueue) bool { return login.isDialed() && q.login.Remote == login.Remote }),
 		firstWhere(candidates, func(q *leafQueue) bool { return login.SoleRemote && q.login.SoleRemote }),
 	)
 }
 
-// findSite is find for a far end that has dialed this system. The queues are ordered by age. The rules are tried from the
-// strictest to the most lenient, so a site never takes the queue of a similar site while it has one of its own.
+// findSite returns the queue of a site among some queues, or nil. The rules are tried from the strictest to the most lenient, so a site
+// never takes the queue of a similar site while it has one of its own.
 func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
-	// All users whom a callout has admitted without a name have the User 0. Such a user has to show by its permissions that it may have the queue.
+	// The users whom an auth callout has not named all look alike. Such a user has to show by its permissions that it may have the queue.
 	sameUser := func(same agreement, q *leafQueue) bool {
-		return same.user && (login.Identity.User != 0 || login.Rules.mayTakeOver(q))
+		return same.user && (login.Identity.hasOwnUser() || login.Rules.mayTakeOver(q))
 	}
 	unchanged := func(q *leafQueue) bool {
 		same := login.agreementWith(&q.login)
@@ -124,12 +139,15 @@ func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	// Such a queue has not been connected since the upgrade to rules.MQTTSitesKeepQueues.
 	withoutIdentity := func(q *leafQueue) bool { return !q.login.Identity.known() && q.login.System == login.System }
 	renamed := func(q *leafQueue) bool {
-		// If the queue is connected, the site with the former name is still there, and this site is a clone of its disk.
 		same := login.agreementWith(&q.login)
-		return same.directory && (same.domain || same.unnamed) && !q.Connected() && sameUser(same, q)
+		// Either the name has changed within one domain, or there is no name, and the domain that stands in for it has changed.
+		onlyNameDiffers := same.directory && (same.domain || same.unnamed)
+		// If the queue is connected, the site with the former name is still there, and this site is a clone of its disk.
+		return onlyNameDiffers && !q.Connected() && sameUser(same, q)
 	}
 	hasNewUser := func(q *leafQueue) bool {
-		// The connection of the former user may still seem alive. Without a name, the user is all that tells a site from its clones.
+		// The queue may be connected, because the connection of the former user may still seem alive. The site needs a name, because
+		// only their users tell unnamed clones of one disk apart.
 		same := login.agreementWith(&q.login)
 		return same.name && same.directory && login.Rules.mayTakeOver(q)
 	}
@@ -145,24 +163,24 @@ func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
 // queues finds the queue too, but only so that an IdleLeaf can stop it from filling.
 func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	id := &login.Identity
-	keepsNoQueues := id.Directory == 0 && id.Named
-	hasOwnUser := id.User != 0 // without a directory, only the user shows that this is the same site
-	if !hasOwnUser || !id.Restored && !keepsNoQueues {
+	keepsNoQueues := !id.hasDirectory() && id.Named
+	mayHaveFormerQueue := id.Restored || keepsNoQueues
+	if !mayHaveFormerQueue || !id.hasOwnUser() { // with another directory, only the user shows that this is the same site
 		return nil
 	}
 
-	var newest *leafQueue
+	var newest *leafQueue // the queues of leaf nodes are ordered by age, so the last match is the newest
 	for _, q := range queues {
 		same := login.agreementWith(&q.login)
 		if !same.nameOrDomain() || !same.user {
 			continue
 		}
 		if newest != nil && same.unnamed {
-			return nil // any of these sites may have been restored
+			return nil // several unnamed sites match, and any of them may be the one that was restored
 		}
 		newest = q
 	}
-	if newest == nil || newest.Connected() { // the original is still running beside its restored copy
+	if newest == nil || newest.Connected() { // if it is connected, the original site is still running beside its restored copy
 		return nil
 	}
 	return newest
@@ -175,8 +193,8 @@ func firstWhere(queues []*leafQueue, fits func(*leafQueue) bool) *leafQueue {
 	return nil
 }
 
-// mayTakeOver reports whether a user with these rules may have the queue of another user. Whoever has a queue can read its messages, and the
-// messages that it may not read are dropped. So the new user has to be permitted all that the queue keeps.
+// mayTakeOver reports whether a user with these permissions may have the queue of another user. Whoever has a queue can read its messages,
+// and the messages that it may not read are dropped. So the new user has to be permitted all that the queue keeps.
 func (r *LeafRules) mayTakeOver(q *leafQueue) bool {
 	if r.equal(&q.login.Rules) {
 		return true
@@ -190,7 +208,10 @@ func (r *LeafRules) mayTakeOver(q *leafQueue) bool {
 	if len(q.subscriptions) == 0 && q.messages() > 0 {
 		return permitsAll(">") // no filter says what the messages are
 	}
-	return !slices.ContainsFunc(q.subscriptions, func(sub *Subscription) bool {
-		return !permitsAll(sub.Filter.Pattern) || !permitsAll(QueuedPrefix+sub.Filter.Pattern)
-	})
+	for _, filter := range q.subscriptions {
+		if pattern := filter.Filter.Pattern; !permitsAll(pattern) || !permitsAll(QueuedPrefix+pattern) {
+			return false
+		}
+	}
+	return true
 }

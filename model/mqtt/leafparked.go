@@ -7,12 +7,17 @@ import (
 	"weir/model/rules"
 )
 
-// A message that has crossed a link may be meant for a stream that has no room for it. If the far end had to keep the message, that one stream
-// would stop all topics of the link. So the gateway parks the message: it stores it in a queue for that stream, and then acknowledges it to
-// the far end. Later messages for the stream are parked behind it, so that they stay in order.
+// A message that has crossed a link (leafqueue.go) may be meant for a stream of this system that has no room for it. If the far end had to
+// keep the message, that one stream would stop all topics of the link. So the gateway, which is the server with the link, parks the message:
+// it stores it in a queue for that stream, and then acknowledges it to the far end. Later messages for the stream are parked behind it, so
+// that they stay in order.
 //
-// A gateway works off a parked queue as it does the queue of a link, with OpenLeaf and AckLeaf, and the stream takes the place of the far end.
-// So a parked message also has a position, by which the stream takes it exactly once.
+// A gateway empties a parked queue as it does the queue of a link, with OpenLeaf and AckLeaf, but gives the messages to the stream. A parked
+// message therefore has two positions:
+//
+//   - The position under which it has crossed the link is saved in its header. The stream skips a position that it has taken before, so it
+//     stores the message once, however often the message is parked or offered.
+//   - Its position in the parked queue serves only for the AckLeaf that removes it from there, once the stream has committed it.
 
 // parkedPrefix precedes the name of a stream in the id of its parked queue.
 const parkedPrefix = LeafPrefix + "stream/"
@@ -31,15 +36,14 @@ func (q *parkedQueue) lengthMax() int { return q.table.leafs.lengthMax() }
 // An empty parked queue has nothing to remember. The next Park creates a new one.
 func (q *parkedQueue) idleExpiry() uint32 { return 0 }
 
-// OfAccount joins the name of a stream and that of its account in LeafLogin.Stream, if that account only imports the messages. The name of a
-// stream has no spaces.
+// OfAccount is part of the LeafLogin.Stream for a stream of another account, which imports the messages from this one, as in
+// "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
 const OfAccount = " of account "
 
-// OfImporter reports whether a LeafLogin.Stream names a stream of an importing account. Such a stream must not hold up a link, so its queue
-// drops messages at its bound. The queue of any other stream refuses them.
+// OfImporter reports whether a LeafLogin.Stream names a stream of an importing account.
 func OfImporter(stream string) bool { return strings.Contains(stream, OfAccount) }
 
-// park applies a Park that a connection of a gateway has sent.
+// park applies a Park, which adds a message to the parked queue of a stream. op.Conn has the queue of the link that the message came over.
 func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	t := set.table
 	q := set.queueWithRoomFor(g, op)
@@ -52,11 +56,12 @@ func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 
 	stored := t.store(&op.Message, ForeignPublisher)
 	q.enqueue(stored)
-	t.held.Release(stored.Seq)
+	t.held.Release(stored.Seq) // the reference from store; the queue has taken its own
 	return Done
 }
 
-// queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if there is no room.
+// queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if the Park has to
+// be refused.
 func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 	t, stream := set.table, op.Leaf.Stream
 	hasStorage := !set.storageFull && t.stream.Writable() && t.stream.HasRoom(&op.Message)
@@ -65,8 +70,15 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 	}
 
 	q := set.findOrCreate(&LeafLogin{Stream: stream}, g)
-	refusesWhenFull := !OfImporter(stream) && t.has(rules.MQTTSendersKeepOverflow) // otherwise the queue drops its oldest message
-	if q == nil || q.queue.Len() >= q.kind.lengthMax() && refusesWhenFull {
+	if q == nil {
+		return nil
+	}
+
+	// A full queue normally refuses the message, which then stays at the far end. It takes the message and drops its oldest one in two
+	// cases: the stream of another account must not hold up this account's link, and before rules.MQTTSendersKeepOverflow no queue refused.
+	isFull := q.queue.Len() >= q.kind.lengthMax()
+	dropsOldest := OfImporter(stream) || !t.has(rules.MQTTSendersKeepOverflow)
+	if isFull && !dropsOldest {
 		return nil
 	}
 	return q
@@ -75,16 +87,18 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 // ParkedQueue describes the parked queue of a stream.
 type ParkedQueue struct {
 	Stream string
-	// Messages and Bytes measure the messages that wait or are in flight. Replicas may differ in Bytes. Bound is as in LeafInfo.
+	// Messages counts the messages that wait or are in flight, and Bound is how many may wait.
 	Messages, Bound int
-	Bytes           int64
+	// Bytes is the size of the Messages. Replicas may differ in it, so no replicated decision may depend on it.
+	Bytes int64
 }
 
 // Parked yields the parked queues that have messages, the oldest queue first.
 func (t *Table) Parked() iter.Seq[ParkedQueue] {
 	return func(yield func(ParkedQueue) bool) {
 		for _, q := range t.leafs.parked {
-			info := ParkedQueue{Stream: q.login.Stream, Messages: q.messages(), Bound: q.kind.lengthMax(), Bytes: q.queue.Bytes() + q.window.Usage().Bytes}
+			bytes := q.queue.Bytes() + q.window.Usage().Bytes
+			info := ParkedQueue{Stream: q.login.Stream, Messages: q.messages(), Bound: q.kind.lengthMax(), Bytes: bytes}
 			if info.Messages > 0 && !yield(info) {
 				return
 			}

@@ -11,8 +11,15 @@ import (
 	"weir/spec/assert"
 )
 
-// leafQueues is the set of all leaf queues of a table. It finds the queue for an operation, and the queues for a message (leafroute.go).
-// All of it is derived from Table.mailboxes, so no checkpoint has it.
+// A table has one leaf queue for each system at the far end of a link, and one parked queue for each stream that has had no room for
+// messages from links. This file keeps the set of those queues, hands each operation to its queue, and answers questions about the set.
+// leafqueue.go explains the queues and defines the terms.
+
+// noToken is the Notice.Token of an outcome that carries no number.
+const noToken = 0
+
+// leafQueues is the set of all leaf queues of a table. Its lists and its index are derived from Table.mailboxes, and the other fields
+// matter only within one command, so no checkpoint has any of it.
 type leafQueues struct {
 	table *Table
 	// Each queue that has not ended is in exactly one of these lists, which are ordered by age. hubs and leafNodes have the queues of links,
@@ -25,15 +32,15 @@ type leafQueues struct {
 
 	// storageFull is Batch.Full of the batch that is being applied.
 	storageFull bool
-	// missedMessage is set if a queue has not got the last published message, for lack of storage.
+	// missedMessage is set by noteMissed, and cleared by each Table.distribute. It makes the outcome of a Publish or an Import Unqueued.
 	missedMessage bool
 
-	// recipients is the result of findRecipients, and scratchSubject is space for one subject.
+	// These buffers are reused to avoid allocations. recipients is the result of findRecipients, and scratchSubject holds one subject.
 	recipients     []recipient
 	scratchSubject []byte
 }
 
-// apply applies an operation on a leaf queue. op.go describes each kind.
+// apply applies an operation on a leaf queue, and returns the contents of the Notice for the gateway. op.go describes each kind.
 func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	if op.Leaf != nil && op.Leaf.Login != nil {
 		return set.applyByLogin(g, op)
@@ -43,22 +50,22 @@ func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	// effect: the new connection sends and receives all unacknowledged messages again.
 	s := g.sessions[op.Conn]
 	if s == nil || s.leaf == nil {
-		return Fenced, 0
+		return Fenced, noToken
 	}
 	switch op.Kind {
 	case SelectLeaf:
-		s.leaf.applySelect(op.Leaf)
+		s.leaf.applySelectLeaf(op.Leaf)
 	case AckLeaf:
 		s.leaf.acknowledgeThrough(op.Leaf)
 	case Cross, CrossBy:
-		return s.leaf.receive(op), 0
+		return s.leaf.receive(op), noToken
 	case Park:
-		return set.park(g, op), 0
+		return set.park(g, op), noToken
 	}
-	return Done, 0
+	return Done, noToken
 }
 
-// applyByLogin applies an operation that names its queue by a login.
+// applyByLogin applies an operation that describes the far end by a login, and so does not depend on a connection that has the queue.
 func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	login := op.Leaf.Login
 	set.table.meter.Work += cost.Of(set.len(), cost.Examine) // finding a queue visits all of them
@@ -66,11 +73,11 @@ func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64
 	switch op.Kind {
 	case OpenLeaf:
 		if g.sessions[op.Conn] != nil { // a connection has at most one queue
-			return Refused, 0
+			return Refused, noToken
 		}
 		q := set.findOrCreate(login, g)
 		if q == nil {
-			return Refused, 0
+			return Refused, noToken
 		}
 		return q.linkUp(g, op.Conn, login)
 	case PrepareLeaf:
@@ -79,21 +86,22 @@ func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64
 			q = set.findOrCreate(login, g)
 		}
 		if q == nil {
-			return Refused, 0
+			return Refused, noToken
 		}
 	case IdleLeaf:
 		if q := set.find(login); q != nil && !q.Connected() {
-			q.stopFilling()
+			q.applyIdleLeaf()
 		}
 	case ProbeLeaf:
 		if q := set.find(login); q == nil || !q.takesMessages() {
-			return Refused, 0
+			return Refused, noToken
 		}
 	}
-	return Done, 0
+	return Done, noToken
 }
 
-// findOrCreate returns the queue for a login. It returns nil if there is none, and the table has no room for a new one.
+// findOrCreate returns the queue for a login, which it creates if necessary. It returns nil if a new queue would exceed StateBytesMax, or
+// if the cluster's version has no leaf queues yet.
 func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	t := set.table
 	if q := set.find(login); q != nil {
@@ -101,7 +109,7 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	}
 
 	id := LeafPrefix + login.Name
-	if login.Stream != "" {
+	if login.isForStream() {
 		id = parkedPrefix + login.Stream
 	}
 	for suffix := t.serial; t.byClientID[id] != nil; suffix++ { // two far ends may have one name
@@ -113,14 +121,14 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 
 	q := set.create(id, &leafState{login: *login})
 	q.salt = codec.Hash(g.Epoch, q.serial)
-	q.sync.resendValuesFrom(1) // a new far end may lack any retained value
+	q.sync.resendValuesFrom(firstSeq) // a new far end may lack any retained value
 	q.expiry, q.leftAt, q.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax
-	q.window.Resize(leafWindowDeliveries, 0)
-	q.name()
+	q.window.Resize(leafWindowDeliveries, 0) // the bound on bytes is set by linkUp
+	q.name()                                 // registers the id, and calls set.add
 	return q
 }
 
-// create adds a disconnected queue to the table. The queue joins the set when it is given its name.
+// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.name, which adds the queue to the set.
 func (set *leafQueues) create(id string, state *leafState) *leafQueue {
 	q := newLeafQueue(state)
 	set.table.addMailbox(&q.mailbox, q, id)
@@ -166,16 +174,18 @@ func (set *leafQueues) len() int { return len(set.hubs) + len(set.leafNodes) + l
 // all returns a new list of all queues.
 func (set *leafQueues) all() []*leafQueue { return slices.Concat(set.hubs, set.leafNodes, set.parked) }
 
-// subjectOf returns the subject of a stored message, which is empty if the message is gone. The result is scratchSubject.
+// subjectOf returns the subject of a stored message, which is empty if the message is gone. The result is valid until the next
+// use of scratchSubject.
 func (set *leafQueues) subjectOf(seq uint64) []byte {
 	set.scratchSubject = append(set.scratchSubject[:0], set.table.stream.Subject(seq)...)
 	return set.scratchSubject
 }
 
-// routesFor returns the filters of leaf queues that match a stored message. The slice is valid until the next match.
+// routesFor returns the routes that match a stored message. A route has the filters of all leaf queues with one pattern. The slice is
+// valid until the next routes.match.
 func (set *leafQueues) routesFor(seq uint64) []*route {
-	if to := set.subjectOf(seq); len(to) > 0 {
-		return set.routes.match(to)
+	if subject := set.subjectOf(seq); len(subject) > 0 {
+		return set.routes.match(subject)
 	}
 	return nil
 }
@@ -199,10 +209,10 @@ type LeafInfo struct {
 func (q *leafQueue) leafInfo() *LeafInfo {
 	isDurable := func(filter *Subscription) bool { return filter.want&wantedDurably != 0 }
 	info := &LeafInfo{
-		Name: q.login.Name, Dialed: q.login.Remote != 0, Lasting: slices.ContainsFunc(q.subscriptions, isDurable), Stream: q.login.Stream,
+		Name: q.login.Name, Dialed: q.login.isDialed(), Lasting: slices.ContainsFunc(q.subscriptions, isDurable), Stream: q.login.Stream,
 		Bound: q.kind.lengthMax(), SlowStreams: q.slow.names,
 	}
-	if len(q.awaited.patterns) > 0 {
+	if q.awaited.any() {
 		info.Awaited = q.awaited.patterns[0]
 	}
 	return info
@@ -230,7 +240,8 @@ func (t *Table) HasLeafQueue(login *LeafLogin) (exists, fillsDisconnected bool) 
 func (t *Table) Relays() bool {
 	set := &t.leafs
 	takesFromLeafNodes := func(q *leafQueue) bool { return !q.login.Isolated }
-	return len(set.hubs)+len(set.leafNodes) > 1 && (len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes))
+	hasSeveralLinks := len(set.hubs)+len(set.leafNodes) > 1
+	return hasSeveralLinks && (len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes))
 }
 
 // HasClients reports whether the table has a session that is not a leaf queue.
@@ -238,13 +249,13 @@ func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafs.len() }
 
 // ServesOnlyLinks reports whether the table has no session of a client, and no retained message but those that have come over links.
 func (t *Table) ServesOnlyLinks() bool {
-	isOwn := func(v *retained.Value) bool { return isOwnValue(v) && !v.Removal }
-	return !t.HasClients() && !slices.ContainsFunc(t.retained.Slots(), isOwn)
+	isRetainedLocally := func(v *retained.Value) bool { return isOwnValue(v) && !v.Removal }
+	return !t.HasClients() && !slices.ContainsFunc(t.retained.Slots(), isRetainedLocally)
 }
 
 // Expendable reports whether the table holds nothing but what links have brought and will bring again, so that a restore may take its place.
 func (t *Table) Expendable() bool {
-	hasBacklog := func(q *leafQueue) bool { return q.charged() > 0 }
-	return t.has(rules.MQTTLeafQueues) && t.leafs.hasLinkQueues() && !t.HasClients() &&
-		!slices.ContainsFunc(t.leafs.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
+	hasBacklog := func(q *leafQueue) bool { return q.charged() > 0 } // values that are only resent are not charged
+	hasOnlyLeafQueues := t.has(rules.MQTTLeafQueues) && t.leafs.hasLinkQueues() && !t.HasClients()
+	return hasOnlyLeafQueues && !slices.ContainsFunc(t.leafs.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
 }

@@ -7,14 +7,18 @@ import (
 	"weir/model/rules"
 )
 
-// This file is the receiving half of a link. The far end sends each message until it is acknowledged, so a message can arrive many times,
-// and at different servers. The table takes it once, because it keeps marks: for each run of the far end's queue, the highest number that it
+// This file is the receiving half of a link; leafqueue.go explains the whole. The system at the far end sends each message until it is
+// acknowledged, so a message can arrive many times, and at different servers. It always has the same position, which consists of a run and
+// a number that ascends within the run. The table takes the message once, because it keeps a mark for each run: the highest number that it
 // has taken (package marks). One command both publishes a message and advances the mark, so a crash cannot separate the two.
+//
+// The marks are kept in the leaf queue for the same far end. It has those of the marks.RunsMax runs that have advanced most recently.
 //
 // Suppose that the mark of a run is 7, and that the far end sends 7, 8 and 9. The table skips 7. If it has no storage for 8, it refuses 8,
 // and then refuses 9 too, because 9 names 8 as the message before it. The mark stays at 7, and both messages stay in the far end's queue.
 
-// receive applies a Cross or a CrossBy for the link of this queue. The outcome is one of these:
+// receive applies a Cross, which brings a message from the far end of this queue, or a CrossBy, which brings only the position of a message
+// that nobody wants. The outcome is one of these:
 //
 //	Done      The message is published, or nobody wanted it.
 //	Repeated  The message had arrived before, or is a retained value that changes nothing for subscribers.
@@ -45,34 +49,37 @@ func (q *leafQueue) receive(op *Op) Outcome {
 func (q *leafQueue) publishReceived(op *Op) Outcome {
 	t, m := q.table, &op.Message
 	src := q.sourceOf(&op.Crossing)
-	restatementsBefore := len(t.versions.restatements)
+	restatementsBefore := len(t.versions.restatements) // compareReceived may add one, which a refusal has to undo
 	if m.Retain {
-		if isNews := t.versions.compareReceived(m, &src); !isNews {
-			return Repeated
-		}
+		src.verdict = t.versions.compareReceived(m, &op.Crossing)
+	}
+	if src.verdict == needlessResend {
+		return Repeated
 	}
 
 	matches := t.routes.match(m.Subject)
 	if op.Unshared {
-		matches = slices.DeleteFunc(matches, func(r *route) bool { return r.filter.Group != "" })
+		isShared := func(r *route) bool { return r.filter.Group != "" }
+		matches = slices.DeleteFunc(matches, isShared)
 	}
-	if src.onlyNewVersion {
-		matches = nil
+	if src.verdict == onlyNewVersion {
+		matches = nil // the subscribers have had this payload
 	}
 
 	// Only a lack of storage is a reason to refuse. A refusal stops all topics of the link, so one session with a full queue must not cause
-	// it. As for an import, the leader makes that session give up messages instead.
-	noStorageToPassOn := t.leafs.refuses(m, &src)
+	// it. The leader makes such a session drop messages instead (evict.go).
+	noStorageForLeafQueues := t.leafs.refuses(m, &src)
 	if !t.has(rules.MQTTStoresOrRefuses) { // the earlier rule also refused a message that frees storage by clearing a value
-		noStorageToPassOn = t.leafs.lacksStorage(m, &src) && t.leafs.hasRecipients(m, &src)
+		noStorageForLeafQueues = t.leafs.lacksStorage(m, &src) && t.leafs.hasRecipients(m, &src)
 	}
-	if !t.admission.takes(m, matches, t.leafs.storageFull) || noStorageToPassOn {
-		t.versions.restatements = t.versions.restatements[:restatementsBefore] // no subscriber has got the message that lost
+	admitted := t.admission.takes(m, matches, t.leafs.storageFull)
+	if !admitted || noStorageForLeafQueues {
+		t.versions.restatements = t.versions.restatements[:restatementsBefore]
 		return Refused
 	}
 
 	t.distribute(m, matches, &src)
-	if src.onlyNewVersion {
+	if src.verdict == onlyNewVersion {
 		return Repeated
 	}
 	return Done
@@ -80,7 +87,7 @@ func (q *leafQueue) publishReceived(op *Op) Outcome {
 
 // sourceOf returns the source of a message that the far end has sent.
 func (q *leafQueue) sourceOf(c *Crossing) source {
-	src := source{from: &q.Session, origin: q.login.Sends, crossing: c, onward: c.Passage & Onward, outdated: c.Passage&Replaced != 0}
+	src := source{from: &q.Session, origin: q.login.Sends, crossing: c, onward: c.Passage & Onward}
 	if c.Passage&Sideways != 0 {
 		src.origin |= FromSibling
 	}

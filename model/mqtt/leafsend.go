@@ -12,13 +12,17 @@ import (
 	"weir/spec/assert"
 )
 
-// This file is the sending half of a link. A message of a leaf queue goes through three stages, each of which is replicated:
+// This file is the sending half of a link; leafqueue.go explains the whole. The system at the far end recognizes a repeated message by its
+// position, so a message must never be sent under two positions. It goes through three stages, each of which is replicated:
 //
 //	waiting    The message is in the queue, and has no position yet.
 //	in flight  The message is a delivery in the window, and has its position for good. Each connection sends all such messages in order.
 //	settled    The far end has committed the message and has acknowledged its position, so the message is released.
 //
-// A server that crashes or a link that fails leaves each message in its stage. So no message is lost, and none crosses under two positions.
+// A server that crashes or a link that fails leaves each durable message in its stage, so the next connection goes on from there.
+//
+// The table does no I/O. It offers a delivery when the connection's window has room for it, and the gateway, which is the server with the
+// link, then sends what is offered (package window).
 
 const (
 	// LeafWindowBytesMin is the size with which the window of each connection begins. It takes half a second at 256 kbit/s.
@@ -34,14 +38,14 @@ const (
 // position returns the position under which a delivery crosses, each time that it is sent. It consists of a run and the delivery's number.
 //
 // Numbers alone would not do. Suppose that this system has sent the numbers 1 to 90, and is then restored from a backup that ends at 50. Its
-// next new message gets the number 51 again, which the far end would skip. But a restore, like a restart or a rescue, ends the epochs of all
-// gateways. The new message therefore gets another run, for which the far end has no mark yet. A delivery from the backup keeps its old run,
-// so the far end still recognizes it.
+// next new message gets the number 51 again, which the far end would skip. But the run follows from the gateway's epoch, which names
+// one sequence of its operations (Batch.Epoch), and a restore ends all epochs. The new message therefore gets another run, of which the far
+// end has taken nothing yet. A delivery from the backup keeps its old run, so the far end still recognizes it.
 func (q *leafQueue) position(d *Delivery) marks.Position {
 	return marks.Position{Run: codec.Hash(q.salt, uint64(d.Run)), Number: d.Number}
 }
 
-// runOf returns the run of the deliveries that are made while a gateway has the queue. No two sequences of operations share an epoch.
+// runOf returns the Delivery.Run of the deliveries that are made while a gateway has the queue: a hash of its epoch, cut to window.RunBits.
 func runOf(g *Gateway) uint32 { return uint32(codec.Hash(g.Epoch)) >> (32 - window.RunBits) }
 
 // enqueue adds a stored message to the queue. If the message need not wait, it goes into the window at once.
@@ -54,11 +58,14 @@ func (q *leafQueue) enqueue(m Queued) {
 
 	// A message goes into the window if nothing is before it and there is room, or else if it may overtake what waits.
 	hasItsTurn := q.Connected() && !q.Behind() && q.window.Admits(m.QoS)
-	sent := hasItsTurn && q.trySend(m, inOrder) || q.mayOvertake(&m) && q.trySend(m, overtaking)
-	if !sent {
-		q.push(m)
-		q.enforceLength()
+	if hasItsTurn && q.trySend(m, inOrder) {
+		return
 	}
+	if q.mayOvertake(&m) && q.trySend(m, overtaking) {
+		return
+	}
+	q.push(m)
+	q.enforceLength()
 }
 
 // mayOvertake reports whether a new message may go before the messages that wait. MQTT promises an order only for one publisher and for one
@@ -71,12 +78,21 @@ func (q *leafQueue) mayOvertake(m *Queued) bool {
 	if !q.hasRoomToOvertake(q.window.Load().BytesMax / 2) {
 		return false
 	}
+	if isResent(m) {
+		return false // a value that is only sent again is not urgent
+	}
 
-	waiting, keys := q.queue.KeyCounts(), q.table.held.Keys(m.Seq)
-	topicOrPublisherWaits := waiting[keys[0]] > 0 || waiting[keys[1]] > 0
-	// A message whose publisher is not known any more may be from the same publisher. A value that is only sent again is not urgent.
-	return !topicOrPublisherWaits && waiting[held.FormerPublisher] == 0 && !m.Initial
+	waiting := q.queue.KeyCounts()
+	topic, publisher := q.keysOf(m.Seq)
+	return waiting[topic] == 0 && waiting[publisher] == 0 && !q.hasUnknownPublisher()
 }
+
+// hasUnknownPublisher reports whether a message waits whose publisher is not known any more. It might be from any publisher, so no message
+// may overtake it.
+func (q *leafQueue) hasUnknownPublisher() bool { return q.queue.KeyCounts()[held.FormerPublisher] > 0 }
+
+// noNumber is what window.NextNumber returns while the packet id for the next delivery is still in use.
+const noNumber = 0
 
 // The values for the second argument of trySend.
 const (
@@ -84,12 +100,13 @@ const (
 	overtaking = true
 )
 
-// trySend puts a message that is not in the queue into the window, and reports false if the message has to wait or is gone.
+// trySend makes a message a delivery, which gets a reference of its own to the stored message. It reports false, and changes nothing, if
+// the message has to wait or is gone. The caller checks for room in the window, and sees to it that the message is not also left queued.
 func (q *leafQueue) trySend(m Queued, overtakes bool) bool {
 	t := q.table
 	size, stored := t.stream.Size(m.Seq)
 	number := q.window.NextNumber()
-	if !stored || number == 0 || q.waitsForStream(&m) {
+	if !stored || number == noNumber || q.waitsForStream(&m) {
 		return false
 	}
 
@@ -104,9 +121,12 @@ func (q *leafQueue) advance() {
 		return
 	}
 
-	// The deliveries of earlier connections go first, because the far end takes the numbers of a run only in ascending order.
+	// The deliveries that this connection has not been offered go first, because the far end takes the numbers of a run only in ascending
+	// order. They were made for an earlier connection, or have overtaken the queue while the window was full.
 	for earlier := q.window.Unoffered(); len(earlier) > 0; earlier = earlier[1:] {
-		if d := &earlier[0]; !d.Received && !q.window.Admits(d.QoS) || q.isForAwaitedStream(&d.Queued) {
+		d := &earlier[0]
+		lacksRoom := !d.Received && !q.window.Admits(d.QoS)
+		if lacksRoom || q.isForAwaitedStream(&d.Queued) {
 			return
 		}
 		q.window.OfferNext()
@@ -117,10 +137,11 @@ func (q *leafQueue) advance() {
 		if !q.window.Admits(d.QoS) || q.waitsForStream(&d.Queued) {
 			return
 		}
-		if d.Number = q.window.NextNumber(); d.Number == 0 {
+		if d.Number = q.window.NextNumber(); d.Number == noNumber {
 			return
 		}
 
+		// A message that has expired or is gone gets skipped. If the command has used up its steps on that, a Tick goes on.
 		d.Expires = q.pop().Expires
 		if deliverable := q.measure(&d); deliverable {
 			q.addDelivery(&d)
@@ -138,10 +159,11 @@ func (q *leafQueue) waitsForStream(m *Queued) bool {
 // addDelivery fixes the position of a message, and puts it into the window.
 func (q *leafQueue) addDelivery(d *Delivery) {
 	assert.True(q.Connected(), "only a connected leaf queue gives a message its position", q.serial)
-	d.Run, d.Identifier = q.run, 0
+	d.Run = q.run
+	d.Identifier = 0 // the encoding of a delivery has the run in the place of a subscription identifier
 	d.Size += LeafDeliveryOverhead
 
-	// While a stream is slow, far more than a window may overtake the queue. Those deliveries are offered later, as the window has room.
+	// While a stream is slow (leafoverflow.go), far more than a window may overtake the queue. advance offers the excess when there is room.
 	offerNow := !q.slow.any() || q.window.Admits(d.QoS)
 	q.window.Add(d, offerNow)
 }
@@ -164,45 +186,49 @@ func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
 	q.advance()
 	if q.queue.Len() == 0 {
 		q.queue.Shrink()
+		// Only the deliveries are left, so no more messages than those can be best-effort.
 		q.bestEffort = min(q.bestEffort, uint64(len(q.window.Deliveries())))
 		q.resendValues() // values are queued in portions, each when the queue has run empty
 	}
 }
 
-// CrossingOf returns what accompanies a delivery of the leaf queue s over the link. to is the subject of the delivery's message.
-func (t *Table) CrossingOf(s *Session, d *Delivery, to []byte) Crossing {
-	c := Crossing{Publisher: uint32(t.held.Keys(d.Seq)[1]), Passage: Passage(d.Passage)}
+// CrossingOf returns what accompanies a delivery of the leaf queue s over the link. subject is that of the delivery's message.
+func (t *Table) CrossingOf(s *Session, d *Delivery, subject []byte) Crossing {
+	_, publisher := s.leaf.keysOf(d.Seq)
+	c := Crossing{Publisher: uint32(publisher), Passage: Passage(d.Passage)}
 	c.At = s.leaf.position(d)
 	if d.Seq <= s.leaf.lateThrough {
 		c.Passage |= Late
 	}
-	if d.Retain && len(to) > 0 {
-		c.addVersion(d.Seq, t.retained.Latest(to))
+	if d.Retain && len(subject) > 0 {
+		c.addVersion(d.Seq, t.retained.Latest(subject))
 	}
 	return c
 }
 
-// addVersion completes the crossing of the retained message with a sequence. latest is the value or removal that its topic has now, or nil.
+// addVersion completes the crossing of the retained message that is stored at seq. It sets the version of the topic's present value, and
+// marks the message as Replaced unless it is that value (leafversions.go). latest is the topic's present value or removal, or nil.
 func (c *Crossing) addVersion(seq uint64, latest *retained.Value) {
 	arrivedReplaced := c.Passage&Replaced != 0
 	switch {
 	case arrivedReplaced && (latest == nil || latest.Seq < seq):
 		// The value that has replaced this message at an earlier system has not arrived yet, so the value here is older than the message.
-		// Given the version of that value, the far end would deliver its own old value again after the message.
+		// With that old version, the far end would find its own value newer, and deliver it again after the message. The highest
+		// version prevents that.
 		c.Version = Version{Stamp: retained.StampMax}
 	case latest != nil:
 		c.Version = latest.Version
 	}
 
 	if isLatest := latest != nil && latest.Seq == seq; isLatest {
-		c.Passage &^= Late // a clean session gets no messages from an outage, but has to end on the present value
+		c.Passage &^= Late // a clean session gets no messages from an outage, but it has to get the present value
 	} else {
 		c.Passage |= Replaced
 	}
 }
 
-// HasThrough reports whether a leaf queue has a message up to a sequence that the far end has not acknowledged.
+// HasThrough reports whether a delivery of a leaf queue, or the first of its waiting messages, has a sequence of seq or less.
 func (s *Session) HasThrough(seq uint64) bool {
-	oldestWaits := s.queue.Len() > 0 && s.queue.Front().Seq <= seq
-	return oldestWaits || slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Seq <= seq })
+	firstWaits := s.queue.Len() > 0 && s.queue.Front().Seq <= seq
+	return firstWaits || slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Seq <= seq })
 }

@@ -9,18 +9,19 @@ import (
 	"weir/model/rules"
 )
 
-// Both ends of a link may change the retained value of a topic while the link is down. Afterwards they have to agree on one value, whichever
-// order the messages cross in. So each value has a Version, which travels with it, and the greater version wins wherever two values meet.
-// The removal of a value has a version too.
+// The value of a topic is its retained message. Both ends of a link (leafqueue.go) may change that value while the link is down. Afterwards
+// they have to agree on one value, whichever order the messages cross in. So each value has a Version, which travels with it, and the
+// greater version wins wherever two values meet. The removal of a value has a version too.
 //
-// Suppose that a site retains "open" at 10:00 and its hub retains "closed" at 10:05, both during an outage. When the link is up again, both
-// messages cross. The site replaces its value. The hub keeps "closed", but its subscribers may be owed the acknowledged message "open". They
-// get it, and then get "closed" again, so that they end on the value that is retained. That second delivery is called a restatement.
+// Suppose that a leaf node retains "open" at 10:00 and its hub retains "closed" at 10:05, both during an outage. When the link is up again,
+// both messages cross. The leaf node replaces its value. The hub keeps "closed", but its subscribers may be owed the acknowledged message
+// "open". They get it, and then get "closed" again, so that the last message they see is the retained one. That second delivery is called a
+// restatement.
 
 // Version orders the values of a topic. It is zero for a value from before rules.MQTTLeafQueues.
 type Version = retained.Version
 
-// VersionAt returns the version of a value that is published at a time, whatever value it replaces.
+// VersionAt returns the version of a payload that is published at a time. Unlike versions.next, it ignores the topic's former value.
 func VersionAt(now int64, payload []byte) Version {
 	return Version{Stamp: now, Checksum: uint32(codec.HashBytes(payload))}
 }
@@ -38,11 +39,27 @@ type versions struct {
 // restatement is a value that subscribers get again, because they have just been sent an older value of its topic.
 type restatement struct {
 	value *retained.Value
-	// onlyPersistent is set if the older value was late, so that only persistent sessions have got it.
+	// onlyPersistent is set if the older value has crossed as Late, so that only persistent sessions have got it.
 	onlyPersistent bool
 }
 
-// next returns the provenance of a message that is about to become the value of its topic.
+// retainVerdict says what becomes of a retained message that has come over a link.
+type retainVerdict string
+
+const (
+	// newestValue: the message is delivered, and becomes the value of its topic. As the zero value, it also holds for all local messages.
+	newestValue retainVerdict = ""
+	// onlyNewVersion: the topic has the same payload already. The message becomes its value, but only further leaf queues get it.
+	onlyNewVersion retainVerdict = "only a new version"
+	// localValueStays: the message is delivered but not retained, because the value here is at least as new.
+	localValueStays retainVerdict = "the local value stays"
+	// newerValueAtFarEnd: the message is delivered but not retained, because the far end has replaced it by a value that has yet to arrive.
+	newerValueAtFarEnd retainVerdict = "a newer value is at the far end"
+	// needlessResend: the message is ignored. It was sent only in case this system lacks the value, and is outdated or known here.
+	needlessResend retainVerdict = "a needless resend"
+)
+
+// next returns the version and the origin for a message that is about to become the value of its topic.
 func (v *versions) next(m *Message, src *source) retained.Provenance {
 	t := v.table
 	if !t.has(rules.MQTTLeafQueues) {
@@ -63,55 +80,52 @@ func (v *versions) next(m *Message, src *source) retained.Provenance {
 	return p
 }
 
-// compareReceived compares a retained message that has come over a link with the value that its topic has here. It reports whether the
-// message is to be published at all, and sets the last three fields of src, which say how.
-func (v *versions) compareReceived(m *Message, src *source) (publish bool) {
-	c, local := src.crossing, v.table.retained.Latest(m.Subject)
-	// Nobody has just published such a message. The far end sends it only in case this system lacks the value.
-	onlyResent := c.Passage&Resync != 0
-	replacedAtFarEnd := src.outdated
-	if local == nil {
-		src.successorPending = replacedAtFarEnd
-		return !onlyResent || !replacedAtFarEnd
-	}
-
+// compareReceived compares a retained message that has come over a link with the value that its topic has here. If the subscribers will
+// need the local value again after the message, it adds a restatement.
+func (v *versions) compareReceived(m *Message, c *Crossing) retainVerdict {
+	local := v.table.retained.Latest(m.Subject)
+	// Nobody has just published a resent message. The far end sends it only in case this system lacks the value (leafsync.go).
+	resent := c.Passage&Resync != 0
+	replacedAtFarEnd := c.Passage&Replaced != 0
 	// c.Version is that of the far end's present value, which is the message itself unless it has been replaced there.
-	order := c.Version.Compare(local.Version)
-	src.successorPending = replacedAtFarEnd && order > 0
+	farEndWins := local == nil || c.Version.Compare(local.Version) > 0
+
 	switch {
-	case onlyResent && (order <= 0 || replacedAtFarEnd):
-		return false
-	case onlyResent && c.Version.Checksum == local.Version.Checksum:
+	case resent && (replacedAtFarEnd || !farEndWins):
+		return needlessResend
+	case resent && local != nil && c.Version.Checksum == local.Version.Checksum:
 		// Subscribers here have no use for the same payload again. But a third system may have a value from between the two versions.
-		src.onlyNewVersion = true
-		return true
-	case order > 0:
-		return true
+		return onlyNewVersion
+	case farEndWins && replacedAtFarEnd:
+		return newerValueAtFarEnd
+	case farEndWins:
+		return newestValue
 	}
 
-	// The local value stays. The message was acknowledged to its publisher, so its subscribers get it all the same.
-	if isLocalValue := order == 0 && !replacedAtFarEnd; !isLocalValue {
+	// The message was acknowledged to its publisher, so its subscribers get it although the local value stays.
+	if isLocalValue := c.Version == local.Version && !replacedAtFarEnd; !isLocalValue {
 		r := restatement{value: local, onlyPersistent: c.Passage&Late != 0}
 		if !slices.Contains(v.restatements, r) {
 			v.restatements = append(v.restatements, r)
 		}
 	}
-	src.outdated = true
-	return true
+	return localValueStays
 }
 
 // restate delivers the restatements at the end of a command.
 func (v *versions) restate() {
 	t := v.table
 	for _, r := range v.restatements {
-		to := []byte(r.value.Subject)
-		if t.retained.Latest(to) != r.value {
-			continue // a later message of the command has replaced the value, and the subscribers have ended on that message
+		subject := []byte(r.value.Subject)
+		if t.retained.Latest(subject) != r.value {
+			continue // a later message of the command has replaced the value, and the subscribers have got that message
 		}
-		for _, route := range t.routes.match(to) {
+		for _, route := range t.routes.match(subject) {
+			if isShared := route.filter.Group != ""; isShared {
+				continue // a shared subscription is never sent retained values
+			}
 			for _, sub := range route.members {
-				// A shared subscription is never sent retained values.
-				if route.filter.Group == "" && (!r.onlyPersistent || sub.session.lasts()) {
+				if !r.onlyPersistent || sub.session.lasts() {
 					sub.forward(Queued{Seq: r.value.Seq, Expires: r.value.Deadline(), QoS: r.value.QoS, Retain: true})
 				}
 			}
