@@ -112,7 +112,7 @@ func (acct *account) flush() {
 	s.Accounts.WorkFor(acct.Account)
 	acct.dirty = false
 	if acct.Pauses.Active() && acct.Pauses.Advance() {
-		s.leafEnds.ReviewAfter(0) // Service.Flush reviews the ends before it comes here again
+		s.leafEnds.ReviewSoon() // Service.Flush reviews the ends before it comes here again
 	}
 	acct.imports.Drain()
 	acct.advancePosts()

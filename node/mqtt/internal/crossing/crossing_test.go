@@ -33,11 +33,11 @@ func TestMarksAreSubmittedUntilTheyAreRecorded(t *testing.T) {
 	}
 	s.Recorded(&mqtt.LeafArgs{})
 	s.Recorded(&mqtt.LeafArgs{Received: marksAt(9)})
-	if got := s.Args(nil).Received; got == nil || got.Sum() != marksAt(2).Sum() {
+	if got := s.CompleteArgs().Received; got == nil || got.Sum() != marksAt(2).Sum() {
 		t.Errorf("the marks %v are submitted, want those of the restored end", got)
 	}
 	s.Recorded(&mqtt.LeafArgs{Received: marksAt(2)})
-	if got := s.Args(nil).Received; got != nil {
+	if got := s.CompleteArgs().Received; got != nil {
 		t.Errorf("the marks %v are submitted again", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 		}
 		set(0, 0)
 
-		told := s.Args(nil).Interests
+		told := s.CompleteArgs().Interests
 		covered := func(i int) bool {
 			return slices.ContainsFunc(told, func(in mqtt.Interest) bool { return subject.Subset(name(i), in.Pattern) })
 		}

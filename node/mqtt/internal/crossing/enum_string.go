@@ -13,12 +13,12 @@ func _() {
 	_ = x[Message-3]
 	_ = x[Ack-4]
 	_ = x[Lost-5]
-	_ = x[Stays-6]
+	_ = x[Idle-6]
 }
 
-const _Kind_name = "GreetingWantedMessageAckLostStays"
+const _Kind_name = "GreetingWantedMessageAckLostIdle"
 
-var _Kind_index = [...]uint8{0, 8, 14, 21, 24, 28, 33}
+var _Kind_index = [...]uint8{0, 8, 14, 21, 24, 28, 32}
 
 func (i Kind) String() string {
 	if i < 1 || i > 6 {

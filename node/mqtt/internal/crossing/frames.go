@@ -1,5 +1,6 @@
 // Package crossing has the protocol by which MQTT messages cross a link (a leaf connection) between two Weir systems, and the parts of its
-// two ends that need no server. Package leafqueue puts them together, and its comment explains why each message crosses exactly once.
+// two ends that need no server. Package leafqueue puts them together. Its doc.go defines the terms of both packages, and explains why
+// each message crosses exactly once.
 //
 //	frames.go    the frames that the two ends exchange, and their encoding
 //	filters.go   the filters by which one end asks the other for messages
@@ -40,9 +41,9 @@ const (
 	// Lost says that its sender no longer holds its queue for this link. A link that has silently died must not take the queue back from
 	// its successor, so the sender takes the queue again only after the other end has answered with a Greeting.
 	Lost
-	// Stays says that a leaf node keeps this link although the hub's server has no JetStream, so that the hub must stop filling its queue
-	// for the leaf node. It is repeated for as long as the link lasts.
-	Stays
+	// Idle asks the hub to make its queue for the leaf node take no more messages, because the leaf node keeps this link although the hub's
+	// server has no JetStream. It is repeated for as long as the link lasts.
+	Idle
 )
 
 // Readiness says whether an end can keep a queue. The values are part of the protocol.
@@ -52,29 +53,34 @@ type Readiness uint8
 const (
 	// Starting means that the server does not know yet. The other end treats it as Able, so that a restart does not switch a link to copies.
 	Starting Readiness = iota
+	// Able means that the account has its session stream, which holds the queues, or may create it.
 	Able
+	// Unable means that the end can keep no queue, so that the link sends copies of the messages instead.
 	Unable
 )
+
+// UnknownSystem is the Hello.System of a server that has no JetStream, or does not know its system yet.
+const UnknownSystem = 0
 
 // Hello describes one end of a link to the other.
 type Hello struct {
 	Readiness Readiness
 	// Reason is a phrase for operators that explains Unable.
 	Reason string
-	// System identifies the data directory of a single server, or the catalog of a cluster. It is 0 while the server does not know it, and
-	// for a server without JetStream.
+	// System identifies the data directory of a single server, or the catalog of a cluster, or is UnknownSystem.
 	System uint64
-	// HasSessions says that the account has its session stream, and asks the other end to create its own.
-	HasSessions bool
+	// HasSessionStream says that the account has its session stream, and asks the other end to create its own.
+	HasSessionStream bool
 	// WantsEverything asks for all messages while the link is up, even if no filter matches. A new subscription then needs no round trip.
 	WantsEverything bool
-	// IsPrimary is set by one server of a leaf node. Each server of a leaf cluster has a link, and only that of the primary carries the queues.
+	// IsPrimary is set by one server of a leaf node. Each server of a leaf cluster has a link, and only the primary's carries the queues.
 	IsPrimary bool
 	// JetStreamElsewhere is set by a server without JetStream if another server of its cluster has JetStream.
 	JetStreamElsewhere bool
-	// Restored says that the sessions come from a backup. KeepsOverflow says that the end understands filters with mqtt.WantedLater.
-	// Weir 0.14.0 sends neither field.
-	Restored, KeepsOverflow bool
+	// Restored says that the session stream comes from a backup. Weir 0.14.0 sends neither this field nor the next.
+	Restored bool
+	// KeepsOverflow says that the end can be asked to keep the messages for a slow stream in its queue, by a filter with mqtt.WantedLater.
+	KeepsOverflow bool
 }
 
 // textBytesMax bounds Hello.Reason and Frame.SlowStreams, which monitoring shows.
@@ -101,15 +107,17 @@ type Frame struct {
 	Forbidden uint64
 }
 
-// The flags of a Message. The upper half of the same byte holds its mqtt.Passage. flagNewRun says that the run of its position follows.
-// Without that flag, the run is that of the previous message.
+// The flags of a Message, which take the lower half of one byte.
 const (
 	flagRetain = 1 << iota
 	flagUnshared
+	// flagNewRun says that the run of the position follows. Without this flag, the run is that of the previous message with a position.
 	flagNewRun
 	flagForbidden
-	passageShift = 4
 )
+
+// passageShift puts the mqtt.Passage of a Message into the upper half of the byte with its flags.
+const passageShift = 4
 
 // Writer encodes the frames of one connection. The zero value is ready to use.
 type Writer struct {
@@ -126,13 +134,11 @@ func (w *Writer) Add(f *Frame) {
 	var payload []byte
 	switch f.Kind {
 	case Greeting:
-		h := &f.Hello
-		w.head = fields.AppendText(append(w.head, byte(h.Readiness)), h.Reason[:min(len(h.Reason), textBytesMax)])
-		w.head = binary.AppendUvarint(w.head, h.System)
-		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.HasSessions), h.WantsEverything), h.IsPrimary)
-		w.head = fields.AppendBool(fields.AppendBool(fields.AppendBool(w.head, h.JetStreamElsewhere), h.Restored), h.KeepsOverflow)
+		w.addHello(&f.Hello)
 	case Wanted:
-		w.head = mqtt.AppendReceived(fields.AppendBool(mqtt.AppendInterests(w.head, f.Interests), f.Complete), f.Received)
+		w.head = mqtt.AppendInterests(w.head, f.Interests)
+		w.head = fields.AppendBool(w.head, f.Complete)
+		w.head = mqtt.AppendReceived(w.head, f.Received)
 		if f.SlowStreams != "" {
 			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), textBytesMax)])
 		}
@@ -142,7 +148,18 @@ func (w *Writer) Add(f *Frame) {
 	case Ack:
 		w.head = binary.AppendUvarint(f.Through.Append(w.head), f.Forbidden)
 	}
-	w.Bytes = append(append(binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload))), w.head...), payload...)
+	w.Bytes = binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload)))
+	w.Bytes = append(append(w.Bytes, w.head...), payload...)
+}
+
+// addHello appends the fields of a Greeting to w.head.
+func (w *Writer) addHello(h *Hello) {
+	w.head = append(w.head, byte(h.Readiness))
+	w.head = fields.AppendText(w.head, h.Reason[:min(len(h.Reason), textBytesMax)])
+	w.head = binary.AppendUvarint(w.head, h.System)
+	for _, flag := range [...]bool{h.HasSessionStream, h.WantsEverything, h.IsPrimary, h.JetStreamElsewhere, h.Restored, h.KeepsOverflow} {
+		w.head = fields.AppendBool(w.head, flag)
+	}
 }
 
 // addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
@@ -157,19 +174,22 @@ func (w *Writer) addItem(it *Item) {
 	if it.Forbidden {
 		flags |= flagForbidden
 	}
-	if it.At.Number != 0 && it.At.Run != w.run {
+	if it.HasPosition() && it.At.Run != w.run {
 		w.run = it.At.Run
 		w.head = binary.LittleEndian.AppendUint64(append(w.head, flags|flagNewRun), w.run)
 	} else {
 		w.head = append(w.head, flags)
 	}
 
-	w.head = binary.LittleEndian.AppendUint32(binary.AppendUvarint(w.head, it.At.Number), it.Publisher)
+	w.head = binary.AppendUvarint(w.head, it.At.Number)
+	w.head = binary.LittleEndian.AppendUint32(w.head, it.Publisher)
 	if it.Retain {
 		w.head = it.Version.Append(w.head)
 	}
 	w.head = binary.AppendUvarint(w.head, uint64(it.Expiry))
-	w.head = binary.AppendUvarint(fields.AppendBytes(fields.AppendBytes(w.head, it.Subject), it.Header), uint64(len(it.Payload)))
+	w.head = fields.AppendBytes(w.head, it.Subject)
+	w.head = fields.AppendBytes(w.head, it.Header)
+	w.head = binary.AppendUvarint(w.head, uint64(len(it.Payload)))
 }
 
 // ErrMalformed is the error for frames that cannot be decoded, or are too large.
@@ -179,7 +199,7 @@ var ErrMalformed = errors.New("malformed frame of the queue for MQTT messages")
 type Reader struct {
 	// rest has the bytes that are not decoded yet. Items alias the bytes before them, so it is only ever appended to.
 	rest []byte
-	// run is as in Writer.
+	// run is the last run that a message has named; see flagNewRun.
 	run uint64
 }
 
@@ -189,7 +209,7 @@ func (r *Reader) Add(piece []byte) { r.rest = append(r.rest, piece...) }
 // Next decodes the next frame, and reports false if that is not complete yet. A frame of more than bytesMax is malformed. The slices of
 // the frame stay valid.
 func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
-	size, n := binary.Uvarint(r.rest)
+	size, n := binary.Uvarint(r.rest) // n is negative if the size overflows, and 0 if its bytes have not all arrived
 	switch {
 	case n < 0 || size > uint64(bytesMax):
 		return false, ErrMalformed
@@ -205,24 +225,9 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	*f = Frame{Kind: Kind(body.Byte())}
 	switch f.Kind {
 	case Greeting:
-		f.Hello = Hello{
-			Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), System: body.Uvarint(),
-			HasSessions: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
-		}
-		if body.Len() > 0 { // Weir 0.14.0 ends the frame here
-			f.Hello.Restored, f.Hello.KeepsOverflow = body.Bool(), body.Bool()
-		}
-		if f.Hello.Readiness > Unable || len(f.Hello.Reason) > textBytesMax {
-			body.Fail()
-		}
+		f.Hello = readHello(&body)
 	case Wanted:
-		f.Interests, f.Complete, f.Received = mqtt.ReadInterests(&body), body.Bool(), mqtt.ReadReceived(&body)
-		if body.Len() > 0 {
-			f.SlowStreams = string(body.Bytes())
-		}
-		if len(f.SlowStreams) > textBytesMax {
-			body.Fail()
-		}
+		readWanted(&body, f)
 	case Message:
 		r.readItem(&body, &f.Item)
 	case Ack:
@@ -234,6 +239,33 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	return true, nil
 }
 
+// readHello decodes the output of addHello.
+func readHello(body *fields.Reader) Hello {
+	h := Hello{
+		Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), System: body.Uvarint(),
+		HasSessionStream: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
+	}
+	if body.Len() > 0 { // Weir 0.14.0 ends the frame here
+		h.Restored, h.KeepsOverflow = body.Bool(), body.Bool()
+	}
+	if h.Readiness > Unable || len(h.Reason) > textBytesMax {
+		body.Fail()
+	}
+	return h
+}
+
+// readWanted decodes the fields of a frame of the kind Wanted.
+func readWanted(body *fields.Reader, f *Frame) {
+	f.Interests, f.Complete, f.Received = mqtt.ReadInterests(body), body.Bool(), mqtt.ReadReceived(body)
+	if body.Len() > 0 { // an empty SlowStreams is left out
+		f.SlowStreams = string(body.Bytes())
+	}
+	if len(f.SlowStreams) > textBytesMax {
+		body.Fail()
+	}
+}
+
+// readItem decodes the output of addItem, and the payload behind it.
 func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	flags := body.Byte()
 	it.Retain, it.Unshared, it.Passage = flags&flagRetain != 0, flags&flagUnshared != 0, mqtt.Passage(flags>>passageShift)

@@ -8,8 +8,8 @@ import (
 	"weir/spec/assert"
 )
 
-// Item is a message that crosses a link. Its position in the sender's queue is At, which is zero for a message at QoS 0 that was in no queue.
-// An item without a subject has no message, and only needs its position acknowledged.
+// Item is a message that crosses a link. At, which comes with mqtt.Crossing, is its position in the sender's queue: a number, and the run
+// within which numbers ascend (package marks). An item may lack either the position or the message; see HasPosition and AckOnly.
 type Item struct {
 	mqtt.Message
 	mqtt.Crossing
@@ -21,23 +21,31 @@ type Item struct {
 	// Forbidden is set if the link's permissions have removed the message at either end. The sender's queue counts that as a drop.
 	Forbidden bool
 
-	// pipelines counts the pipelines that have yet to settle the item or a result of its Imported.
+	// pipelines counts the pipelines that have yet to settle the item, or a copy that Imported has made of it.
 	pipelines int
-	// original is the item of which this one is a result of Imported, or nil.
+	// original is the item from which Imported has copied this one, or nil.
 	original *Item
 }
 
+// HasPosition reports whether the item has a position, by which a destination can recognize its repetition. A message that was in no queue,
+// as at QoS 0, has none, and is neither acknowledged nor repeated.
+func (it *Item) HasPosition() bool { return it.At.Number != 0 }
+
+// AckOnly reports whether the item has no message, and at most needs its ack. That is so if the message is gone from the sender's queue, if
+// the link has not admitted it, or if the Inbox has seen it before.
+func (it *Item) AckOnly() bool { return len(it.Subject) == 0 }
+
 // Imported returns a copy of the item for a stream of an importing account, with another subject and header. The item is not settled before
-// the copy is. Two imports may bring one message to one stream, which must not take the second for a repetition. So salt, which identifies
-// the import, changes the run of the position.
-func (it *Item) Imported(salt uint64, to, hdr []byte) *Item {
+// the copy is. Two imports may bring one message to one stream, which must not take the second for a repetition. So importID, which
+// differs between the two, changes the run of the position.
+func (it *Item) Imported(importID uint64, subject, header []byte) *Item {
 	imported := &Item{Message: it.Message, Crossing: it.Crossing, original: it}
-	imported.Subject, imported.Header = to, hdr
-	imported.At.Run ^= salt
+	imported.Subject, imported.Header = subject, header
+	imported.At.Run ^= importID
 	return imported
 }
 
-// countPipeline records that a pipeline has got the item (sign 1), or has settled it (sign -1).
+// countPipeline records that a pipeline has got the item (sign +1), or has settled it (sign -1).
 func (it *Item) countPipeline(sign int) {
 	counted := cmp.Or(it.original, it)
 	counted.pipelines += sign
@@ -68,7 +76,7 @@ type Inbox struct {
 	spare []Item
 }
 
-// Add appends a message, and keeps its slices.
+// Add appends a copy of an item, which shares the item's slices. Of a repetition, it keeps only what the ack needs.
 func (b *Inbox) Add(arrived *Item) {
 	const itemsPerAllocation = 16
 	if len(b.spare) == 0 {
@@ -78,7 +86,7 @@ func (b *Inbox) Add(arrived *Item) {
 	b.spare = b.spare[1:]
 
 	switch {
-	case arrived.At.Number == 0:
+	case !arrived.HasPosition():
 		*it = *arrived
 	case b.seen.Passed(arrived.At):
 		// A sender repeats all unacknowledged messages whenever it takes its queue anew. The first arrival is earlier in this inbox, or is

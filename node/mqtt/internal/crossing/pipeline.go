@@ -1,7 +1,6 @@
 package crossing
 
 import (
-	"math"
 	"slices"
 
 	"weir/model/marks"
@@ -9,7 +8,8 @@ import (
 )
 
 // Pipeline hands the messages of an Inbox to one destination, which is a stream or the session table. It keeps each message until the
-// destination has committed it, and offers it again after a failure. The destination recognizes a repeated message by its position.
+// destination has committed it, and offers it again after a failure. The destination recognizes a repeated message by its position (package
+// marks). To offer a message is to send it to the destination, and to settle it is to remove it, so that the Inbox may acknowledge it.
 //
 // Waiting for an answer to each message would cost a commit for each. So messages are offered in batches, and several batches may be in
 // flight. Each offer names the message before it (marks.Offer.After), and the destination refuses a message whose predecessor it lacks.
@@ -35,7 +35,13 @@ type Pipeline struct {
 	waitingSince int64
 }
 
-// batch is a run of count items that await one answer. The caller chooses the token, by which it later names the batch.
+// NoToken is the token of no batch. It accompanies the items that need no answer.
+const NoToken = 0
+
+// recoveredInFlight is the value of Pipeline.inFlightMax from which the last failure is forgotten, and the bound is lifted.
+const recoveredInFlight = 1 << 16
+
+// batch stands for count consecutive items that await one answer. The caller chooses the token, by which it later names the batch.
 type batch struct {
 	token uint64
 	count int
@@ -43,7 +49,7 @@ type batch struct {
 
 // Add appends an item. Its Inbox does not acknowledge the item until the pipeline has settled it.
 func (p *Pipeline) Add(it *Item) {
-	it.countPipeline(1)
+	it.countPipeline(+1)
 	p.items = append(p.items, it)
 }
 
@@ -64,52 +70,54 @@ func (p *Pipeline) Due(now int64) bool {
 	return p.HasUnoffered() && now >= p.retryAt && (p.inFlightMax == 0 || p.inFlight < p.inFlightMax)
 }
 
-// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and 0 with the others. The
-// caller reports that answer by Succeeded or Rewind, but not during this call.
+// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and NoToken with the
+// others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be true.
 //
-// An item without a number is a message at QoS 0. The destination could not recognize its repetition, so it is offered once, and is settled.
+// The destination could not recognize the repetition of an item without a position. So such an item is offered once, and is then settled.
 func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uint64)) {
-	assert.True(p.Due(now) && token != 0, "a batch is inFlight when it is due")
+	assert.True(p.Due(now) && token != NoToken, "a batch is offered when it is due, and has a token")
 	end := len(p.items)
 	if p.inFlightMax != 0 {
 		end = min(end, p.inFlightMax)
 	}
-	lastNumbered := end - 1
-	for lastNumbered >= p.inFlight && p.items[lastNumbered].At.Number == 0 {
-		lastNumbered--
+	// The last item with a position asks for the answer. If the batch has no such item, asking ends up before the batch, and none asks.
+	asking := end - 1
+	for asking >= p.inFlight && !p.items[asking].HasPosition() {
+		asking--
 	}
 
-	// The numbered items move up to items[:numbered], over the places of the others.
-	numbered := p.inFlight
+	// The loop keeps the items with a position in items[:kept], by moving them over the places of the others.
+	kept := p.inFlight
 	for i, it := range p.items[p.inFlight:end] {
-		it.After = marks.Position{}
-		if numbered > 0 {
-			it.After = p.items[numbered-1].At
+		it.After = marks.Position{} // the first item needs no predecessor, because all earlier ones are settled
+		if kept > 0 {
+			it.After = p.items[kept-1].At
 		}
-		if p.inFlight+i == lastNumbered {
+		if p.inFlight+i == asking {
 			offer(it, token)
 		} else {
-			offer(it, 0)
+			offer(it, NoToken)
 		}
 
-		if it.At.Number == 0 {
-			it.countPipeline(-1)
+		if it.HasPosition() {
+			p.items[kept] = it
+			kept++
 		} else {
-			p.items[numbered] = it
-			numbered++
+			it.countPipeline(-1)
 		}
 	}
 
-	p.items = slices.Delete(p.items, numbered, end)
-	if numbered > p.inFlight {
-		p.batches = append(p.batches, batch{token: token, count: numbered - p.inFlight})
-		p.inFlight = numbered
+	p.items = slices.Delete(p.items, kept, end)
+	if kept > p.inFlight {
+		p.batches = append(p.batches, batch{token: token, count: kept - p.inFlight})
+		p.inFlight = kept
 		if p.waitingSince == 0 {
 			p.waitingSince = now
 		}
 	}
 }
 
+// find returns the index of a batch in batches, or -1.
 func (p *Pipeline) find(token uint64) int {
 	return slices.IndexFunc(p.batches, func(b batch) bool { return b.token == token })
 }
@@ -126,7 +134,8 @@ func (p *Pipeline) SoleSuspect(token uint64) *Item {
 	return nil
 }
 
-// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores the token of a forgotten batch.
+// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores NoToken, and the token of a
+// batch that Rewind or Restart has forgotten.
 func (p *Pipeline) Succeeded(token uint64, now int64) {
 	at := p.find(token)
 	if at < 0 {
@@ -142,12 +151,12 @@ func (p *Pipeline) Succeeded(token uint64, now int64) {
 	p.settle(count, now)
 
 	p.inFlightMax *= 2
-	if hasRecovered := p.inFlightMax > math.MaxUint16 || p.Empty(); hasRecovered {
+	if hasRecovered := p.inFlightMax >= recoveredInFlight || p.Empty(); hasRecovered {
 		p.inFlightMax = 0
 	}
 }
 
-// Skip settles the first item, which the destination will never take. The later items name it as their predecessor, so they are offered again.
+// Skip settles the first item, which the destination will never take. Later items name it as their predecessor, so they are offered again.
 func (p *Pipeline) Skip(now int64) {
 	p.Rewind(now)
 	p.settle(1, now)
@@ -173,6 +182,6 @@ func (p *Pipeline) Rewind(retryAt int64) {
 
 // Restart forgets all batches when no item is to blame, as after a change of the destination. All items may be offered again at once.
 func (p *Pipeline) Restart() {
-	p.Rewind(0)
-	p.inFlightMax, p.waitingSince = 0, 0
+	p.inFlight, p.batches = 0, nil
+	p.inFlightMax, p.retryAt, p.waitingSince = 0, 0, 0
 }

@@ -17,29 +17,33 @@ type column struct {
 	// first is the first token of those patterns. It is empty if index is 0.
 	first         string
 	index, tokens int
-	// open is set if the patterns end in ">".
-	open bool
+	// openEnded is set if the patterns end in ">".
+	openEnded bool
 }
 
 // columnOf returns the column of a token, and reports whether that may become a wildcard.
 func columnOf(tokens []string, index int) (_ column, mayWiden bool) {
-	c := column{index: index, tokens: len(tokens), open: tokens[len(tokens)-1] == ">"}
+	c := column{index: index, tokens: len(tokens), openEnded: tokens[len(tokens)-1] == ">"}
 	if index > 0 {
 		c.first = tokens[0]
 	}
+	// In MQTT, a wildcard in the first place matches no topic that begins with "$".
 	hiddenFromWildcards := index == 0 && tokens[0][0] == '$'
 	return c, tokens[index] != ">" && !hiddenFromWildcards
 }
 
+// columnsMax bounds the columns of a widening, because each costs a pass over all patterns.
+const columnsMax = 256
+
 // widening says which tokens are replaced by wildcards. The zero value replaces none.
 type widening struct {
 	columns map[column]bool
-	// total is set once no further column can be widened. Every pattern then becomes ">".
+	// total is set once no further column can be widened, or columnsMax are. Every pattern then becomes ">".
 	total bool
 }
 
-// apply returns a pattern with wildcards in the widened columns. shared reports whether other patterns may have the same result.
-func (w *widening) apply(pattern string) (_ string, shared bool) {
+// apply returns a pattern with wildcards in the widened columns. isMerged reports whether other patterns may have the same result.
+func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 	if w.total {
 		return ">", true
 	}
@@ -50,7 +54,7 @@ func (w *widening) apply(pattern string) (_ string, shared bool) {
 	tokens := strings.Split(pattern, ".")
 	widen := func(index int) {
 		if c, mayWiden := columnOf(tokens, index); mayWiden && w.columns[c] {
-			tokens[index], shared = "*", true
+			tokens[index], isMerged = "*", true
 		}
 	}
 	// The first token is a part of the other columns, so those are looked up before and after it has become a wildcard.
@@ -60,7 +64,7 @@ func (w *widening) apply(pattern string) (_ string, shared bool) {
 	for index := 1; index < len(tokens); index++ {
 		widen(index)
 	}
-	return strings.Join(tokens, "."), shared
+	return strings.Join(tokens, "."), isMerged
 }
 
 // extend widens one more column, given the present patterns, which are results of apply. It chooses the column with the most distinct tokens,
@@ -71,6 +75,7 @@ func (w *widening) extend(patterns []string) {
 		bytes  int
 	}
 	varieties := map[column]*variety{}
+	// widest is the best column so far, and most is its variety.
 	var widest column
 	most := variety{}
 	for _, pattern := range patterns {
@@ -92,8 +97,8 @@ func (w *widening) extend(patterns []string) {
 		}
 	}
 
-	// Each column costs a pass over all patterns, so their number is bounded too.
-	w.total = most.bytes == 0 || len(w.columns) == columnsMax
+	foundNone := most.bytes == 0
+	w.total = foundNone || len(w.columns) == columnsMax
 	if w.total {
 		return
 	}
@@ -102,6 +107,3 @@ func (w *widening) extend(patterns []string) {
 	}
 	w.columns[widest] = true
 }
-
-// columnsMax bounds the columns of a widening.
-const columnsMax = 256

@@ -7,6 +7,8 @@ import (
 	"weir/model/mqtt"
 )
 
+// The window is the number of bytes that a sender may have in flight, which means sent over the link and not acknowledged.
+//
 // The messages that a sender has in flight delay all other traffic on the link, such as requests and PINGs. A window that is too large thus
 // stalls a slow link, and one that is too small wastes a fast link. So the window is sized to what the link has lately carried in one round
 // trip plus delayTarget. At 32 kB/s and a round trip of 100 ms, that is 32 kB/s * 0.6 s = 19 kB. On a fast link, the window reaches
@@ -17,6 +19,8 @@ const (
 	delayTarget = 500 * time.Millisecond
 	// growthMax is how many times the window may exceed what one round trip has carried. A modem may pass a short burst at once.
 	growthMax = 4
+	// decayDivisor lets an ack that comes in time shrink the window by an eighth at most.
+	decayDivisor = 8
 )
 
 // Window tracks the messages that a sender has in flight, matches acks with them, and computes the size of the window. The session table
@@ -32,21 +36,24 @@ type Window struct {
 	bytes int64
 }
 
+// sentMessage is a message in flight. Its bytes include mqtt.LeafDeliveryOverhead.
 type sentMessage struct {
 	at    marks.Position
 	bytes int64
-	// sentAt is the monotonic time at which the message was sent, and ackedBytes is what Window.ackedBytes was then.
-	sentAt, ackedBytes int64
+	// sentAt is the monotonic time at which the message was sent, and ackedBefore is what Window.ackedBytes was then.
+	sentAt, ackedBefore int64
 }
 
 // Sent notes a message with so many bytes of header and payload.
 func (w *Window) Sent(at marks.Position, bytes int, now int64) {
-	w.inFlight = append(w.inFlight, sentMessage{at: at, bytes: int64(bytes) + mqtt.LeafDeliveryOverhead, sentAt: now, ackedBytes: w.ackedBytes})
+	size := int64(bytes) + mqtt.LeafDeliveryOverhead
+	w.inFlight = append(w.inFlight, sentMessage{at: at, bytes: size, sentAt: now, ackedBefore: w.ackedBytes})
 }
 
 // Settle handles an ack. It returns the number of the last message that the ack covers, or 0 if it covers none that is in flight. An ack
 // for a run that was not sent here covers nothing: it may belong to an earlier queue, whose numbers mean other messages.
 func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
+	// The ack covers the messages up to the last that has its run and at most its number, including earlier ones of other runs.
 	count := 0
 	for i := 0; i < len(w.inFlight) && w.inFlight[i].at.Number <= through.Number; i++ {
 		if w.inFlight[i].at.Run == through.Run {
@@ -65,7 +72,8 @@ func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 	if len(w.inFlight) == 0 {
 		w.inFlight = nil
 	}
-	w.resize(w.ackedBytes-last.ackedBytes, max(time.Duration(now-last.sentAt), time.Microsecond))
+	roundTrip := max(time.Duration(now-last.sentAt), time.Microsecond) // resize divides by its microseconds
+	w.resize(w.ackedBytes-last.ackedBefore, roundTrip)
 	return last.at.Number
 }
 
@@ -80,7 +88,7 @@ func (w *Window) resize(carried int64, took time.Duration) {
 	fitting := min(carriedInTarget, growthMax*carried+mqtt.LeafWindowBytesMin)
 	if took <= target {
 		// The sender may just have had little to send, so the window falls slowly.
-		fitting = max(fitting, w.bytes-w.bytes/8)
+		fitting = max(fitting, w.bytes-w.bytes/decayDivisor)
 	}
 	w.bytes = min(fitting, mqtt.LeafWindowBytesMax)
 }

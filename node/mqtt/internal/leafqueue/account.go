@@ -13,24 +13,29 @@ import (
 	"weir/spec/assert"
 )
 
-// Account is what the links and the readers of one account share on this server. Above all, that is the gateway, through which they submit
-// operations to the account's session table.
+// Account is what one account has on this server for all its links and its readers of parked messages. Above all, that is the gateway,
+// through which they submit operations to the account's session table. doc.go defines these terms.
 type Account struct {
 	ends *Ends
 	name string
-	// links are this server's ends of the account's links. assessment is what they tell their far ends.
+	// links are this server's ends of the account's links.
 	links []*end
+	// assessment says whether the account can have queues, and which messages its streams want; see readiness.go.
 	assessment
 
-	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. Every hold has them.
+	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. They are never nil for an
+	// account that has a hold. imports gives the sessions the messages that come from outside any queue.
 	gateway *gateway.Gateway
 	imports *imports.Queue
 
-	// activeHolds counts the holds that are not released. pendingOps counts the unconfirmed operations of all holds, and pendingFilterOps
-	// those among them that may change which messages a queue takes.
+	// activeHolds counts the holds that have a queue or have asked for one. pendingOps counts the unconfirmed operations of all holds, and
+	// pendingFilterOps those among them that may change which messages a queue takes.
+	//
+	//	0 <= pendingFilterOps <= pendingOps
 	activeHolds                  int
 	pendingOps, pendingFilterOps int
-	// parked names the streams that have parked messages, as of the last confirmed operation.
+	// parked names the streams that have parked messages. The leader reports a change before it confirms the operation that has caused it,
+	// so parked is never older than the last confirmed operation.
 	parked gatewaywire.ParkedStreams
 	// blocked are the ends that wait until the gateway takes messages again, each once.
 	blocked []*end
@@ -57,24 +62,24 @@ func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
 // withGateway makes sure that the account has a gateway, and returns the account.
 func (a *Account) withGateway() *Account {
 	if a.gateway == nil {
-		a.ends.host.OpenGateway(a.name)
+		a.ends.host.OpenGateway(a.name) // calls Bind, which sets a.gateway
 	}
 	return a
 }
 
-// Busy counts the holds that are not released, and the unconfirmed operations of all holds.
+// Busy counts the holds that have a queue or have asked for one, and the unconfirmed operations of all holds.
 func (a *Account) Busy() (holds, operations int) { return a.activeHolds, a.pendingOps }
 
-// Attached handles the attachment of the gateway to a leader.
+// Attached is called when a leader of the session table has accepted the gateway, at the start and after each change of leader.
 func (a *Account) Attached() {
 	a.parked = gatewaywire.ParkedStreams{} // the new leader reports them anew
-	a.ends.ReviewAfter(0)                  // assess may have waited for the attachment
+	a.ends.ReviewSoon()                    // Account.assess may have waited for the attachment
 }
 
 // Parked takes the leader's report of the streams that have parked messages.
 func (a *Account) Parked(streams gatewaywire.ParkedStreams) {
 	a.parked = streams
-	a.ends.ReviewAfter(0) // the far ends may have to keep the messages of a stream, or to send them again
+	a.ends.ReviewSoon() // the far ends may have to keep the messages of a stream, or to send them again
 }
 
 // block makes an end wait for Unblocked.
@@ -84,7 +89,7 @@ func (a *Account) block(e *end) {
 	}
 }
 
-// Unblocked says that the gateway may take messages again, because operations are confirmed, or a pause or a flush of the routes has ended.
+// Unblocked is called when the gateway may take messages again. It lets the blocked ends try again; see receiver.offerToTable.
 func (a *Account) Unblocked() {
 	for _, e := range a.blocked {
 		e.schedule()
@@ -92,20 +97,16 @@ func (a *Account) Unblocked() {
 	a.blocked = nil
 }
 
-// Abandon handles the end of the gateway's epoch. The table has then forgotten all holds of this server, and the abandoned operations will
-// never be confirmed.
+// Abandon is called when the table no longer knows this gateway, as after the session stream has been replaced. All holds of this server
+// have then lost their queues, and the abandoned operations will never be confirmed.
 func (a *Account) Abandon(abandoned iter.Seq[gateway.Abandoned]) {
 	for h := range a.gateway.Conns[*hold]() {
 		h.lose()
 	}
+	// The gateway lists only the holds that have a queue or have asked for one. Any other hold may still wait for an operation.
 	for op := range abandoned {
-		h, isOfHold := op.From.(*hold)
-		if !isOfHold {
-			continue
-		}
-		h.pendingFilterOps = 0
-		if h.state == released {
-			h.holder.lost() // even without the queue, the holder may be waiting for a PrepareLeaf or a ProbeLeaf
+		if h, isOfHold := op.From.(*hold); isOfHold {
+			h.abandonOperation()
 		}
 	}
 	a.pendingOps, a.pendingFilterOps = 0, 0
@@ -124,8 +125,8 @@ func (a *Account) localTable() *mqtt.Table {
 	return nil
 }
 
-// ledTable returns the session table if this server is its leader, and otherwise nil.
-func (es *Ends) ledTable(account string) *mqtt.Table {
+// tableIfLeader returns the session table if this server is its leader, and otherwise nil.
+func (es *Ends) tableIfLeader(account string) *mqtt.Table {
 	if g := es.Groups.Named(account, gateway.StreamName); g != nil && g.Leads() {
 		return g.Stream.MQTT()
 	}
@@ -133,6 +134,6 @@ func (es *Ends) ledTable(account string) *mqtt.Table {
 }
 
 // capturingStream returns the stream that captures a subject, or nil. The account must have its gateway.
-func (a *Account) capturingStream(to []byte) *multiraft.Group {
-	return handover.Capturer(a.ends.Groups, a.gateway.Core, to)
+func (a *Account) capturingStream(subject []byte) *multiraft.Group {
+	return handover.Capturer(a.ends.Groups, a.gateway.Core, subject)
 }

@@ -3,9 +3,22 @@
 // # Terms
 //
 // A system is a single server or a cluster. A link is a leaf connection between two systems, of which one is the leaf node (or spoke) and
-// the other its hub. Each system keeps a queue of messages for the other. That queue is a session in the account's session table, which is
-// replicated state (model/mqtt), so it outlasts the link and any one server. This package is the code at each end of a link. It sends the
-// messages of its own system's queue, and hands those from the far end's queue to streams and sessions.
+// the other its hub. Each system keeps a queue of messages for the other. This package is the code at each end of a link. It sends the
+// messages of its own system's queue, and hands those from the far end's queue to streams and MQTT sessions.
+//
+//	session table   the MQTT sessions of an account (model/mqtt), or "the table". A queue is such a session, and so outlasts any link.
+//	session stream  the Raft group that replicates the table. "The leader" is the leader of that group.
+//	operation       a change of the table (mqtt.Op). It is confirmed when the leader has reported its outcome.
+//	gateway         submits the operations of one account on one server to the leader, exactly once and in order (package gateway)
+//	catalog         the replicated list of all streams, which nats-server calls the meta group
+//	step            one turn of the server's event loop. Ends.Flush runs at its end.
+//	hold            a server's exclusive use of a queue (hold.go)
+//	review          a pass that corrects what each link does with its queue (review.go)
+//	primary         the one server of a leaf cluster whose link carries the queues
+//	greeting        the frame by which an end describes itself (crossing.Hello)
+//	live message    the ordinary NATS message of a publish, which crosses at once and outside the queue
+//	parked message  a message that has crossed, and waits in the table because its stream takes nothing at present (streams.go)
+//	importer        another account that imports subjects from the account of a link
 //
 // A link that cannot have queues, as to nats-server, sends copies of the messages instead, which are lost while the link is down.
 // node/broker/session/leafcrossing.go decides for each message which of the two ways it takes.
@@ -19,9 +32,6 @@
 //     the session table and the streams that capture the subject. If a stream takes nothing, the message is committed to a queue for
 //     that stream instead (streams.go), which hands it on by the same rules (parked.go).
 //
-// The exceptions are reported: a queue beyond its bounds drops its oldest messages, the permissions of a link may forbid a message
-// (end.discard), and a stream may reject a message for good (streamPipeline.handleAnswer).
-//
 // # Why no message arrives twice
 //
 //  4. The queue gives each message a position, which is a run and a number (marks.Position). The position is replicated state, so a
@@ -34,8 +44,34 @@
 //  7. NATS subscribers at the far end get a live message at once, outside the queue. The link marks that message as queued, so that the
 //     sessions and streams there ignore it, and wait for the queue (end.queueMode).
 //
-// For example, a site sends the numbers 7 to 9. The hub's server dies after a stream has committed all three, and the table only 7. No ack
-// was sent, so the site sends all three to another server of the hub. The stream skips them, the table takes 8 and 9, and the ack follows.
+// For example, a leaf node sends the numbers 7 to 9. The hub's server dies after a stream has committed all three, and the table only 7.
+// No ack was sent, so all three go to another server of the hub. The stream skips them, the table takes 8 and 9, and the ack follows.
+//
+// # Exceptions
+//
+// A message is dropped, and that is counted or logged, in these cases:
+//
+//   - A queue beyond its bounds drops its oldest messages.
+//   - The permissions or limits of the link do not admit a message that has waited in the queue (end.discard).
+//   - A stream rejects the message for good (streamPipeline.handleRefusal).
+//
+// These destinations can miss a message without a report:
+//
+//   - A stream with no_ack never answers, so a message counts as committed once it has been sent there (streamPipeline.storeBatch).
+//   - A parked message is deleted if no stream captures its subject any more (parkedReader.moveMessages).
+//   - The MQTT clients and the links of an importer get a message only after the table has committed it, and never from a repetition. They
+//     miss it if the server fails in between (receiver.exportToImporters). The streams of an importer have the full guarantee.
+//   - A stream gets only the live message if it has a source beyond the link, or if a hub has passed the message on from another leaf node
+//     (receiver.routeToStreams).
+//
+// A message can arrive twice in these cases:
+//
+//   - A queue that is restored from a backup sends its messages again, with a warning in the log (end.creationConfirmed).
+//   - While a link changes from copies to a new queue, a message that another server relays may take both ways (end.queueMode). If a
+//     server is too slow for that change, a few messages may be doubled or lost, with a warning (gateway.PauseStepMax).
+//   - A destination remembers marks.RunsMax runs, and does not recognize a repetition from a run that it has forgotten.
+//
+// A run is a hash (runOf in model/mqtt), so step 4 also relies on the runs of one queue not colliding.
 //
 // # Files
 //

@@ -8,12 +8,12 @@ import (
 	"weir/node/mqtt/internal/gatewaywire"
 )
 
-// While a link is down, a queue keeps only the messages that the far end has asked for. So each end sends its filters to the other, which
-// stores them in its queue:
+// While a link is down, a queue keeps only the messages that the far end has asked for. It asks by filters, each of which is a pattern of
+// subjects and the kind of its readers (mqtt.Interest). So each end sends its filters to the other, which stores them in its queue:
 //
-//	the leader of the sessions --event Wanted--> ownFilters --frame Wanted--> farFilters --operation SelectLeaf--> the far end's queue
+//	leader of the session table --event Wanted--> ownFilters --frame Wanted--> farFilters --operation SelectLeaf--> the far end's queue
 //
-// ownFilters adds the filters for the streams in the catalog, which the leader of the sessions does not track.
+// The leader knows only the filters of the sessions, so ownFilters adds those for the streams in the catalog. doc.go defines the terms.
 
 // ownFilters tells the far end what this system wants.
 type ownFilters struct {
@@ -22,13 +22,13 @@ type ownFilters struct {
 	// complete is set once the leader has listed all filters of the sessions. Nothing is sent before, because the far end would replace its
 	// filters by a partial list, and miss messages.
 	complete bool
-	// fromCatalog is the slice Account.catalogFilters as it was when it was last added to filters.
+	// fromCatalog is the slice Account.catalogFilters as it was when it was last added to filters. Setting it to nil has it added again.
 	fromCatalog []mqtt.Interest
-	// received is the crossing.Frame.Received for the next frame, or nil.
+	// received says how far the table has taken the far end's messages (crossing.Frame.Received). It is nil once a frame has carried it.
 	received *marks.List
 }
 
-// handleEvent handles the leader's event Wanted.
+// handleEvent handles the leader's event Wanted, which has either a part of the complete list of filters, or later changes to that list.
 func (f *ownFilters) handleEvent(ev *gatewaywire.Event) {
 	if ev.BeginsList {
 		f.filters.Reset()
@@ -50,7 +50,7 @@ func (f *ownFilters) set(asker crossing.Asker, interest mqtt.Interest) {
 		return
 	}
 	if !e.farHello.KeepsOverflow {
-		interest.Want &^= mqtt.WantedLater // the far end would take the frame for malformed
+		interest.Want &^= mqtt.WantedLater // an older far end does not know this bit, and would take the frame for malformed
 	}
 	if widened := f.filters.Set(asker, interest.Pattern, interest.Want); widened {
 		e.ends.Step.Reached(limits.MQTTLinkFilters, e.account.name, e.link.Session())
@@ -89,8 +89,8 @@ func isSameSlice(a, b []mqtt.Interest) bool {
 type farFilters struct {
 	hold      *hold
 	selection crossing.Selection
-	// queueIsBehind is set if a change could not be submitted. The queue then needs the complete list.
-	queueIsBehind bool
+	// missedChange is set if a change could not be submitted. Only the complete list can then bring the queue up to date.
+	missedChange bool
 }
 
 // handleFrame handles the far end's frame Wanted.
@@ -98,29 +98,36 @@ func (f *farFilters) handleFrame(frame *crossing.Frame) error {
 	if err := f.selection.Apply(frame); err != nil {
 		return err
 	}
-	if f.queueIsBehind {
-		f.submit(nil)
+	if f.missedChange || !f.maySubmit() {
+		f.submitAll()
 	} else {
-		f.submit(frame)
+		f.submit(f.selection.ChangeArgs(frame))
 	}
 	return nil
 }
 
 // retry submits the complete list if the queue has missed a change.
 func (f *farFilters) retry() {
-	if f.queueIsBehind {
-		f.submit(nil)
+	if f.missedChange {
+		f.submitAll()
 	}
 }
 
-// submit gives the queue one change, or the complete list if change is nil.
-func (f *farFilters) submit(change *crossing.Frame) {
-	// A far end may change its filters faster than the log commits them. Skipping changes keeps the pending operations bounded.
-	f.queueIsBehind = f.hold.state == released || f.hold.hasFilterBacklog()
-	if f.queueIsBehind {
-		return
+// submitAll gives the queue the complete list. If that is not possible now, it leaves the list to retry.
+func (f *farFilters) submitAll() {
+	f.missedChange = !f.maySubmit()
+	if !f.missedChange {
+		f.submit(f.selection.CompleteArgs())
 	}
-	if args := f.selection.Args(change); args != nil {
-		f.hold.submit(&mqtt.Op{Kind: mqtt.SelectLeaf, Leaf: args}, 0, true)
+}
+
+// maySubmit reports whether the hold has asked for the queue, and has room for another change. A far end may change its filters faster than
+// the log commits them, so skipping changes keeps the pending operations bounded.
+func (f *farFilters) maySubmit() bool { return f.hold.state != released && !f.hold.hasFilterBacklog() }
+
+// submit gives filters to the queue. args is nil if the selection has no current filters, and the queue then keeps those that it has.
+func (f *farFilters) submit(args *mqtt.LeafArgs) {
+	if args != nil {
+		f.hold.submit(&mqtt.Op{Kind: mqtt.SelectLeaf, Leaf: args})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
 	"weir/node/mqtt/internal/imports"
+	"weir/spec/ident"
 )
 
 // A message at QoS 0 enters no queue, and crosses a link live, as an ordinary NATS message. That is faster than the queue, so the message
@@ -17,16 +18,18 @@ import (
 //
 //   - The sending end defers a live message while earlier deliveries have yet to be sent (end.Defer). The message then follows them as a
 //     frame without a position, which is never acknowledged or repeated.
-//   - The receiving end holds a live message back while earlier messages of the link have yet to reach their destinations. It either diverts
-//     the message into the inbox, behind the earlier ones, or delays it until the session table has confirmed them (Ends.KeepInOrder).
+//   - The receiving end holds a live message back while earlier messages of the link have yet to reach their destinations
+//     (Ends.KeepInOrder). It either diverts the message into the inbox, from where it reaches all destinations behind the earlier ones. Or
+//     it delays the message, which keeps it only from the sessions of the link's account, until their table has confirmed the earlier ones.
 //
-// NATS subscribers get the messages of every QoS live, so they need none of this.
+// NATS subscribers get the messages of every QoS live, so they need none of this. receiver.go explains the inbox, and doc.go the terms.
 
-// divertTime is how long after a message of the queue the live messages follow it through the log, which keeps their order on further links
-// too. Without this limit, a steady flow of live messages would never leave the log again.
+// divertTime is how long after a message of the queue the live messages are diverted behind it through the log of the session table, which
+// keeps their order on further links too. Without this limit, a steady flow of live messages would be diverted for ever.
 const divertTime = 250 * time.Millisecond
 
-// Defer implements session.QueueEnd.
+// Defer implements session.QueueEnd. It keeps a live message at QoS 0 that would overtake deliveries of the queue, and reports whether it
+// has. shared says that a shared subscription at the far end has been chosen for the message.
 func (e *end) Defer(m *subs.Message, shared bool) bool {
 	if !e.holdsQueue() {
 		return false
@@ -65,51 +68,65 @@ func (s *sender) SessionID() string { return s.end.link.Session() }
 
 // liveOrder is what a receiver needs to keep live messages behind the messages that it has submitted to the session table.
 type liveOrder struct {
-	// lastOp is the number of the receiver's last operation with a message. lastQueuedAt is the monotonic time at which the receiver last
-	// submitted a message of the far end's queue.
-	lastOp       uint64
+	// lastOp is the gateway's number for the last operation by which the receiver has submitted a message, or 0.
+	lastOp uint64
+	// lastQueuedAt is the monotonic time at which the receiver last submitted a message of the far end's queue.
 	lastQueuedAt int64
 	// delayed are the live messages that wait for the confirmation of lastOp, oldest first. delayedBytes is their total size.
 	delayed      []imports.Message
 	delayedBytes int
 }
 
-// KeepInOrder takes a live message at QoS 0 that has come over a link, if it would otherwise overtake a message of that link's queue. A
-// diverted message reaches all its destinations later. A delayed message is kept only from the sessions of the link's own account.
+// KeepInOrder diverts or delays a live message at QoS 0 that has come over a link, if it would otherwise overtake a message of that link's
+// queue. At most one of the results is true. If neither is, the caller delivers the message as usual.
 func (es *Ends) KeepInOrder(m *imports.Message) (diverted, delayed bool) {
-	conn := es.Broker.Session(m.From)
-	if conn == nil || conn.QueueLink() == nil {
+	r := es.receiverOf(m.From)
+	if r == nil {
 		return false, false
 	}
-	e, _ := conn.QueueLink().End().(*end)
-	if e == nil || e.transfer == nil {
-		return false, false
-	}
-
-	r := &e.transfer.receiver
 	if r.mustDivert(m.Subject) {
-		it := crossing.Item{Message: m.Message, Unshared: m.Chosen && len(m.Groups) == 0}
-		byteslices.Own(&it.Subject, &it.Header, &it.Payload)
-		r.inbox.Add(&it)
-		e.schedule()
+		r.divert(m)
 		return true, false
 	}
-	return false, r.live.delay(e.account, *m)
+	return false, r.live.delay(r.end.account, *m)
+}
+
+// receiverOf returns the receiver of a connection, or nil if that is no link, or a link that has never used the session table.
+func (es *Ends) receiverOf(id ident.Conn) *receiver {
+	conn := es.Broker.Session(id)
+	if conn == nil || conn.QueueLink() == nil {
+		return nil
+	}
+	e, _ := conn.QueueLink().End().(*end)
+	if e == nil || !e.hasUsedTable() {
+		return nil
+	}
+	return &e.transfer.receiver
 }
 
 // mustDivert reports whether a live message on a subject has to pass through the inbox.
-func (r *receiver) mustDivert(to []byte) bool {
+func (r *receiver) mustDivert(subject []byte) bool {
 	a := r.end.account
 	if r.hold.state != held || r.inbox.Bytes() > InboxBytesMax/2 {
-		return false // the inbox is not moving, and its remaining room is for the messages of the queue
+		return false // the inbox is not moving, or its remaining room is needed for the messages of the queue
 	}
 	if r.live.awaitsLog(a) && time.Duration(a.ends.Step.Mono-r.live.lastQueuedAt) < divertTime {
-		return true
+		return true // a message of the queue has been submitted a moment ago
 	}
 	if r.inbox.Empty() {
 		return false
 	}
-	return r.inbox.HasUnrouted() || !r.sessions.Empty() || r.streams.haveUnoffered(a.capturingStream(to))
+	// Otherwise, only an earlier message that is still on its way to one of this message's destinations can be overtaken.
+	return r.inbox.HasUnrouted() || !r.toTable.Empty() || r.streams.haveUnoffered(a.capturingStream(subject))
+}
+
+// divert puts a copy of a live message into the inbox, as an item without a position.
+func (r *receiver) divert(m *imports.Message) {
+	// Chosen limits shared subscriptions to the Groups that the far end has named. Without any, no shared subscription gets the message.
+	it := crossing.Item{Message: m.Message, Unshared: m.Chosen && len(m.Groups) == 0}
+	byteslices.Own(&it.Subject, &it.Header, &it.Payload)
+	r.inbox.Add(&it)
+	r.end.schedule()
 }
 
 // awaitsLog reports whether the receiver has submitted messages that the table has yet to confirm.
@@ -126,12 +143,20 @@ func (o *liveOrder) delay(a *Account, m imports.Message) bool {
 	return true
 }
 
-// release gives the delayed messages to the sessions. throughLog says that a later message is about to be submitted. The delayed ones then
-// take the log too, so that they stay ahead of it.
-func (o *liveOrder) release(a *Account, throughLog bool) {
+// release gives the delayed messages to the sessions.
+func (o *liveOrder) release(a *Account) {
 	for _, m := range o.delayed {
-		submitted := throughLog && a.imports.Try(&m, true)
-		if !submitted {
+		a.imports.Add(m)
+	}
+	o.delayed, o.delayedBytes = nil, 0
+}
+
+// releaseThroughLog is release for the moment before a later message is submitted. The delayed messages go through the log too if the
+// gateway takes them, so that they stay ahead of that message.
+func (o *liveOrder) releaseThroughLog(a *Account) {
+	const byLog = true
+	for _, m := range o.delayed {
+		if submitted := a.imports.Try(&m, byLog); !submitted {
 			a.imports.Add(m)
 		}
 	}

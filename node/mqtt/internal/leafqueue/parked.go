@@ -16,23 +16,27 @@ import (
 // system has to get it into the stream, even if the link is gone. The server that leads the session table does that, with one reader for
 // each queue of parked messages.
 //
-// A reader works like the receiver of a link, with the queue in the place of the far end. It offers each message to the stream under the
-// position by which the message has crossed, so the stream skips a repetition. It deletes the message from the queue only after the
-// stream has committed it.
+// A reader works like the receiver of a link (receiver.go), with the queue in the place of the far end. A parked message has two positions:
+//
+//	crossing.Item.At    its position in the far end's queue. The stream is offered this one, and skips a repetition by it.
+//	crossing.Item.Ack   its position in the queue of parked messages. The reader acknowledges this one, which deletes the message.
+//
+// The reader acknowledges a message only after the stream has committed it. doc.go defines the terms.
 
 // parkedReader moves the parked messages of one stream into that stream.
 type parkedReader struct {
 	// queueName names the queue; see parkedQueueName.
 	queueName string
-	hold      hold
-	inbox     crossing.Inbox
-	streams   streamPipelines
+	// hold owns the queue. Its deliveries wait in inbox until a pipeline of streams has settled them.
+	hold    hold
+	inbox   crossing.Inbox
+	streams streamPipelines
 	// scheduled is set while the reader is in Ends.scheduled.
 	scheduled bool
 }
 
-// ReadParked makes sure that a queue of parked messages in a session stream has a reader. The leader calls it again and again for as long
-// as the queue has messages. The reader ends by itself.
+// ReadParked makes sure that a queue of parked messages in a session stream has a reader. The leader of that stream calls it again and
+// again for as long as the queue has messages. The reader ends by itself.
 func (es *Ends) ReadParked(sessions *multiraft.Group, queueName string) {
 	a := es.account(sessions.Account.Name()).withGateway()
 	if slices.ContainsFunc(es.readers, func(r *parkedReader) bool { return r.hold.account == a && r.queueName == queueName }) {
@@ -58,7 +62,7 @@ func (r *parkedReader) schedule() {
 // isNeeded reports whether this server still leads the session table, and the queue still has messages.
 func (r *parkedReader) isNeeded() bool {
 	a := r.hold.account
-	table := a.ends.ledTable(a.name)
+	table := a.ends.tableIfLeader(a.name)
 	if table == nil {
 		return false
 	}
@@ -74,15 +78,16 @@ func (r *parkedReader) isNeeded() bool {
 func (r *parkedReader) flush() {
 	es := r.hold.account.ends
 	r.scheduled = false
-	switch {
-	case !r.isNeeded():
+	if !r.isNeeded() {
 		r.hold.release()
 		r.streams.restart()
 		es.readers = slices.DeleteFunc(es.readers, func(other *parkedReader) bool { return other == r })
 		return
-	case r.hold.state == released:
+	}
+
+	if r.hold.state == released {
 		r.hold.take(&mqtt.LeafLogin{Stream: r.queueName})
-	case r.hold.mayRoute():
+	} else if r.hold.mayRoute() {
 		r.moveMessages()
 	}
 	es.ReviewAfter(gateway.WatchInterval) // a stream does not say when it has room again, and a review schedules the reader
@@ -98,8 +103,9 @@ func (r *parkedReader) moveMessages() {
 	}
 	r.streams.offer()
 	if through, _ := r.inbox.TakeSettled(); through.Number != 0 {
+		// The messages cross no link that they could clog, so the queue may deliver as many as it ever does.
 		args := &mqtt.LeafArgs{Through: through.Number, WindowBytes: mqtt.LeafWindowBytesMax}
-		r.hold.submit(&mqtt.Op{Kind: mqtt.AckLeaf, Leaf: args}, 0, true)
+		r.hold.submit(&mqtt.Op{Kind: mqtt.AckLeaf, Leaf: args})
 	}
 }
 
@@ -110,14 +116,14 @@ func (r *parkedReader) confirmed(op *mqtt.Op, _ gateway.Result) {
 	}
 }
 
-// handleEvent implements holder.
+// handleEvent implements holder. It puts a delivery of the queue into the inbox.
 func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 	if ev.Kind != gatewaywire.DeliverLeaf {
 		return
 	}
 
-	// The item has two positions. Ack is its place in the queue of parked messages. At is its place in the far end's queue, which
-	// parkBatch has saved in the header. A message that has expired has no header, and only needs its ack.
+	// parkBatch has saved the position in the far end's queue in the header. A message that has expired has no header, and only needs
+	// its ack.
 	d, it := &ev.Delivery, crossing.Item{Ack: ev.Crossing.At}
 	if offer, hdr, found := marks.CutHeader(d.Header); found {
 		it.At, it.Message = offer.At, mqtt.Message{Subject: d.Subject, Header: hdr, Payload: d.Payload}

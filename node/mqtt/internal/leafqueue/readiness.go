@@ -17,6 +17,7 @@ import (
 
 // A queue lives in the account's session stream, so an account can have queues only if it has that stream or may create it. The far end has
 // to know that, and also which messages the account's streams want. Each review finds both out once for all links of the account.
+// doc.go defines the terms.
 
 const (
 	// creationTimeout is how long links try to create the session stream before they tell their far ends that it cannot be created.
@@ -37,12 +38,12 @@ type assessment struct {
 	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream was found deleted.
 	// Both are 0 while the stream exists.
 	creationAskedAt, foundDeletedAt int64
-	// restored caches whether the session stream in the Raft group restoredOf has come from a backup.
+	// restored says whether the session stream has come from a backup. It is a cache, which is valid for the Raft group restoredOf.
 	restored   bool
 	restoredOf ident.Group
 }
 
-// assess brings the account's assessment up to date.
+// assess brings the account's assessment up to date. While the catalog may be out of date, the readiness stays what it was.
 func (a *Account) assess() {
 	es := a.ends
 	if !es.hasJetStream() || es.tenants.Account(a.name).Limits() == nil {
@@ -55,26 +56,39 @@ func (a *Account) assess() {
 	if es.clustered {
 		system = es.Groups.CatalogID()
 	}
-	if system != 0 {
+	knowsSystem := system != 0
+	if knowsSystem {
 		a.hello.System = splitmix.Mix(uint64(system))
 	}
 	// Without clients and further links, only streams want messages, and the filters name all of those.
 	a.hello.WantsEverything = a.hello.WantsEverything || es.listensForClients() || a.hasClients() || a.mayRelay()
 	a.hello.KeepsOverflow = es.Groups.Version().Has(rules.MQTTSendersKeepOverflow)
 
+	if knowsSystem && a.mayTrustCatalog() {
+		a.assessStreams()
+	}
+}
+
+// mayTrustCatalog reports whether this server knows its streams well enough to tell the far ends about them.
+func (a *Account) mayTrustCatalog() bool {
+	groups := a.ends.Groups
+	if groups.Recovering() > 0 {
+		return false
+	}
 	// A starting server waits until its streams are ready. But it serves clients as soon as their gateway is attached, and their messages
 	// need the queues from then on.
 	servesClients := a.gateway != nil && a.gateway.IsAttached()
-	stillStarting := a.hello.Readiness == crossing.Starting && !servesClients
-	if system == 0 || es.Groups.Recovering() > 0 || stillStarting && !es.Groups.Ready() {
-		return // the catalog may be out of date
-	}
+	return a.hello.Readiness != crossing.Starting || servesClients || groups.Ready()
+}
 
-	sessions, hadSessions := a.sessionStream(), a.hello.HasSessions
-	a.hello.Readiness, a.hello.Reason, a.hello.HasSessions = crossing.Able, "", sessions != nil
-	if sessions == nil {
-		if hadSessions {
-			a.foundDeletedAt = es.Step.Mono
+// assessStreams is the part of assess that depends on the catalog: whether the account has its session stream or may create it, and what
+// its other streams want.
+func (a *Account) assessStreams() {
+	stream, hadStream := a.sessionStream(), a.hello.HasSessionStream
+	a.hello.Readiness, a.hello.Reason, a.hello.HasSessionStream = crossing.Able, "", stream != nil
+	if stream == nil {
+		if hadStream {
+			a.foundDeletedAt = a.ends.Step.Mono
 		}
 		if reason := a.whyNoSessionStream(); reason != "" {
 			a.setUnable(reason)
@@ -83,13 +97,14 @@ func (a *Account) assess() {
 	}
 
 	a.creationAskedAt, a.foundDeletedAt = 0, 0
-	if sessions.ID != a.restoredOf { // WasRestored parses JSON, which is too slow for each review
-		a.restoredOf, a.restored = sessions.ID, sessions.Entry.WasRestored()
+	if stream.ID != a.restoredOf { // WasRestored parses JSON, which is too slow for each review
+		a.restoredOf, a.restored = stream.ID, stream.Entry.WasRestored()
 	}
 	a.hello.Restored = a.restored
 	a.updateCatalogFilters()
 }
 
+// setUnable makes the greeting say that the account cannot have queues. Of its other fields, only the system stays.
 func (a *Account) setUnable(reason string) {
 	a.hello = crossing.Hello{Readiness: crossing.Unable, Reason: reason, System: a.hello.System}
 }
@@ -113,27 +128,30 @@ func (a *Account) mayRelay() bool {
 		return true
 	}
 
-	// The answer is needed before the second queue exists, so the links count too.
-	count, allIsolated, isHub := 0, true, false
+	// The answer is needed before the second queue exists, so the links count too. A link is isolated if its far end must not
+	// get the messages of other leaf nodes.
+	var linksWithQueues int
+	var anyNotIsolated, isHub bool
 	for _, e := range a.links {
 		if e.link.Agreed() {
-			count++
-			allIsolated = allIsolated && e.link.Isolated()
+			linksWithQueues++
+			anyNotIsolated = anyNotIsolated || !e.link.Isolated()
 			isHub = isHub || !e.link.Spoke()
 		}
 	}
 	otherServersMayHaveLinks := isHub && a.ends.clustered
-	return !allIsolated && (count > 1 || otherServersMayHaveLinks)
+	return anyNotIsolated && (linksWithQueues > 1 || otherServersMayHaveLinks)
 }
 
-// whyNoSessionStream returns the reason why links may not create the account's session stream, or "" if they may. A client still may.
+// whyNoSessionStream returns the reason why links may not create the account's session stream, or "" if they may. These reasons
+// bind only links: an MQTT client may still have the stream created.
 func (a *Account) whyNoSessionStream() string {
 	es := a.ends
 	limits, refusal := es.tenants.Account(a.name).Limits().For(es.Replicas())
 	since := func(at int64) time.Duration { return time.Duration(es.Step.Mono - at) }
 	takesLastStream := func() bool {
-		counts := !es.Groups.Version().Has(rules.SessionStreamUncounted) && limits.Account.MaxStreams > 0
-		return counts && len(es.Groups.Catalog().AllOf(a.name))+1 >= limits.Account.MaxStreams
+		countsAsStream := !es.Groups.Version().Has(rules.SessionStreamUncounted) && limits.Account.MaxStreams > 0
+		return countsAsStream && len(es.Groups.Catalog().AllOf(a.name))+1 >= limits.Account.MaxStreams
 	}
 
 	switch {
@@ -161,7 +179,7 @@ func (a *Account) createSessionStream() {
 	a.ends.ReviewAfter(gateway.CreateInterval)
 }
 
-// updateCatalogFilters computes catalogFilters and slowStreams.
+// updateCatalogFilters computes catalogFilters and slowStreams from the account's streams, its subject mappings and its importers.
 func (a *Account) updateCatalogFilters() {
 	es := a.ends
 	var filters []mqtt.Interest
@@ -188,6 +206,8 @@ func (a *Account) updateCatalogFilters() {
 	core := es.Broker.Account(a.name)
 	add(mqtt.WantedByStream|mqtt.WantedLive, core.MappedPatterns()...)
 	for _, importer := range core.Importers() {
+		// There is the imported pattern in this account, and Here what the importer calls it. An importer with MQTT sessions may want all of
+		// it. Any other importer wants only what its streams capture.
 		if hasSessions := es.Groups.Named(importer.Account.Name(), gateway.StreamName) != nil; hasSessions {
 			add(mqtt.WantedByStream|mqtt.WantedLive, importer.Names.There())
 			continue

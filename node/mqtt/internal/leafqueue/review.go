@@ -18,8 +18,11 @@ import (
 //   - A new queue begins only when both ends have their session streams. The far end may fail to create its stream, and would then never
 //     fetch the queued messages.
 //   - A queue that is already filling goes on, because copies beside it would double its messages. If the link cannot use the queue at
-//     all, the end stops the queue from filling.
+//     all, the end makes the queue idle, so that it takes no more messages.
 //   - Each server of a leaf cluster has a link, and only the link of the primary holds the queues. The hub follows the leaf node's choice.
+//
+// The operations that a review submits are OpenLeaf, which takes a queue, PrepareLeaf, which only makes sure that it exists, ProbeLeaf,
+// which asks whether it is filling, and IdleLeaf. doc.go defines the other terms.
 
 // queueState says whether the table fills a queue for the far end, as far as an end knows.
 //
@@ -32,18 +35,23 @@ type queueState uint8
 const (
 	// assumed is the state of a new link. A queue from an earlier link may have been filling during the outage.
 	assumed queueState = iota
+	// probing means that a ProbeLeaf is pending.
 	probing
+	// filling means that the queue exists, and takes messages.
 	filling
+	// absent means that there is no queue, or none that this link can use.
 	absent
 )
 
 // queueKnowledge is what an end knows of its queue, and what it has asked the table to do with the queue.
 type queueKnowledge struct {
 	state queueState
-	// everConfirmed is set once an OpenLeaf or a PrepareLeaf of this end has succeeded. preparePending is set while a PrepareLeaf is pending.
-	everConfirmed, preparePending bool
-	// stopSubmitted is set from the submission of an IdleLeaf until the end uses the queue again.
-	stopSubmitted bool
+	// everConfirmed is set once an OpenLeaf or a PrepareLeaf of this end has succeeded.
+	everConfirmed bool
+	// preparePending is set while a PrepareLeaf is pending, so that reviews do not submit a second one.
+	preparePending bool
+	// idleSubmitted is set from the submission of an IdleLeaf until the end uses the queue again.
+	idleSubmitted bool
 	// takenWith is what the table was told when the end last took the queue.
 	takenWith holdTerms
 }
@@ -73,54 +81,84 @@ func (e *end) review() {
 		return
 	}
 
-	far, obstacle := e.farHello, e.whyNoQueues()
-	lacksSessionStream := own.Readiness == crossing.Able && !own.HasSessions
-	if obstacle != "" || lacksSessionStream {
+	obstacle := e.whyNoQueues()
+	if obstacle != "" {
 		e.queue.state = absent
-	}
-	// A site that listens for MQTT clients may get its first client during an outage, so it needs the queue beforehand.
-	expectsClients := (e.link.Spoke() || e.link.Dialed()) && e.ends.listensForClients()
-	usesMQTT := own.HasSessions || far.HasSessions || expectsClients
-
-	switch {
-	case obstacle != "":
 		e.releaseQueue()
-		e.stopFillingQueue()
-		e.tellHubToStopItsQueue()
-	case !usesMQTT:
-		e.releaseQueue()
-	case own.Readiness == crossing.Starting:
-		e.ends.ReviewAfter(gateway.RetryInterval)
-	case !own.HasSessions:
-		e.releaseQueue()
-		e.account.createSessionStream()
-	case far.System == 0:
-		// The far end is starting. Its queue cannot be found before its next greeting names its system.
-	case far.HasSessions || e.queue.state == filling:
-		e.useQueue()
-	case e.queue.state == assumed:
-		e.probeQueue()
+		e.idleQueue()
+		e.askHubToIdleQueue()
+	} else {
+		e.reviewOwnSide(own)
 	}
 	e.link.SetMode(e.queueMode(own, obstacle))
+}
+
+// reviewOwnSide takes the next step for a link that may have queues. First this system needs its session stream. own is this end's
+// greeting.
+func (e *end) reviewOwnSide(own crossing.Hello) {
+	if own.Readiness == crossing.Able && !own.HasSessionStream {
+		e.queue.state = absent
+	}
+	// A leaf node that listens for MQTT clients may get its first client during an outage, so it needs the queue beforehand. So does any
+	// other server that has dialed the link.
+	expectsClients := (e.link.Spoke() || e.link.Dialed()) && e.ends.listensForClients()
+	if usesMQTT := own.HasSessionStream || e.farHello.HasSessionStream || expectsClients; !usesMQTT {
+		e.releaseQueue()
+		return
+	}
+
+	switch {
+	case own.Readiness == crossing.Starting:
+		e.ends.ReviewAfter(gateway.RetryInterval)
+	case !own.HasSessionStream:
+		e.releaseQueue()
+		e.account.createSessionStream()
+	default:
+		e.reviewFarSide()
+	}
+}
+
+// reviewFarSide takes the next step once this system has its session stream. It applies the first two rules at the top of this file.
+func (e *end) reviewFarSide() {
+	if e.farHello.System == crossing.UnknownSystem {
+		return // the far end is starting, and its queue cannot be found before its next greeting names its system
+	}
+	if e.farHello.HasSessionStream {
+		e.useQueue()
+		return
+	}
+
+	// No new queue may begin, but one that is already filling goes on.
+	switch e.queue.state {
+	case filling:
+		e.useQueue()
+	case assumed:
+		e.probeQueue()
+	case probing, absent: // the end waits for the outcome of its probe, or for the far end's session stream
+	}
 }
 
 // queueMode returns which messages the link may leave to the queue, and a phrase for operators if the queue keeps nothing. own is this
 // end's greeting, and obstacle the result of whyNoQueues.
 func (e *end) queueMode(own crossing.Hello, obstacle string) (_ session.QueueMode, reason string) {
-	awaitsPause := e.transfer != nil && e.account.gateway.Pauses.AwaitsAnswers()
-	switch {
-	case obstacle != "":
+	if obstacle != "" {
 		return session.KeepsNothing, obstacle
-	case e.queue.state != absent:
-		return session.KeepsAll, e.link.SendsNothing()
-	case own.HasSessions && !e.farHello.HasSessions:
-		return session.KeepsNothing, "the other end has no stream " + gateway.StreamName + " yet"
-	case awaitsPause && e.link.Mode() != session.KeepsRelayed:
-		// Another server may still log what it relays, and the queue would miss that. A copy may double such a message, which is less bad.
-		return session.KeepsRelayedHere, ""
-	default:
-		return session.KeepsRelayed, ""
 	}
+	if e.queue.state != absent {
+		return session.KeepsAll, e.link.SendsNothing()
+	}
+	if own.HasSessionStream && !e.farHello.HasSessionStream {
+		return session.KeepsNothing, "the other end has no stream " + gateway.StreamName + " yet"
+	}
+
+	// The queue has yet to be created. The messages that this system relays from other links can be left to it already, because the table
+	// will take those only afterwards. But until the other servers have paused (gateway/pause.go), one of them may still log what it relays,
+	// and the queue would miss that. Such a message crosses as a copy. It may then arrive twice, which is less bad than to lose it.
+	awaitsPause := e.hasUsedTable() && e.account.gateway.Pauses.AwaitsAnswers()
+	if awaitsPause && e.link.Mode() != session.KeepsRelayed {
+		return session.KeepsRelayedHere, ""
+	}
+	return session.KeepsRelayed, ""
 }
 
 // greet sends a greeting if the far end needs a new one, and returns the greeting that describes this end now.
@@ -131,9 +169,9 @@ func (e *end) greet() crossing.Hello {
 		own.Readiness, own.Reason = crossing.Unable, reason
 	}
 
-	// While neither side has sessions, the far end would do nothing about a change.
-	changeMatters := own.HasSessions || e.farHello != nil && e.farHello.HasSessions
-	if e.ownHello == nil || changeMatters && own != *e.ownHello {
+	// While neither side has a session stream, the far end would do nothing about a change.
+	changeMatters := own.HasSessionStream || (e.farHello != nil && e.farHello.HasSessionStream)
+	if e.ownHello == nil || (changeMatters && own != *e.ownHello) {
 		e.ownHello = &own
 		e.send(&crossing.Frame{Kind: crossing.Greeting, Hello: own})
 	}
@@ -143,8 +181,11 @@ func (e *end) greet() crossing.Hello {
 // isPrimary reports whether this server is the one of its leaf node whose link holds the queues.
 func (e *end) isPrimary() bool {
 	primary, cutOff := e.link.Primary()
-	// A server that is cut off from its cluster cannot reach the session table, unless it is the only server with JetStream.
-	return primary && (!cutOff || e.ends.hasJetStream() && len(e.ends.Groups.Catalog().Servers()) == 1)
+	if primary && cutOff {
+		// A server that is cut off from its cluster cannot reach the session table, unless it is the only server with JetStream.
+		return e.ends.hasJetStream() && len(e.ends.Groups.Catalog().Servers()) == 1
+	}
+	return primary
 }
 
 // whyNoQueues returns a phrase that says why the link cannot have queues, or "" if it can.
@@ -173,7 +214,7 @@ func (e *end) whyAllForbidden() string {
 // useQueue holds the queue if this is the link of the leaf node's primary. Any other link only makes sure that the queue exists.
 func (e *end) useQueue() {
 	t := e.ensureTransfer()
-	e.queue.stopSubmitted = false
+	e.queue.idleSubmitted = false
 	e.forgetRejectedServers()
 
 	isPrimaryLink := e.farHello.IsPrimary
@@ -193,7 +234,7 @@ func (e *end) useQueue() {
 	if t.hold.state == held && e.queue.takenWith != terms {
 		// The table learns new terms only from an OpenLeaf. The end takes the queue over from itself, without releasing it, so that the
 		// table never counts the far end as away.
-		t.hold.drop()
+		t.hold.releaseLocally()
 		e.holdEnded()
 	}
 	if t.hold.state == released {
@@ -221,20 +262,21 @@ func (e *end) takeQueue(terms holdTerms) {
 	}
 	t.sender.begin(login)
 	t.ownFilters.complete = false
-	t.farFilters.submit(nil)
+	t.farFilters.submitAll()
 }
 
 // prepareQueue makes sure that the queue exists, without taking it. The clients of this server must not publish before the queue exists,
 // and this server cannot tell whether the primary has created it yet.
 func (e *end) prepareQueue() {
 	// A hub never creates a queue here, and only asks whether it exists (mqtt.LeafLogin.Prepares). It need not ask unless it sends copies.
-	needless := e.queue.state != absent && (e.queue.everConfirmed || !e.link.Spoke())
+	sendsCopies, isHub := e.queue.state == absent, !e.link.Spoke()
+	needless := !sendsCopies && (e.queue.everConfirmed || isHub)
 	if e.queue.preparePending || needless {
 		return
 	}
 	if login := e.login(); !login.Prepares() || e.mayCreateQueue() {
 		e.queue.preparePending = true
-		e.transfer.hold.submit(&mqtt.Op{Kind: mqtt.PrepareLeaf, Leaf: &mqtt.LeafArgs{Login: login}}, 0, true)
+		e.transfer.hold.submit(&mqtt.Op{Kind: mqtt.PrepareLeaf, Leaf: &mqtt.LeafArgs{Login: login}})
 	}
 }
 
@@ -263,6 +305,7 @@ func (e *end) creationConfirmed(op *mqtt.Op, result gateway.Result) {
 	e.queue.state, e.queue.everConfirmed = filling, true
 	e.review()
 
+	// For a queue that comes from a backup, the outcome is Resumed, and its Token counts the messages that will be sent again.
 	if restoredMessages := result.Token; result.Outcome == mqtt.Resumed && restoredMessages > 0 {
 		e.ends.Step.Log(event.Warn, fmt.Sprintf("MQTT: the queue of account %q for %.256q comes from a backup, and sends its %d messages "+
 			"again; the other end may have got them before", e.account.name, op.Leaf.Login.Name, restoredMessages))
@@ -278,7 +321,7 @@ func (e *end) probeQueue() {
 		return
 	}
 	e.queue.state = probing
-	e.ensureTransfer().hold.submit(&mqtt.Op{Kind: mqtt.ProbeLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}}, 0, true)
+	e.ensureTransfer().hold.submit(&mqtt.Op{Kind: mqtt.ProbeLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}})
 }
 
 // probeConfirmed handles the outcome of a ProbeLeaf.
@@ -301,15 +344,15 @@ func (e *end) releaseQueue() {
 	}
 }
 
-// stopFillingQueue stops a queue from an earlier link, because this link sends copies. The queue would collect the same messages, and send
-// them a second time once the far end can have queues again.
-func (e *end) stopFillingQueue() {
+// idleQueue makes a queue from an earlier link take no more messages, because this link sends copies. The queue would collect the same
+// messages, and send them a second time once the far end can have queues again.
+func (e *end) idleQueue() {
 	if e.account.hello.Readiness == crossing.Starting {
 		e.ends.ReviewAfter(gateway.WatchInterval) // the server does not know yet whether it has a session stream
 	}
-	if !e.queue.stopSubmitted && e.account.hello.HasSessions {
-		e.queue.stopSubmitted = true
-		e.ensureTransfer().hold.submit(&mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}}, 0, false)
+	if !e.queue.idleSubmitted && e.account.hello.HasSessionStream {
+		e.queue.idleSubmitted = true
+		e.ensureTransfer().hold.submitLazily(&mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}})
 	}
 }
 
@@ -318,9 +361,9 @@ func (e *end) login() *mqtt.LeafLogin {
 	far := e.farHello
 	login := e.link.Login(far.System)
 	login.Everything, login.Identity.Restored = far.WantsEverything, far.Restored
-	// A server without JetStream gives the name of its cluster. With an identity, it would match and stop the queue that the other servers
-	// of that cluster use.
-	farLacksJetStream := e.link.Agreed() && far.System == 0
+	// A server without JetStream gives the name of its cluster. With an identity, the login would match the queue that the other servers
+	// of that cluster use, and make it idle.
+	farLacksJetStream := e.link.Agreed() && far.System == crossing.UnknownSystem
 	if farLacksJetStream || !e.ends.Groups.Version().Has(rules.MQTTSitesKeepQueues) {
 		login.Identity = mqtt.LeafIdentity{}
 	}
