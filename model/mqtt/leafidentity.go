@@ -19,7 +19,7 @@ import (
 //	what has changed               for example              the site keeps its queue if
 //	the name                       a new container          it has the same domain, and no connection holds the queue
 //	the domain of an unnamed site  an edited configuration  no connection holds the queue
-//	the user                       new credentials          it has a name, and the new user may read all that the queue keeps
+//	the user                       new credentials          it has a name and the same domain, and the new user may read all that the queue keeps
 //	the data directory             a restore on a new disk  its sessions come from a backup, and no connection holds the queue
 //
 // Suppose that the sites north and south are installed from one disk image, and share a user. South differs from north only in its name, but
@@ -149,7 +149,7 @@ func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
 		// The queue may be connected, because the connection of the former user may still seem alive. The site needs a name, because
 		// only their users tell unnamed clones of one disk apart.
 		same := login.agreementWith(&q.login)
-		return same.name && same.directory && login.Rules.mayTakeOver(q)
+		return same.name && same.domain && same.directory && login.Rules.mayTakeOver(q)
 	}
 
 	return cmp.Or(

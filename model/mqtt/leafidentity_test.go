@@ -57,6 +57,7 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"a new user who may read a part":   {second: changes{newUser, allowing("cmd.a", "$MQTT.>")}},
 		"a new user who may get no queue":  {second: changes{newUser, allowing("cmd.>")}},
 		"a nameless clone with a new user": {first: changes{noName}, second: changes{noName, newUser}},
+		"a namesake with its own domain":   {second: changes{newUser, newDomain}},
 		"a callout":                        {first: changes{noUser, noName}, second: changes{noUser, noName}, whileLinked: true, whileAway: true},
 		"a stranger behind a callout":      {first: changes{noUser}, second: changes{noUser, allowing("other")}},
 		"a restore behind a callout":       {first: changes{noUser}, second: changes{noUser, newDirectory, fromBackup}},
@@ -167,6 +168,19 @@ func TestImportKeepsItsPassage(t *testing.T) {
 	s := f.Gateway(1).Session(shopConn)
 	if offered := s.Offered(0); len(offered) != 1 || f.CrossingOf(s, &offered[0], []byte("session")).Passage != Late {
 		t.Errorf("the shop is offered %v, want only the message for its session, as a late one", offered)
+	}
+}
+
+func TestImportedValueIsNotResentToItsHub(t *testing.T) {
+	hub := siteLogin(func(l *LeafLogin) { l.Up, l.Remote = true, 1 })
+	for sender, want := range map[uint64]int{hub.FarSystem(): 0, 0: 1} { // order-free: independent cases
+		f := newFixture()
+		f.do(openSite(hubConn, hub), selectOp(hubConn), awayOp(hubConn))
+		f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, Crosses: true, Arrival: Arrival{Hub: sender}})
+		f.do(openSite(hubConn, hub), selectOp(hubConn))
+		if back := f.drainLeaf(hubConn); len(back) != want {
+			t.Errorf("after an import from the system %d, %q go to the hub, want %d messages", sender, back, want)
+		}
 	}
 }
 

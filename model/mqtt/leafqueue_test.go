@@ -346,8 +346,8 @@ func TestRefusedValueIsNotAnsweredWithTheWinner(t *testing.T) {
 		t.Errorf("at full storage, the outcome is %v and the subscriber gets %d messages", outcome, device.messages()-before)
 	}
 	f.bound = nil
-	if f.do(loser); device.messages() != before+2 {
-		t.Errorf("the subscriber gets %d messages, want the loser and the winner", device.messages()-before)
+	if outcome := f.do(loser); outcome != Outdated || device.messages() != before+2 {
+		t.Errorf("the outcome is %v, and the subscriber gets %d messages, want the loser and the winner", outcome, device.messages()-before)
 	}
 }
 

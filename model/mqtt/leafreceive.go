@@ -21,6 +21,7 @@ import (
 // that nobody wants. The outcome is one of these:
 //
 //	Done      The message is published, or nobody wanted it.
+//	Outdated  The message is published, but the retained value here is newer, and stays.
 //	Repeated  The message had arrived before, or is a retained value that changes nothing for subscribers.
 //	Refused   Nothing has changed, and the message has to be offered again.
 func (q *leafQueue) receive(op *Op) Outcome {
@@ -79,8 +80,11 @@ func (q *leafQueue) publishReceived(op *Op) Outcome {
 	}
 
 	t.distribute(m, matches, &src)
-	if src.verdict == onlyNewVersion {
+	switch {
+	case src.verdict == onlyNewVersion:
 		return Repeated
+	case src.verdict == localValueStays && t.has(rules.MQTTImportsCrossOn):
+		return Outdated
 	}
 	return Done
 }

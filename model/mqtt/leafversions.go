@@ -67,6 +67,9 @@ func (v *versions) next(m *Message, src *source) retained.Provenance {
 	}
 
 	p := retained.Provenance{Origin: uint8(src.origin), Removal: len(m.Payload) == 0}
+	if src.sendingHub != 0 {
+		p.Origin = uint8(unknownOrigin) // a value does not record its hub, so no queue may resend it, or it could return there
+	}
 	if src.crossing != nil {
 		p.Version = src.crossing.Version // a value keeps its version in all systems
 		return p
