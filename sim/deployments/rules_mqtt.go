@@ -158,9 +158,18 @@ func (v *verdict) mayWait(m *message, to string, p period) bool {
 		st := v.storage(s.site, s.inMemory(), p)
 		// MQTT has a reserve of its own, and a stream that discards old messages needs no more than it has reserved.
 		turns := s.config().has("max_bytes") && !s.discardsNew() && st.streams-s.loadDuring(p, nil).bytes+s.config().number("max_bytes") <= st.quota
-		blocked := v.full(s, m, p) || (st.lacks(v.largestMessage()) && !turns)
+		blocked := v.full(s, m, p) || v.waitsForSubject(s, m, p) || (st.lacks(v.largestMessage()) && !turns)
 		crowds := 2*v.sessionsAt(s.site).loadDuring(p, nil).messages >= v.linkQueueMax(s.site) || v.storage(s.site, false, p).queuesHave(12, 0)
 		return blocked && (len(v.ways(s, m)) > 0 || crowds)
+	})
+}
+
+// waitsForSubject reports whether an earlier message from a link has found its subject full in a stream, and has not been stored before a
+// period. A stream takes the messages of links in their order.
+func (v *verdict) waitsForSubject(s *stream, m *message, p period) bool {
+	return s.ever("discard_new_per_subject") && slices.ContainsFunc(v.messages, func(earlier *message) bool {
+		stored := s.took(earlier) && s.copies[earlier.id][0].life.from.Before(p.from)
+		return earlier.fromMQTT() && earlier.site != s.site && !earlier.sent.After(m.sent) && !stored && v.subjectFull(s, earlier, p)
 	})
 }
 

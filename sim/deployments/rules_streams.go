@@ -260,6 +260,12 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 		if i > 0 && s.isRemote(origin) {
 			from = latest(from, s.declared[i].to.Add(renewalTime))
 		}
+		for j, c := range origin.configs[1:] {
+			// The consumer at a remote origin is replaced when the origin's retention changes.
+			if changed := origin.declared[j+1]; s.isRemote(origin) && c.text("retention") != origin.configs[j].text("retention") && changed.from.Before(from) {
+				from = latest(from, changed.to.Add(renewalTime))
+			}
+		}
 		copying := period{from, from.Add(copyTime)}
 		if config.isInterest() {
 			copying = soonAfter(copying) // it rests while it has no reader, and takes a moment to notice one

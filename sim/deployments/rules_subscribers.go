@@ -97,6 +97,8 @@ func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 		return v.except(messagesExpire, m.expires() && v.heldBack(m, r.site, way)) || v.lostOnTheWay(r, m, r.site)
 	case v.except(coreIsLossy, way.broken(m.underWay())):
 		return true
+	case m.site != r.site && v.reached[limitAt{r.site, "mqtt_subscriptions"}] > 0:
+		return true // the link has the same limit as the device that has reached it, and all of that device's subscriptions
 	case m.fromMQTT() && r.verb == "device" && v.sessionsLackRoom(r.site, m.number("size"), soonAfter(m.underWay())):
 		return v.except(publishersStop, true) // a full queue misses what its subscriber wants at QoS 0
 	}
