@@ -88,7 +88,7 @@ func (q *leafQueue) setFilter(pattern string, want Want) {
 }
 
 // dropUnwantedOfOtherLeafNodes is called after the first list of filters. Until then, a hub's queue for a leaf node has taken the messages
-// of all other leaf nodes, which are marked as Sideways. With many leaf nodes, those of one second would occupy a slow link for minutes.
+// of all other leaf nodes, which are marked as Sideways. Even one second of their traffic could occupy a slow link for minutes.
 func (q *leafQueue) dropUnwantedOfOtherLeafNodes() {
 	q.extract(func(m Queued) (drop bool) {
 		needsFilter := Passage(m.Passage)&Sideways != 0 && !m.Retain // all systems are to have the same retained values
@@ -116,8 +116,8 @@ func (q *leafQueue) isDurable(m *Queued) bool {
 	return wants != unwanted && q.hasFilterFor(m, wants)
 }
 
-// durableWantsFor returns the wants that would make a message of the queue durable. There are none if its publisher has got no
-// acknowledgement, or if the message is a retained value that is only resent (leafsync.go).
+// durableWantsFor returns the wants that would make a message of the queue durable. There are none if it was published at
+// QoS 0, or if the message is a retained value that is only resent (leafsync.go).
 func (q *leafQueue) durableWantsFor(m *Queued) Want {
 	if isResent(m) || m.PublishedAtQoS0 {
 		return unwanted

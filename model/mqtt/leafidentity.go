@@ -22,6 +22,8 @@ import (
 //	the user                       new credentials          it has a name and the same domain, and the new user may read all that the queue keeps
 //	the data directory             a restore on a new disk  its sessions come from a backup, and no connection holds the queue
 //
+// findSite has these rules, and those for users whom an auth callout has not named, and for queues from before sites had identities.
+//
 // Suppose that the sites north and south are installed from one disk image, and share a user. South differs from north only in its name, but
 // north holds the queue or has another domain. So south gets a queue of its own, and from then on each site matches its own queue exactly.
 
@@ -136,7 +138,7 @@ func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
 		same := login.agreementWith(&q.login)
 		return same.nameOrDomain() && same.directory && sameUser(same, q)
 	}
-	// Such a queue has not been connected since the upgrade to rules.MQTTSitesKeepQueues.
+	// A queue that was last connected before rules.MQTTSitesKeepQueues has no identity, so it is found by System.
 	withoutIdentity := func(q *leafQueue) bool { return !q.login.Identity.known() && q.login.System == login.System }
 	renamed := func(q *leafQueue) bool {
 		same := login.agreementWith(&q.login)

@@ -1,4 +1,5 @@
 // Package leafqueue carries acknowledged MQTT messages across the links between Weir systems, exactly once and in order.
+// That holds for durable messages, which a stream or a persistent session at the far end has asked for, and until they expire.
 //
 // # Terms
 //
@@ -69,6 +70,7 @@
 //   - A queue that is restored from a backup sends its messages again, with a warning in the log (end.creationConfirmed).
 //   - While a link changes from copies to a new queue, a message that another server relays may take both ways (end.queueMode). If a
 //     server is too slow for that change, a few messages may be doubled or lost, with a warning (gateway.PauseStepMax).
+//   - A site that the hub does not recognize gets a new queue, and with it new marks for the hub's sessions (findSite in model/mqtt).
 //   - A destination remembers marks.RunsMax runs, and does not recognize a repetition from a run that it has forgotten.
 //
 // A run is a hash (runOf in model/mqtt), so step 4 also relies on the runs of one queue not colliding.

@@ -13,14 +13,16 @@ import (
 	"weir/spec/ident"
 )
 
-// A message at QoS 0 enters no queue, and crosses a link live, as an ordinary NATS message. That is faster than the queue, so the message
-// could overtake an earlier one at QoS 1, and a subscriber would end on an old value. Both ends prevent that:
+// A message at QoS 0 that is not retained crosses a link live, as an ordinary NATS message. That is faster than the queue, so the message
+// could overtake an earlier one at QoS 1, and a subscriber would end on an old value. So each end can make a live message wait:
 //
-//   - The sending end defers a live message while earlier deliveries have yet to be sent (end.Defer). The message then follows them as a
-//     frame without a position, which is never acknowledged or repeated.
-//   - The receiving end holds a live message back while earlier messages of the link have yet to reach their destinations
-//     (Ends.KeepInOrder). It either diverts the message into the inbox, from where it reaches all destinations behind the earlier ones. Or
-//     it delays the message, which keeps it only from the sessions of the link's account, until their table has confirmed the earlier ones.
+//	end        it is     while earlier messages have yet to be   it waits in        and keeps its order for
+//	sending    deferred  sent (end.Defer)                        the sender         all receivers
+//	receiving  diverted  given to a destination (mustDivert)     the inbox          streams and sessions
+//	receiving  delayed   confirmed by the session table (delay)  liveOrder.delayed  the sessions of the link's account
+//
+// A deferred message follows the earlier ones as a frame without a position, which is never acknowledged or repeated. The order is not
+// promised: the receiving end lets a message go on at once if it has no room to keep it.
 //
 // NATS subscribers get the messages of every QoS live, so they need none of this. receiver.go explains the inbox, and doc.go the terms.
 
