@@ -97,8 +97,16 @@ func (l *ledger) droppedBehind(m *message, to string) bool {
 	return slices.ContainsFunc(l.drops, func(d *drop) bool { return slices.Contains(sitesBetween(m.site, to), d.site) && !d.at.Before(m.sent) })
 }
 
-// keepsNothing reports whether a link has broken under a message, and had no queue because one of its ends had no storage for that.
+// keepsNothing reports whether a link has broken under a message, and had no queue. Either one of its ends had no storage for that, or
+// the leaf node has no MQTT, and the hub's first MQTT client has come in this outage.
 func (v *verdict) keepsNothing(m *message, to string) bool {
+	sinceFirstClient := period{v.sessionsAt("hub").began.Add(transit), m.sent}
+	spans := func(down period) bool {
+		return !down.from.After(sinceFirstClient.from) && !down.to.Add(election).Before(sinceFirstClient.to)
+	}
+	if m.site != to && v.site(to).has("no_mqtt") && slices.ContainsFunc(v.outages("hub", to).breaks, spans) {
+		return true
+	}
 	return m.site != to && v.outages(m.site, to).broken(m.underWay()) && slices.ContainsFunc(sitesBetween(m.site, to), func(site string) bool {
 		return v.cannotHaveSessions(site, m.underWay().widened(recovery, 0))
 	})

@@ -127,7 +127,9 @@ func (v *verdict) hadTime(w *receiver, e *entry) bool {
 	}
 	life := period{w.asked, idleUntil}
 	forgot := (w.has("mem_storage") || w.stream.ever("storage", "persist_mode")) && slices.ContainsFunc(v.way(w).breaks, life.overlaps)
-	return e.life.contains(idleUntil) && idleUntil.Before(w.ended) && v.steady(w, period{from, idleUntil}) && !forgot && !v.stalled(w, life)
+	// A consumer cannot record its deliveries on a full disk.
+	diskFull := v.site(w.stream.site).has("volume") && v.storage(w.stream.site, false, period{from, idleUntil}).lacks(0)
+	return e.life.contains(idleUntil) && idleUntil.Before(w.ended) && v.steady(w, period{from, idleUntil}) && !forgot && !diskFull && !v.stalled(w, life)
 }
 
 // stalled reports whether an ordered consumer has needed a replacement in a period, which a limit on consumers can refuse.
