@@ -151,6 +151,20 @@ func TestQuietPublishersPassTheBacklogOfAnOutage(t *testing.T) {
 	}
 }
 
+func TestAPublisherWithTooManyMessagesIsNotQuiet(t *testing.T) {
+	const alarmConn = depotConn
+	for alarms, want := range map[int]string{quietMessagesMax: "alarm", quietMessagesMax + 1: "reading"} { // order-free: independent cases
+		f := newFixture()
+		f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn))
+		f.do(selectOp(hubConn, Interest{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
+		f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, 1)}, 2*quietRatio*quietMessagesMax)...)
+		f.do(append(slices.Repeat([]Op{publishOp(alarmConn, "alarm", 1, 1)}, alarms), openOp(hubConn))...)
+		if first := f.drainLeaf(hubConn)[0]; first != want {
+			t.Errorf("with %d alarms, %q crosses first, want %q", alarms, first, want)
+		}
+	}
+}
+
 func TestOnlyWhatLeafConnectionsBringAgainIsExpendable(t *testing.T) {
 	crossed := retainOp("t", "1")
 	crossed.Kind, crossed.Conn = Cross, hubConn
