@@ -1,6 +1,7 @@
 package weirtest_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -93,6 +94,17 @@ func TestPostThatALeafQueueCannotStoreIsRefused(t *testing.T) {
 		for _, size := range []int{10000, 100, 0} {
 			for err = nil; err == nil; {
 				_, err = js.Publish(t.Context(), "filler", make([]byte, size))
+			}
+		}
+
+		// The queues of links have a reserve beside the limit, which retained messages can use up.
+		topics := 0
+		for _, size := range []int{500_000, 10_000, 100, 1} {
+			for err = nil; err == nil; topics++ {
+				_, err = js.Publish(t.Context(), fmt.Sprint("$MQTT.rmsgs.f", topics), make([]byte, size))
+				if topics == 0 && err != nil {
+					t.Fatalf("a message that fits the reserve is refused: %v", err)
+				}
 			}
 		}
 
