@@ -98,7 +98,7 @@ func TestAProblemNamesTheQueueThatASiteHasLeftBehind(t *testing.T) {
 	}
 
 	newTestServer(t, true).start(atShop)
-	hub.lists("/problemz", `(?s)leaf_backlog.*another data directory.*the 1 MQTT message in its former queue`)
+	hub.lists("/problemz", `(?s)leaf_backlog.*an empty data directory.*the 1 MQTT message in its former queue`)
 }
 
 func TestIsolationStopsWhatWasQueuedBeforeIt(t *testing.T) {
