@@ -503,12 +503,13 @@ func (v *verdict) forgotten(s *stream, e *entry) bool {
 	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
 }
 
-// mayForget reports whether a stream in memory has been through a restart in a period, or one that does not sync through a power cut.
+// mayForget reports whether a stream in memory has been through a restart in a period, or one that does not sync has stopped
+// without power or with a full disk.
 func (v *verdict) mayForget(s *stream, p period) bool {
-	cutsPower := func(f fault) bool {
-		return f.site == s.site && strings.HasSuffix(f.name, "power-off") && f.widened(0, transit).overlaps(p)
+	preventsSync := func(f fault) bool {
+		return f.site == s.site && (strings.HasSuffix(f.name, "power-off") || f.name == "disk-full") && f.widened(0, transit).overlaps(p)
 	}
-	stopped := slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, p.overlaps) && slices.ContainsFunc(v.faults, cutsPower)
+	stopped := slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, p.overlaps) && slices.ContainsFunc(v.faults, preventsSync)
 	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, p)) || v.except(asyncForgets, s.ever("persist_mode") && stopped)
 }
 
