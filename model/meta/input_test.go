@@ -54,6 +54,32 @@ func TestSessionStreamIsExemptFromMaxStreamsFromVersion18(t *testing.T) {
 	}
 }
 
+func TestSessionsAndRestoresFitBesideReservationsFromVersion18(t *testing.T) {
+	ofServer, ofAccount := limitsOf(jsapi.Unlimited()), limitsOf(jsapi.Unlimited())
+	ofServer.ServerMaxStore, ofAccount.Account.MaxStore = 1000, 1000
+	for _, test := range []struct {
+		config *jsapi.StreamConfig
+		fits   bool
+	}{
+		{normalised(t, jsapi.StreamConfig{Name: jsapi.SessionStream}), true},
+		{normalised(t, jsapi.StreamConfig{Name: jsapi.SessionStream, MaxBytes: 1}), false},
+		{normalised(t, jsapi.StreamConfig{Name: "T"}), false},
+		{normalised(t, jsapi.StreamConfig{Name: "T"}).ForRestore("token"), true},
+		{normalised(t, jsapi.StreamConfig{Name: "T", MaxBytes: 1}).ForRestore("token"), false},
+	} {
+		for _, limits := range []*jsapi.Limits{ofServer, ofAccount} {
+			for _, version := range []rules.Version{17, 18} {
+				m := New()
+				apply(m, 1, command.RaiseVersionArgs{To: version}.Command())
+				apply(m, 2, Create("A", normalised(t, jsapi.StreamConfig{Name: "S", MaxBytes: 1000}), limits))
+				if r := result(t, apply(m, 3, Create("A", test.config, limits))); (r.Err == nil) != (test.fits && version == 18) {
+					t.Errorf("version %v answers %s with %v", version, test.config.AppendJSON(nil), r.Err)
+				}
+			}
+		}
+	}
+}
+
 // TestInvalidSourceFilterIsRejected matters because the filter is copied into the header of every sourced message.
 func TestInvalidSourceFilterIsRejected(t *testing.T) {
 	m, limits := New(), limitsOf(jsapi.Unlimited())

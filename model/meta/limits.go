@@ -19,7 +19,7 @@ func (m *Machine) checkCreate(id key, p *proposal) *jsapi.Error {
 	if m.exceedsMaxStreams(id, &p.Limits) || len(m.order) >= StreamsMax {
 		return jsapi.CodeMaximumStreamsLimit.Err()
 	}
-	if refused := m.quotas.checkReservation(id, nil, p, p.Config.MaxBytes); refused != nil {
+	if refused := m.checkReservation(id, nil, p, p.Config.MaxBytes); refused != nil {
 		return refused
 	}
 	if p.Limits.Clustered {
@@ -47,7 +47,7 @@ func (m *Machine) exceedsMaxStreams(id key, limits *jsapi.Limits) bool {
 func (m *Machine) checkUpdate(old *Stream, p *proposal) *jsapi.Error {
 	more := max(p.Config.MaxBytes, 0) - max(old.Config.MaxBytes, 0)
 	if more > 0 || p.Config.Replicas > old.Config.Replicas || p.Limits.Tier != 0 && p.Config.Replicas != old.Config.Replicas {
-		if refused := m.quotas.checkReservation(key{old.Account, old.Name}, old, p, more); refused != nil {
+		if refused := m.checkReservation(key{old.Account, old.Name}, old, p, more); refused != nil {
 			return refused
 		}
 	}
@@ -59,15 +59,18 @@ func (m *Machine) checkUpdate(old *Stream, p *proposal) *jsapi.Error {
 
 // checkReservation rejects a stream whose max_bytes does not fit the limits. old is its current version, or nil. serverBytes is the
 // additional reservation on a standalone server; in a cluster, placement checks the servers instead. A stream without max_bytes needs one
-// byte.
-func (q *quotas) checkReservation(id key, old *Stream, p *proposal, serverBytes int64) *jsapi.Error {
-	account, config := &p.Limits.Account, p.Config
+// byte, unless it fitsBesideReservations.
+func (m *Machine) checkReservation(id key, old *Stream, p *proposal, serverBytes int64) *jsapi.Error {
+	q, account, config := &m.quotas, &p.Limits.Account, p.Config
 	if config.MaxConsumers > 0 && account.MaxConsumers > 0 && config.MaxConsumers > account.MaxConsumers {
 		return jsapi.CodeMaximumConsumersLimit.Err()
 	}
 	accountMax, serverMax, code := account.MaxStore, p.Limits.ServerMaxStore, jsapi.CodeStorageResourcesExceeded
 	if config.Storage == jsapi.MemoryStorage {
 		accountMax, serverMax, code = account.MaxMemory, p.Limits.ServerMaxMemory, jsapi.CodeMemoryResourcesExceeded
+	}
+	if hasStorage := accountMax != 0 && serverMax != jsapi.NoCapacity; hasStorage && m.fitsBesideReservations(config) {
+		return nil
 	}
 	if accountMax >= 0 && p.Limits.Tier != 0 {
 		if q.exceedsTier(id, old, p, accountMax) {
@@ -101,6 +104,15 @@ func (q *quotas) checkReservation(id key, old *Stream, p *proposal, serverBytes 
 		}
 	}
 	return nil
+}
+
+// fitsBesideReservations reports whether a stream may exist although other streams have reserved all storage. That holds for two kinds of
+// streams without max_bytes. A leaf connection would lose messages without the stream of the MQTT sessions. And a restored stream may have
+// been created before the streams that have made the reservations, but be restored after them.
+func (m *Machine) fitsBesideReservations(config *jsapi.StreamConfig) bool {
+	isSessionStream := config.Name == jsapi.SessionStream && m.rules.Has(rules.SessionStreamUncounted)
+	isRestored := config.Restoring() && m.rules.Has(rules.RestoresFitBesideReservations)
+	return config.MaxBytes <= 0 && (isSessionStream || isRestored)
 }
 
 // streams returns the number of an account's streams in a tier, or in all tiers if that is 0. Streams being restored count too.

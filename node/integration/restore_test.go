@@ -465,3 +465,31 @@ func TestRestoredStreamLeavesTheJobsThatItHadPassedOver(t *testing.T) {
 	r.expectPayloads("S", "a1 b2 b3")
 	r.expectPayloads("O", "b1")
 }
+
+func TestBackupFitsTheLimitThatItsStreamsHaveUsedUp(t *testing.T) {
+	const limit = 64 << 10
+	for name, limited := range map[string]func(*engine.Config){
+		"server":  limitedTo(limit),
+		"account": func(c *engine.Config) { c.JetStream.Limits.Account.MaxStore = limit },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := restoreRig{newRig(t, limited)}
+			r.connect()
+			r.stream("CREATE", "EARLY", `"subjects":["early"]`)
+			r.stream("CREATE", "S", fmt.Sprintf(`"subjects":["s"],"max_bytes":%d`, limit))
+			r.consumer("c", "")
+			r.publish("early", strings.Repeat("x", 100))
+			for range limit / 100 {
+				r.publish("s", strings.Repeat("x", 100))
+			}
+			r.publish("early", strings.Repeat("x", 100))
+
+			early, full := r.payloads("EARLY"), r.payloads("S")
+			restoreEarly, restoreFull := r.takeOut("EARLY"), r.takeOut("S")
+			restoreFull()
+			restoreEarly()
+			r.expectPayloads("EARLY", early)
+			r.expectPayloads("S", full)
+		})
+	}
+}

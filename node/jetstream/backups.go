@@ -4,8 +4,10 @@ import (
 	"slices"
 
 	"weir/disk/msgstore"
+	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/event"
 	"weir/node/internal/limits"
@@ -84,7 +86,7 @@ func (b *backups) Restore(order *backup.Restore) (string, error) {
 	return b.sessions.Receive(order)
 }
 
-func (b *backups) CheckStorage(id ident.Group, bytes int) *jsapi.Error {
+func (b *backups) CheckStorage(id ident.Group, batch []byte) *jsapi.Error {
 	g := b.groups.Get(id)
 	if g == nil || !g.Leads() {
 		return jsapi.CodeClusterNotAvail.Err()
@@ -96,7 +98,21 @@ func (b *backups) CheckStorage(id ident.Group, bytes int) *jsapi.Error {
 		g.Reached(b.step, limits.PendingWrites)
 		return jsapi.CodeStreamTooManyRequests.Err()
 	}
-	return b.groups.CheckStorageLimits(g, uint64(bytes))
+
+	// A backup has to fit under the limits under which it was made. Streams can exceed those a little, by the message that has reached
+	// them and by delete markers, so a restore gets the overdraft of markers.
+	return b.groups.CheckGrowth(g, stream.Growth{Bytes: restoredBytes(g.Stream, batch), Marker: true})
+}
+
+// restoredBytes returns what a batch of a restore adds to a stream. Only messages count towards storage limits, and consumers do not.
+func restoredBytes(s *stream.Machine, batch []byte) (bytes uint64) {
+	commands, err := command.Read(batch)
+	for c := new(command.Command); err == nil && commands.Next(c); {
+		if c.Kind == command.Copy && len(c.Subject) > 0 {
+			bytes += s.Size(len(c.Subject), len(c.Header), len(c.Payload))
+		}
+	}
+	return bytes
 }
 
 // unfinished returns the streams of abandoned restores, left by a former catalog leader, a restart or a failed cleanup. The catalog

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"testing"
 
+	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/event"
 	"weir/node/jetstream/internal/backup"
@@ -50,8 +52,18 @@ func TestRestoreAcceptsOnlyClientsAndEndsWithTheLeadership(t *testing.T) {
 func TestRestoreRespectsTheStorageLimit(t *testing.T) {
 	s, b := startBackups()
 	s.LimitStorage(100)
-	if fits, exceeds := b.CheckStorage(s.Stream.ID, 50), b.CheckStorage(s.Stream.ID, 101); fits != nil || exceeds == nil {
-		t.Errorf("50 bytes: %v; 101 bytes: %v", fits, exceeds)
+	limit := int(stream.Growth{Marker: true}.ByteLimit(100))
+	check := func(c command.Command) *jsapi.Error {
+		return b.CheckStorage(s.Stream.ID, command.Append(command.AppendHeader(nil, 0, 0), &c))
+	}
+	message := func(bytes int) command.Command {
+		return command.Command{Kind: command.Copy, Subject: []byte("s"), Payload: make([]byte, bytes-int(s.Stream.Stream.Size(1, 0, 0)))}
+	}
+	if fits, exceeds := check(message(limit)), check(message(limit+1)); fits != nil || exceeds == nil {
+		t.Errorf("at the limit with its overdraft: %v; beyond it: %v", fits, exceeds)
+	}
+	if refused := check(command.RestoreInputsArgs{Record: make([]byte, limit+1)}.Command()); refused != nil {
+		t.Errorf("what is no message counts towards the limit: %v", refused)
 	}
 }
 

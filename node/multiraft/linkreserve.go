@@ -1,5 +1,7 @@
 package multiraft
 
+import "weir/model/jsapi"
+
 // A stream that discards old messages may be as large as the storage limit, and is then always full. A leaf connection has to work beside it, so
 // the first bytes of a session stream with leaf queues count towards no limit. An overdraft would not do: whatever the link stored would put
 // the account over its limit, and the publishers of the full stream would be refused.
@@ -12,7 +14,13 @@ const LinkReserveBytes = 4 << 20
 
 // linkReserve returns how many bytes of a local replica count towards no limit.
 func (u *usage) linkReserve(g *Group) uint64 {
-	if g.Stream == nil || g.Stream.MQTT() == nil || !g.Stream.MQTT().HasLeafQueues() {
+	if g.Stream == nil {
+		return 0
+	}
+	hasQueues := g.Stream.MQTT() != nil && g.Stream.MQTT().HasLeafQueues()
+	// A restore brings the messages first, and only then the queues that hold them.
+	mayGetQueues := g.Entry != nil && g.Entry.Name == jsapi.SessionStream && g.Entry.Config.Restoring()
+	if !hasQueues && !mayGetQueues {
 		return 0
 	}
 	return uint64(u.config.Scale.Of(LinkReserveBytes))

@@ -152,11 +152,11 @@ func (v *verdict) sessionsLackRoom(site string, bytes int, p period) bool {
 	return v.storage(site, false, p).queuesHave(4, bytes+headerBytes) || v.cannotHaveSessions(site, p)
 }
 
-// cannotHaveSessions reports whether a site lacked the stream of the sessions in a period, and had no storage to create it.
+// cannotHaveSessions reports whether a site lacked the stream of the sessions in a period, and had no room on its disk or no right to create it.
 func (v *verdict) cannotHaveSessions(site string, p period) bool {
 	missing := period{p.from, earliest(p.to, cmp.Or(v.sessionsAt(site).began, forever))}
-	return v.lacksSessions(site, p) &&
-		(v.storage(site, false, missing).lacksReserved(0) || v.story.find("account", "A").has("jetstream.max_bytes_required"))
+	diskIsFull := v.site(site).has("volume") && v.storage(site, false, missing).lacks(0)
+	return v.lacksSessions(site, p) && (diskIsFull || v.story.find("account", "A").has("jetstream.max_bytes_required"))
 }
 
 func (l *ledger) lacksSessions(site string, p period) bool {

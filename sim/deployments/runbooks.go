@@ -126,7 +126,8 @@ func (r *run) backUp(s step) {
 // goBack carries out a restore of some streams of a site, or of all with nil, if there is a restore point for that.
 func (r *run) goBack(site string, only *stream, do func(point uint64)) {
 	point := r.points[site]
-	if point == nil || point.declarations != r.declarations() || r.story.hasQuota() { // a stream that has used up a quota need not fit it
+	mayNotFit := only != nil && r.story.hasQuota() // the other streams may have grown since the backup
+	if point == nil || point.declarations != r.declarations() || mayNotFit {
 		return
 	}
 	r.awaitCalm()

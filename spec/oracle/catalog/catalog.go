@@ -164,6 +164,9 @@ func (c *Catalog) affordable(s *meta.Stream, limits *jsapi.Limits) bool {
 	if s.Config.Storage == jsapi.MemoryStorage {
 		accountMax, serverMax = limits.Account.MaxMemory, limits.ServerMaxMemory
 	}
+	if s.Config.MaxBytes <= 0 && (s.Name == jsapi.SessionStream || s.Config.Restoring()) {
+		return accountMax != 0
+	}
 	var account, server []int64
 	charge := func(o *meta.Stream, bytes int64) {
 		server = append(server, bytes)
