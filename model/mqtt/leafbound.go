@@ -67,7 +67,8 @@ func (q *leafQueue) dropBestEffort() (searched bool) {
 	}
 	// Messages in flight are dropped only while the link is down. Otherwise the far end is about to acknowledge them.
 	if !q.Connected() {
-		q.window.EndWhere(func(d Delivery) bool { return dropUnlessDurable(d.Queued) })
+		successors := q.successorsInFlight()
+		q.window.EndWhere(func(d Delivery) bool { return !successors[d.Number] && dropUnlessDurable(d.Queued) })
 	}
 	q.extract(dropUnlessDurable)
 	return true

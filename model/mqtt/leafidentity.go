@@ -19,7 +19,7 @@ import (
 //	what has changed               for example              the site keeps its queue if
 //	the name                       a new container          it has the same domain, and no connection holds the queue
 //	the domain of an unnamed site  an edited configuration  no connection holds the queue
-//	the user                       new credentials          it has a name and the same domain, and the new user may read all that the queue keeps
+//	the user                       new credentials          it has a name and the same domain, it is no clone, and the new user may read the whole queue
 //	the data directory             a restore on a new disk  its sessions come from a backup, and no connection holds the queue
 //
 // findSite has these rules, and those for users whom an auth callout has not named, and for queues from before sites had identities.
@@ -39,6 +39,8 @@ type LeafIdentity struct {
 	Domain string
 	// Named is set if LeafLogin.Name has been configured, and Restored if the sessions of the far end come from a backup.
 	Named, Restored bool
+	// Continuity tells a site with a new user from a clone of its disk.
+	Continuity Continuity
 }
 
 func (id *LeafIdentity) known() bool        { return id.Account != 0 }
@@ -47,12 +49,13 @@ func (id *LeafIdentity) hasDirectory() bool { return id.Directory != 0 }
 
 func (id *LeafIdentity) append(dst []byte) []byte {
 	dst = fields.AppendText(codec.AppendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
-	return fields.AppendBool(fields.AppendBool(dst, id.Named), id.Restored)
+	return id.Continuity.Append(fields.AppendBool(fields.AppendBool(dst, id.Named), id.Restored))
 }
 
 func readLeafIdentity(r *fields.Reader) LeafIdentity {
 	return LeafIdentity{
 		User: r.Uvarint(), Account: r.Uvarint(), Directory: r.Uvarint(), Domain: string(r.Bytes()), Named: r.Bool(), Restored: r.Bool(),
+		Continuity: ReadContinuity(r),
 	}
 }
 
@@ -147,17 +150,33 @@ func findSite(queues []*leafQueue, login *LeafLogin) *leafQueue {
 		// If the queue is connected, the site with the former name is still there, and this site is a clone of its disk.
 		return onlyNameDiffers && !q.Connected() && sameUser(same, q)
 	}
-	hasNewUser := func(q *leafQueue) bool {
-		// The queue may be connected, because the connection of the former user may still seem alive. The site needs a name, because
-		// only their users tell unnamed clones of one disk apart.
-		same := login.agreementWith(&q.login)
-		return same.name && same.domain && same.directory && login.Rules.mayTakeOver(q)
-	}
 
 	return cmp.Or(
-		firstWhere(queues, unchanged), firstWhere(queues, withoutIdentity), firstWhere(queues, renamed), firstWhere(queues, hasNewUser),
-		findFormerDirectory(queues, login),
+		firstWhere(queues, unchanged), firstWhere(queues, withoutIdentity), firstWhere(queues, renamed),
+		findFormerUser(queues, login), findFormerDirectory(queues, login),
 	)
+}
+
+// findFormerUser returns the queue that a site has had with another user, or nil. Clones of one disk may differ in nothing but their users,
+// so the site has to show that it is the system that had the queue last (leafcontinuity.go).
+func findFormerUser(queues []*leafQueue, login *LeafLogin) *leafQueue {
+	var namesakes []*leafQueue
+	for _, q := range queues {
+		same := login.agreementWith(&q.login)
+		mayBeNamesake := !q.login.Identity.known() && q.login.Name == login.Name
+		if same.name && same.domain && same.directory || mayBeNamesake {
+			namesakes = append(namesakes, q)
+		}
+	}
+
+	return firstWhere(namesakes, func(q *leafQueue) bool {
+		now, former := &login.Identity.Continuity, &q.login.Identity.Continuity
+		// A site that has not restarted gets its queue even if the connection of the former user still seems alive.
+		stillRuns := now.sharesProcessWith(former)
+		// A clone of a running site remembers that site's link too. And among several clones, the counts of links prove nothing.
+		hasRestarted := now.remembers(former) && !q.Connected() && len(namesakes) == 1
+		return (stillRuns || hasRestarted) && login.Rules.mayTakeOver(q)
+	})
 }
 
 // findFormerDirectory returns the queue that a site has had with another data directory, or nil. Only a site that has been restored

@@ -1,8 +1,10 @@
 package mqtt
 
 import (
+	"fmt"
 	"testing"
 
+	"weir/model/marks"
 	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 	"weir/spec/ident"
@@ -12,7 +14,7 @@ import (
 func siteLogin(changes ...func(*LeafLogin)) *LeafLogin {
 	l := &LeafLogin{
 		Name: "shop", Sends: FromLeafNode, Everything: true,
-		Identity: LeafIdentity{User: 1, Account: 1, Directory: 1, Domain: "shop", Named: true},
+		Identity: LeafIdentity{User: 1, Account: 1, Directory: 1, Domain: "shop", Named: true, Continuity: NewContinuity(4, []string{"a", "b"})},
 	}
 	for _, change := range changes {
 		change(l)
@@ -35,6 +37,11 @@ func newDirectory(l *LeafLogin) { l.Identity.Directory = 2 }
 func noQueues(l *LeafLogin)     { l.Identity.Directory = 0 }
 func fromBackup(l *LeafLogin)   { l.Identity.Restored = true }
 
+// running gives a site a count of earlier links, and the ids of its servers.
+func running(earlierLinks uint64, serverIDs ...string) func(*LeafLogin) {
+	return func(l *LeafLogin) { l.Identity.Continuity = NewContinuity(earlierLinks, serverIDs) }
+}
+
 func allowing(patterns ...string) func(*LeafLogin) {
 	return func(l *LeafLogin) { l.Rules = LeafRules{Listed: true, Allow: patterns} }
 }
@@ -56,6 +63,12 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"a new user who may read all":      {second: changes{newUser, allowing("cmd.>", "$MQTT.>")}, whileLinked: true, whileAway: true},
 		"a new user who may read a part":   {second: changes{newUser, allowing("cmd.a", "$MQTT.>")}},
 		"a new user who may get no queue":  {second: changes{newUser, allowing("cmd.>")}},
+		"a new user at another server":     {second: changes{newUser, running(0, "c", "b")}, whileLinked: true, whileAway: true},
+		"a new user after a restart":       {second: changes{newUser, running(5, "c")}, whileAway: true},
+		"a clone with a new user":          {second: changes{newUser, running(4, "c")}},
+		"a clone of an unlinked disk":      {first: changes{running(0, "a")}, second: changes{newUser, running(0, "c")}},
+		"a new user of Weir 0.14.0":        {first: changes{running(0)}, second: changes{newUser, running(0)}},
+		"a clone of Weir 0.14.0":           {first: changes{running(0)}, second: changes{newUser, running(5, "c")}},
 		"a nameless clone with a new user": {first: changes{noName}, second: changes{noName, newUser}},
 		"a namesake with its own domain":   {second: changes{newUser, newDomain}},
 		"a callout":                        {first: changes{noUser, noName}, second: changes{noUser, noName}, whileLinked: true, whileAway: true},
@@ -89,6 +102,28 @@ func TestRestoredSiteWithoutANameTakesNoQueueOfItsSiblings(t *testing.T) {
 	f.do(openSite(depotConn, siteLogin(noName, sibling)), awayOp(depotConn))
 	if amongSiblings, _ := f.HasLeafQueue(restored); !alone || amongSiblings {
 		t.Errorf("it finds the only queue: %v, and one of two: %v", alone, amongSiblings)
+	}
+}
+
+func TestClonesKeepTheirQueuesOfVersion17(t *testing.T) {
+	first, second := siteLogin(), siteLogin(newUser, running(9, "c"))
+	third := siteLogin(running(9, "d"), func(l *LeafLogin) { l.Identity.User = 3 })
+	f := fixtureAt(rules.V17)
+	f.do(connectOp(deviceConn, "device"))
+	for i, login := range []LeafLogin{*first, *second} {
+		login.Identity = LeafIdentity{}
+		topic := fmt.Sprint("cmd.", i)
+		f.do(openSite(shopConn, &login), selectOp(shopConn, Interest{Pattern: topic, Want: WantedBySession}), awayOp(shopConn))
+		f.do(publishOp(deviceConn, topic, 1, 1))
+	}
+
+	f.version = rules.Latest
+	for i, login := range []*LeafLogin{first, second} {
+		f.do(openSite(shopConn, login))
+		expect(t, "the commands of a clone", f.drainLeaf(shopConn), []string{fmt.Sprint("cmd.", i)})
+		f.do(awayOp(shopConn))
+		found, _ := f.HasLeafQueue(third)
+		expect(t, "whether a further clone with many links finds a queue", found, false)
 	}
 }
 
@@ -181,6 +216,25 @@ func TestImportedValueIsNotResentToItsHub(t *testing.T) {
 		if back := f.drainLeaf(hubConn); len(back) != want {
 			t.Errorf("after an import from the system %d, %q go to the hub, want %d messages", sender, back, want)
 		}
+	}
+}
+
+func TestImportedValueOfAHubIsResentToAnIsolatedSite(t *testing.T) {
+	f := newFixture()
+	f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, Crosses: true, Arrival: Arrival{Hub: 7}})
+	f.do(openSite(shopConn, siteLogin(func(l *LeafLogin) { l.Isolated = true })))
+	expect(t, "the values that cross", f.drainLeaf(shopConn), []string{"t"})
+}
+
+func TestImportSkipsOnlyARepetitionThatItHasTaken(t *testing.T) {
+	f := newFixture()
+	for _, step := range []struct {
+		number   uint64
+		repeated bool
+		want     Outcome
+	}{{1, false, Done}, {1, true, Repeated}, {3, true, Done}, {3, true, Repeated}, {2, false, Done}, {0, false, Done}} {
+		arrival := Arrival{At: marks.Position{Run: 1, Number: step.number}, Repeated: step.repeated}
+		expect(t, fmt.Sprint(step), f.do(Op{Kind: Import, Message: publishOp(0, "t", 1, 1).Message, Crosses: true, Arrival: arrival}), step.want)
 	}
 }
 

@@ -2,8 +2,10 @@ package mqtt
 
 import (
 	"iter"
+	"slices"
 	"strings"
 
+	"weir/model/marks"
 	"weir/model/rules"
 )
 
@@ -18,6 +20,9 @@ import (
 //   - The position under which it has crossed the link is saved in its header. The stream skips a position that it has taken before, so it
 //     stores the message once, however often the message is parked or offered.
 //   - Its position in the parked queue serves only for the AckLeaf that removes it from there, once the stream has committed it.
+//
+// A message must not be parked without the one before it, or the stream would later skip that one. So the header also names the message before
+// it, and the parked queue keeps marks just as a stream does (package marks). If it has no room for 7, it refuses 9 too, because 9 names 7.
 
 // parkedPrefix precedes the name of a stream in the id of its parked queue.
 const parkedPrefix = LeafPrefix + "stream/"
@@ -33,7 +38,7 @@ func (q *parkedQueue) allowsOvertaking() bool { return false }
 // The messages have been acknowledged to the far end, so max_queued does not apply to them.
 func (q *parkedQueue) lengthMax() int { return q.table.leafs.lengthMax() }
 
-// An empty parked queue has nothing to remember. The next Park creates a new one.
+// An empty parked queue is not worth keeping. The next Park creates a new one, and is at worst repeated for lack of the marks.
 func (q *parkedQueue) idleExpiry() uint32 { return 0 }
 
 // OfAccount is part of the LeafLogin.Stream for a stream of another account, which imports the messages from this one, as in
@@ -46,18 +51,33 @@ func OfImporter(stream string) bool { return strings.Contains(stream, OfAccount)
 // park applies a Park, which adds a message to the parked queue of a stream. op.Conn has the queue of the link that the message came over.
 func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	t := set.table
+	keepsMarks := t.has(rules.MQTTSendersKeepOverflow)
+	offer, _, _ := marks.CutHeader(op.Message.Header)
+	if keepsMarks && !set.hasParked(op.Leaf.Stream, offer.After) {
+		return NotParked
+	}
+
 	q := set.queueWithRoomFor(g, op)
-	if q == nil {
-		// The connection may have sent further messages for the stream. They must not be parked without this one, so the connection ends,
-		// and the far end sends all of them again.
+	switch {
+	case q == nil && keepsMarks:
+		return NotParked
+	case q == nil:
+		// Without marks, only the end of the connection keeps its later messages from being parked ahead of this one.
 		g.sessions[op.Conn].disconnect()
 		return Refused
+	case keepsMarks && !q.received.Passed(offer.At):
+		q.received.Advance(offer.At)
 	}
 
 	stored := t.store(&op.Message, ForeignPublisher)
 	q.enqueue(stored)
 	t.held.Release(stored.Seq) // the reference from store; the queue has taken its own
 	return Done
+}
+
+// hasParked reports whether the queue of a stream has been given the message with a position. That is true of the zero position.
+func (set *leafQueues) hasParked(stream string, at marks.Position) bool {
+	return at.Number == 0 || slices.ContainsFunc(set.parked, func(q *leafQueue) bool { return q.login.Stream == stream && q.received.Passed(at) })
 }
 
 // queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if the Park has to

@@ -499,3 +499,10 @@ func TestReplicasAgreeOnLeafQueues(t *testing.T) {
 		checkLeavesNothing(t, shaken)
 	})
 }
+
+func TestFilterOfAParkedQueueLeavesNoTrace(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(deviceConn, "device"), openOp(shopConn), openSite(depotConn, &LeafLogin{Stream: "S"}))
+	f.do(selectOp(depotConn, Interest{Pattern: "t", Want: WantedBySession}), publishOp(deviceConn, "t", 1, 1))
+	expect(t, "the scratch space, which no checkpoint has", f.leafs.parked[0].matchedWant, Want(unwanted))
+}

@@ -58,7 +58,7 @@ func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	case AckLeaf:
 		s.leaf.acknowledgeThrough(op.Leaf)
 	case Cross, CrossBy:
-		return s.leaf.receive(op), noToken
+		return s.leaf.receive(op)
 	case Park:
 		return set.park(g, op), noToken
 	}

@@ -22,17 +22,17 @@ import (
 //
 //	Done      The message is published, or nobody wanted it.
 //	Outdated  The message is published, but the retained value here is newer, and stays.
-//	Repeated  The message had arrived before, or is a retained value that changes nothing for subscribers.
+//	Repeated  The message had arrived before, or is a retained value that changes nothing for subscribers; see tokenOfRepetition.
 //	Refused   Nothing has changed, and the message has to be offered again.
-func (q *leafQueue) receive(op *Op) Outcome {
+func (q *leafQueue) receive(op *Op) (_ Outcome, token uint64) {
 	c := &op.Crossing
 	hasPosition := c.At.Number != 0 // a message at QoS 0 that was in no queue has none, and is never sent again
 	switch {
 	case !q.received.Passed(c.After):
 		// The message before this one was refused. Taking this one would move the mark past that message, which would then be lost.
-		return Refused
+		return Refused, noToken
 	case hasPosition && q.received.Passed(c.At):
-		return Repeated
+		return Repeated, q.tokenOfRepetition(op)
 	}
 
 	outcome := Done
@@ -43,7 +43,32 @@ func (q *leafQueue) receive(op *Op) Outcome {
 		q.touch()
 		q.received.Advance(c.At)
 	}
-	return outcome
+	return outcome, noToken
+}
+
+// The tokens of a Cross that is Repeated, and whose message the importing accounts may still lack. They need rules.MQTTImportsCrossOn.
+const (
+	// RepeatedValue says that the message is the retained value of its topic.
+	RepeatedValue = 1 + iota
+	// RepeatedMessage says that it is not.
+	RepeatedMessage
+)
+
+// tokenOfRepetition returns the token for a Cross whose message has arrived before.
+func (q *leafQueue) tokenOfRepetition(op *Op) uint64 {
+	t, m, c := q.table, &op.Message, &op.Crossing
+	if !t.has(rules.MQTTImportsCrossOn) {
+		return noToken
+	}
+	if m.Retain && c.Passage&Replaced == 0 {
+		if value := t.retained.Latest(m.Subject); value != nil && value.Version == c.Version {
+			return RepeatedValue
+		}
+	}
+	if c.Passage&Resync != 0 {
+		return noToken // a value that is only sent again is of no use once it is outdated
+	}
+	return RepeatedMessage
 }
 
 // publishReceived publishes the message of a Cross that has not arrived before.

@@ -68,7 +68,7 @@ func (v *versions) next(m *Message, src *source) retained.Provenance {
 
 	p := retained.Provenance{Origin: uint8(src.origin), Removal: len(m.Payload) == 0}
 	if src.sendingHub != 0 {
-		p.Origin = uint8(unknownOrigin) // a value does not record its hub, so no queue may resend it, or it could return there
+		p.Origin = uint8(FromHub | onlyCopy) // a value does not record its hub, so it is resent to no hub, or it could return there
 	}
 	if src.crossing != nil {
 		p.Version = src.crossing.Version // a value keeps its version in all systems

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/model/effect"
+	"weir/model/marks"
 	"weir/model/mqtt/internal/codec"
 	"weir/model/mqtt/internal/retained"
 	"weir/model/rules"
@@ -131,10 +132,69 @@ func TestFullQueueOfAStreamRefusesFromVersion18(t *testing.T) {
 		version rules.Version
 		stream  string
 		want    Outcome
-	}{{17, "S", Done}, {18, "S", Refused}, {18, "S" + OfAccount + "B", Done}} {
+	}{{17, "S", Done}, {18, "S", NotParked}, {18, "S" + OfAccount + "B", Done}} {
 		f := fixtureAt(test.version)
 		f.queues.LengthMax = 2
 		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
 		expect(t, fmt.Sprint("the third message of ", test), f.do(openOp(shopConn), park, park, park), test.want)
+	}
+}
+
+func TestRefusedParkKeepsItsConnectionFromVersion18(t *testing.T) {
+	park := func(number, after uint64) Op {
+		op := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: "S"}}
+		offer := marks.Offer{At: marks.Position{Run: 1, Number: number}, After: marks.Position{Run: 1, Number: after}}
+		op.Message.Header = offer.AppendHeader(nil, []byte("NATS/1.0\r\nNmqtt-Pub:1\r\n\r\n"))
+		return op
+	}
+	for version, want := range map[rules.Version][]Outcome{ // order-free: independent cases
+		17: {Refused, Fenced, Fenced, Fenced},
+		18: {NotParked, NotParked, Done, Done},
+	} {
+		f := fixtureAt(version)
+		f.do(openOp(shopConn), park(4, 0))
+		f.bound = func(b *Batch) { b.Full = true }
+		withoutStorage := f.do(park(7, 4))
+		f.bound = nil
+		f.reload(t)
+		got := []Outcome{withoutStorage, f.do(park(9, 7)), f.do(park(7, 0)), f.do(park(9, 7))}
+		expect(t, fmt.Sprint("the outcomes at version ", version), got, want)
+	}
+}
+
+func TestSuccessorInFlightKeepsItsPositionFromVersion18(t *testing.T) {
+	for version, want := range map[rules.Version]int{17: 1, 18: 2} { // order-free: independent cases
+		f := fixtureAt(version)
+		will := retainOp("status", "offline")
+		will.Message.QoS = 1
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "*", Want: WantedByStream}))
+		f.do(will, retainOp("status", "online"), retainOp("other", "value"))
+		sent := slices.Clone(f.Gateway(1).Session(hubConn).Offered(0))
+
+		f.do(awayOp(hubConn), openOp(hubConn))
+		again := f.Gateway(1).Session(hubConn).Offered(0)
+		isNew := func(d Delivery) bool { return d.Number > sent[len(sent)-1].Number }
+		expect(t, fmt.Sprint("the deliveries at version ", version), len(again), len(sent))
+		expect(t, fmt.Sprint("the first with a new position at version ", version), slices.IndexFunc(again, isNew), want)
+	}
+}
+
+func TestRepeatedCrossSaysWhatImportersMayLackFromVersion18(t *testing.T) {
+	cross := func(number uint64, passage Passage) Op {
+		op := Op{Kind: Cross, Conn: shopConn, Message: retainOp("t", fmt.Sprint(number)).Message}
+		op.Crossing = Crossing{Offer: marks.Offer{At: marks.Position{Run: 1, Number: number}}, Passage: passage, Version: Version{Stamp: int64(number)}}
+		return op
+	}
+	for version, want := range map[rules.Version][]uint64{17: {0, 0, 0}, 18: {noToken, RepeatedMessage, RepeatedValue}} { // order-free: independent cases
+		f := fixtureAt(version)
+		ops := []Op{cross(1, Resync), cross(2, 0), cross(3, 0)}
+		f.do(openOp(shopConn))
+		f.do(ops...)
+		f.do(ops...)
+		var tokens []uint64
+		for _, n := range f.Gateway(1).Notices {
+			tokens = append(tokens, n.Token)
+		}
+		expect(t, fmt.Sprint("the tokens at version ", version), tokens, want)
 	}
 }

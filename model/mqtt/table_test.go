@@ -13,6 +13,7 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/fields"
+	"weir/model/marks"
 	"weir/model/mqtt/internal/codec"
 	"weir/model/mqtt/internal/containers"
 	"weir/model/mqtt/internal/held"
@@ -36,6 +37,7 @@ type fixture struct {
 	effects  effect.List
 	changed  map[uint64]bool
 	sections map[uint64][]byte
+	marks    marks.List
 	// applied is the number of the last operation of do.
 	applied uint64
 	// bound, unless nil, completes the batches of do, as a leader would.
@@ -66,6 +68,14 @@ func (f *fixture) Store(m *Message) uint64 {
 	f.sizes[f.last] = len(m.Payload)
 	f.stored += int64(len(m.Payload))
 	return f.last
+}
+
+func (f *fixture) AdvanceMark(p marks.Position) bool {
+	isNew := !f.marks.Passed(p)
+	if isNew {
+		f.marks.Advance(p)
+	}
+	return isNew
 }
 
 func (f *fixture) Bytes() int64 { return f.stored }

@@ -9,12 +9,8 @@ import (
 
 // This file draws what the MQTT sessions get from leaf connections, importing accounts and NATS clients.
 
-// The connections of leaf queues follow those of the two clients. A hub and two leaf nodes take turns at them. A parked queue has a
-// connection of its own, because no gateway gives it filters.
-const (
-	firstLeafConn, leafConns = 3, 3
-	parkedConn               = firstLeafConn + leafConns
-)
+// The connections of leaf queues follow those of the two clients. A hub, two leaf nodes and a parked queue take turns at them.
+const firstLeafConn, leafConns = 3, 3
 
 // linkControl returns a control that concerns leaf queues, or nil.
 func (g *generator) linkControl(sessions *mqtt.Table) []byte {
@@ -48,6 +44,10 @@ func (g *generator) linkOp() mqtt.Op {
 		op.Kind, op.Leaf.Through, op.Leaf.Forbidden = mqtt.AckLeaf, g.Uint64N(20), g.Uint64N(2)
 	case n < 60:
 		op.Kind, op.Message, op.Leaf.Stream = mqtt.Park, g.mqttMessage(), "R"
+		if g.version.Has(rules.MQTTSendersKeepOverflow) && marks.CanCarry(op.Message.Header) {
+			offer := marks.Offer{At: marks.Position{Run: 1, Number: g.Uint64N(8)}, After: marks.Position{Run: 1, Number: g.Uint64N(3)}}
+			op.Message.Header = offer.AppendHeader(nil, op.Message.Header)
+		}
 	case n < 80:
 		op.Kind, op.Message, op.Unshared = pick(g, mqtt.Cross, mqtt.Cross, mqtt.Cross, mqtt.CrossBy), g.mqttMessage(), g.oneIn(4)
 		op.Crossing = mqtt.Crossing{
@@ -59,13 +59,10 @@ func (g *generator) linkOp() mqtt.Op {
 		op.Kind, op.Message, op.Crosses, op.Delivered = mqtt.Import, g.mqttMessage(), g.oneIn(2), g.oneIn(8)
 		if g.version.Has(rules.MQTTImportsCrossOn) && op.Crosses && g.oneIn(2) {
 			op.Arrival = mqtt.Arrival{Passage: pick(g, 0, mqtt.Late, mqtt.Resync), Hub: pick(g, 0, g.leafLogin().FarSystem())}
+			op.Arrival.At, op.Arrival.Repeated = marks.Position{Run: g.Uint64N(3), Number: g.Uint64N(8)}, g.oneIn(2)
 		}
 	default:
 		op.Kind, op.Message, op.AtLeafNode = mqtt.Post, g.mqttMessage(), g.oneIn(4)
-	}
-
-	if login := op.Leaf.Login; login != nil && login.Stream != "" || login == nil && op.Kind != mqtt.SelectLeaf && g.oneIn(10) {
-		op.Conn = parkedConn
 	}
 
 	// Two such messages fill the first window of a leaf queue.
@@ -90,6 +87,7 @@ func (g *generator) leafLogin() *mqtt.LeafLogin {
 	if g.version.Has(rules.MQTTSitesKeepQueues) && !g.oneIn(4) {
 		login.Identity = mqtt.LeafIdentity{
 			Account: 1, User: g.Uint64N(3), Directory: g.Uint64N(3), Domain: pick(g, "", "d"), Named: !g.oneIn(3), Restored: g.oneIn(4),
+			Continuity: mqtt.NewContinuity(g.Uint64N(3), []string{pick(g, "x", "y", "z")}),
 		}
 	}
 	return login

@@ -6,6 +6,7 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/marks"
 	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
@@ -142,6 +143,14 @@ func (s *sessionStore) Remove(seq uint64) {
 	if !s.machine.config.Sealed {
 		s.machine.remover.Discard(seq)
 	}
+}
+
+func (s *sessionStore) AdvanceMark(p marks.Position) bool {
+	if s.machine.crossings.passed(p) {
+		return false
+	}
+	s.machine.crossings.advance(p)
+	return true
 }
 
 func (s *sessionStore) Changed(number uint64) { s.machine.dirty.Add(section.MQTT | number) }

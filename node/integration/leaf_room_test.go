@@ -19,6 +19,7 @@ import (
 	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
+	"weir/transport/peerwire"
 )
 
 func listensForMQTT(c *engine.Config) { c.MQTT.MaxAckPending = 1024 }
@@ -109,6 +110,37 @@ func TestWindowsOfSeveralSitesDoNotOverflowTheQueueOfAStream(t *testing.T) {
 	f.runFor(10 * time.Second)
 	if stored := f.stored(hub, "R"); stored != 2*sites*perSite {
 		t.Errorf("the hub has %d of %d readings:\n%s", stored, 2*sites*perSite, &f.log)
+	}
+}
+
+func TestCleanSessionMissesNothingWhileTheHubRefusesToPark(t *testing.T) {
+	const readings, commands = 8, 40
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0)
+	hub, site := f.hub.rigs[0], f.addSite(0, users, event.Uplink{User: "admin"})
+	f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"],"discard":"new","max_msgs":1}`)
+	meter := f.newCommander(site, "admin")
+	f.connectDevice(hub, commanderConn, "admin")
+	// The hub's sessions have room for commands, but not for a reading.
+	f.must(hub, "STREAM.UPDATE."+mqtt.StreamName, `{"name":"$MQTT_weir","subjects":["$MQTT.weir.>"],"num_replicas":2,"max_bytes":65536}`)
+
+	site.out[valveConn] = &strings.Builder{}
+	site.node.Step(event.Input{Kind: event.Opened, Conn: valveConn, Text: "127.0.0.1:5000", ConnType: auth.MQTT})
+	site.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.CONNECT, Connect: &mqttwire.Connect{Version: mqttwire.V311, CleanStart: true}})
+	site.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("readings/+"), QoS: 1}}})
+	f.runFor(time.Second)
+
+	for range readings {
+		meter.publishSized(128 << 10)
+	}
+	for range commands {
+		hub.publishReadings(commanderConn, "valve")
+		f.runFor(100 * time.Millisecond)
+	}
+	f.must(hub, "STREAM.UPDATE.R", `{"name":"R","subjects":["t"]}`)
+	f.runFor(2 * time.Second)
+	if got, stored := strings.Count(site.read(valveConn), "readings/valve"), f.stored(hub, "R"); got != commands || stored != readings {
+		t.Errorf("the valve has got %d of %d commands, and the hub %d of %d readings:\n%s", got, commands, stored, readings, &f.log)
 	}
 }
 
@@ -208,14 +240,15 @@ func TestHubWithoutClientsGetsOnlyWhatItsStreamsWant(t *testing.T) {
 	}
 }
 
-func TestImportedMessageOfASiteEntersTheQueueOfAnotherSite(t *testing.T) {
+// newImportingHub returns a hub whose user admin has the account PLANT, from which the account of the user office imports the topic t.
+func newImportingHub(t *testing.T) *linkedSites {
 	hubUsers, err := auth.New(auth.Config{NoAuthUser: "admin", Users: []auth.User{
 		{Name: "admin", Password: "p", Account: "PLANT"}, {Name: "office", Password: "p", Account: "OFFICE"},
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := newLinkedSites(t, hubUsers, 0, func(c *engine.Config) {
+	return newLinkedSites(t, hubUsers, 0, func(c *engine.Config) {
 		unlimited := jsapi.Unlimited()
 		c.Accounts = []engine.Account{{Name: "PLANT", JetStream: &unlimited}, {Name: "OFFICE", JetStream: &unlimited}}
 		c.Shared = []exports.Account{
@@ -223,6 +256,10 @@ func TestImportedMessageOfASiteEntersTheQueueOfAnotherSite(t *testing.T) {
 			{Name: "OFFICE", Imports: []exports.Import{{Kind: exports.Stream, Account: "PLANT", Subject: "t"}}},
 		}
 	})
+}
+
+func TestImportedMessageOfASiteEntersTheQueueOfAnotherSite(t *testing.T) {
+	f := newImportingHub(t)
 	users := usersNamed(t, nil)
 	office := f.addSite(1, users, event.Uplink{User: "office"}, func(c *engine.Config) { c.Server = 77 })
 	factory := f.addSite(0, users, event.Uplink{User: "admin"})
@@ -240,5 +277,49 @@ func TestImportedMessageOfASiteEntersTheQueueOfAnotherSite(t *testing.T) {
 	heal(event.Uplink{User: "office"})
 	if !slices.Equal(got(), c.sent) {
 		t.Errorf("the device at the office has got %v", got())
+	}
+}
+
+func TestImporterGetsAMessageOfALinkOnce(t *testing.T) {
+	// One of the two servers has to send its imports to the leader of the importer's sessions, and those are held up.
+	for server := range 2 {
+		for _, fault := range []string{"the server restarts", "the link breaks", "the importer stays out of reach"} {
+			f := newImportingHub(t)
+			office := f.hub.rigs[1-server]
+			f.connectDevice(office, valveConn, "office")
+			office.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("t"), QoS: 1}}})
+			site := f.addSite(server, usersNamed(t, nil), event.Uplink{User: "admin"})
+			c := f.newCommander(site, "admin")
+			c.publish(1)
+			f.runFor(time.Second)
+
+			f.hub.drops = func(from, _ int, frame *peerwire.Frame) bool {
+				return from == server && frame.Kind == peerwire.MQTT && string(frame.Account) == "OFFICE"
+			}
+			c.publish(1)
+			f.runFor(500 * time.Millisecond)
+			if fault == "the importer stays out of reach" {
+				f.runFor(2 * time.Second)
+				if queues := f.must(site, "MQTT.SESSION.LIST", ""); regexp.MustCompile(`"in_flight":[1-9]`).MatchString(queues) {
+					t.Errorf("the importer holds up the link: %s", queues)
+				}
+			}
+
+			heal := f.cutLink()
+			f.hub.drops = nil
+			f.hub.kill(server)
+			if fault == "the server restarts" {
+				f.hub.restart(server)
+			} else {
+				f.hub.rigs[server].node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(102 - server)})
+				f.hub.down[server] = false
+				f.hub.connect(server, 1-server)
+			}
+			f.runFor(5 * time.Second)
+			heal(event.Uplink{User: "admin"})
+			if got := regexp.MustCompile(`<\d+>`).FindAllString(office.read(valveConn), -1); !slices.Equal(got, c.sent) {
+				t.Errorf("on server %d, when %s, the importer gets %v:\n%s", server, fault, got, &f.log)
+			}
+		}
 	}
 }

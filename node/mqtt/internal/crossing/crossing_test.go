@@ -53,6 +53,7 @@ func TestFramesSurviveAnyCuts(t *testing.T) {
 	retained.Retain, retained.Version = true, mqtt.Version{Stamp: 1 << 60, Checksum: 9}
 	frames := []Frame{
 		{Kind: Greeting, Hello: Hello{Readiness: Unable, Reason: strings.Repeat("x", textBytesMax), System: 1 << 63, IsPrimary: true}},
+		{Kind: Greeting, Hello: Hello{Readiness: Able, Continuity: mqtt.NewContinuity(3, strings.Fields("a b c d e f g h i"))}},
 		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Complete: true, Received: marksAt(4)},
 		{Kind: Wanted, Received: &marks.List{}},
 		{Kind: Wanted},

@@ -77,10 +77,12 @@ type Hello struct {
 	IsPrimary bool
 	// JetStreamElsewhere is set by a server without JetStream if another server of its cluster has JetStream.
 	JetStreamElsewhere bool
-	// Restored says that the session stream comes from a backup. Weir 0.14.0 sends neither this field nor the next.
+	// Restored says that the session stream comes from a backup. Weir 0.14.0 sends neither this field nor the later ones.
 	Restored bool
 	// KeepsOverflow says that the end can be asked to keep the messages for a slow stream in its queue, by a filter with mqtt.WantedLater.
 	KeepsOverflow bool
+	// Continuity is set by the end that has dialed. It lets that end keep its queue when it gets a new user.
+	Continuity mqtt.Continuity
 }
 
 // textBytesMax bounds Hello.Reason and Frame.SlowStreams, which monitoring shows.
@@ -160,6 +162,7 @@ func (w *Writer) addHello(h *Hello) {
 	for _, flag := range [...]bool{h.HasSessionStream, h.WantsEverything, h.IsPrimary, h.JetStreamElsewhere, h.Restored, h.KeepsOverflow} {
 		w.head = fields.AppendBool(w.head, flag)
 	}
+	w.head = h.Continuity.Append(w.head)
 }
 
 // addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
@@ -246,7 +249,7 @@ func readHello(body *fields.Reader) Hello {
 		HasSessionStream: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
 	}
 	if body.Len() > 0 { // Weir 0.14.0 ends the frame here
-		h.Restored, h.KeepsOverflow = body.Bool(), body.Bool()
+		h.Restored, h.KeepsOverflow, h.Continuity = body.Bool(), body.Bool(), mqtt.ReadContinuity(body)
 	}
 	if h.Readiness > Unable || len(h.Reason) > textBytesMax {
 		body.Fail()

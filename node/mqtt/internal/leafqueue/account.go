@@ -37,7 +37,7 @@ type Account struct {
 	// parked names the streams that have parked messages. The leader reports a change before it confirms the operation that has caused it,
 	// so parked is never older than the last confirmed operation.
 	parked gatewaywire.ParkedStreams
-	// blocked are the ends that wait until the gateway takes messages again, each once.
+	// blocked are the ends that wait until the gateway takes or confirms messages, each once. They may be of accounts that export to this one.
 	blocked []*end
 }
 
@@ -89,7 +89,7 @@ func (a *Account) block(e *end) {
 	}
 }
 
-// Unblocked is called when the gateway may take messages again. It lets the blocked ends try again; see receiver.offerToTable.
+// Unblocked is called when the gateway has confirmed operations, or may take messages again. It lets the blocked ends try again.
 func (a *Account) Unblocked() {
 	for _, e := range a.blocked {
 		e.schedule()

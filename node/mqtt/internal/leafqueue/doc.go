@@ -30,8 +30,8 @@
 //  2. The queue deletes a message when the far end acknowledges it (sender.handleAck). Whoever takes the queue next, after any failure,
 //     is sent all unacknowledged messages again (hold.take).
 //  3. The far end acknowledges a message only when every destination has committed it (receiver.flush, crossing.Inbox). The destinations are
-//     the session table and the streams that capture the subject. If a stream takes nothing, the message is committed to a queue for
-//     that stream instead (streams.go), which hands it on by the same rules (parked.go).
+//     the session table, the tables of importers, and the streams that capture the subject. If a stream takes nothing, the message is
+//     committed to a queue for that stream instead (streams.go), which hands it on by the same rules (parked.go).
 //
 // # Why no message arrives twice
 //
@@ -60,8 +60,8 @@
 //
 //   - A stream with no_ack never answers, so a message counts as committed once it has been sent there (streamPipeline.storeBatch).
 //   - A parked message is deleted if no stream captures its subject any more (parkedReader.moveMessages).
-//   - The MQTT clients and the links of an importer get a message only after the table has committed it, and never from a repetition. They
-//     miss it if the server fails in between (receiver.exportToImporters). The streams of an importer have the full guarantee.
+//   - The ack waits only two seconds for the table of an importer (acks.go). If that table cannot commit for longer, and the server then
+//     fails, the importer's MQTT clients and links miss the message. The streams of an importer have the full guarantee.
 //   - A stream gets only the live message if it has a source beyond the link, or if a hub has passed the message on from another leaf node
 //     (receiver.routeToStreams).
 //
@@ -83,7 +83,7 @@
 //	review.go     whether a link takes, creates or releases its queue
 //	hold.go       a server's exclusive use of a queue
 //	sender.go     messages to the far end; filters.go exchanges the filters that select them
-//	receiver.go   messages from the far end
+//	receiver.go   messages from the far end; acks.go lets their acks wait for importers
 //	streams.go    hands those messages to streams; importers.go for the streams of importing accounts
 //	parked.go     hands parked messages to their stream
 //	live.go       keeps messages at QoS 0 in order with those of the queue

@@ -164,7 +164,7 @@ func (e *end) queueMode(own crossing.Hello, obstacle string) (_ session.QueueMod
 // greet sends a greeting if the far end needs a new one, and returns the greeting that describes this end now.
 func (e *end) greet() crossing.Hello {
 	own := e.account.hello
-	own.IsPrimary = e.link.Spoke() && e.isPrimary()
+	own.IsPrimary, own.Continuity = e.link.Spoke() && e.isPrimary(), e.continuity()
 	if reason := e.whyAllForbidden(); reason != "" {
 		own.Readiness, own.Reason = crossing.Unable, reason
 	}
@@ -176,6 +176,26 @@ func (e *end) greet() crossing.Hello {
 		e.send(&crossing.Frame{Kind: crossing.Greeting, Hello: own})
 	}
 	return own
+}
+
+// continuity returns what the far end needs to tell this system from a clone of its disk.
+func (e *end) continuity() mqtt.Continuity {
+	if !e.link.Dialed() {
+		return mqtt.Continuity{}
+	}
+	if hasTakenQueue := e.hasUsedTable() && e.transfer.hold.state != released; hasTakenQueue {
+		return e.ownHello.Continuity // the table's count now includes this link
+	}
+
+	var earlierLinks uint64
+	if table := e.account.localTable(); table != nil {
+		earlierLinks = table.LinksSoFar(e.loginWithoutSystem())
+	}
+	serverIDs := []string{e.ends.Broker.Sessions().Info.ServerID}
+	for _, peer := range e.ends.Peers.All() {
+		serverIDs = append(serverIDs, peer.Hello.Server)
+	}
+	return mqtt.NewContinuity(earlierLinks, serverIDs)
 }
 
 // isPrimary reports whether this server is the one of its leaf node whose link holds the queues.
@@ -360,7 +380,7 @@ func (e *end) idleQueue() {
 func (e *end) login() *mqtt.LeafLogin {
 	far := e.farHello
 	login := e.link.Login(far.System)
-	login.Everything, login.Identity.Restored = far.WantsEverything, far.Restored
+	login.Everything, login.Identity.Restored, login.Identity.Continuity = far.WantsEverything, far.Restored, far.Continuity
 	// A server without JetStream gives the name of its cluster. With an identity, the login would match the queue that the other servers
 	// of that cluster use, and make it idle.
 	farLacksJetStream := e.link.Agreed() && far.System == crossing.UnknownSystem
