@@ -28,8 +28,8 @@
 //	options.go, draw*.go    what is drawn, and how often
 //	story.go                the text of a case
 //	configs.go              the configurations of servers, streams and consumers that a story stands for
-//	run.go                  the steps, which streams.go, readers.go, messages.go, headers.go, devices.go, sender.go, buckets.go and
-//	                        runbooks.go carry out
+//	run.go                  the steps, which streams.go, readers.go, reads.go, messages.go, headers.go, devices.go, mqtt5.go,
+//	                        sender.go, buckets.go and runbooks.go carry out
 //	ledger.go               what the clients have sent, asked for and received
 //	history.go, outages.go  the evidence: what the streams have stored and removed, what the servers have reported, and what has broken
 //	rules.go, rules_*.go    what must hold, and the exceptions that the manual makes
@@ -41,7 +41,8 @@
 //	shrink.go               making a failing story short
 //	erasure_test.go         how many lost messages the rules would notice
 //	strength_test.go        that each rule applies, each exception is needed (testdata/excused), and limits, headers and requests are met
-//	plants_test.go          the planted bugs that the stories in testdata/planted catch
+//	evidence_test.go        that a rule objects to a story in testdata/excused when the evidence for its excuse is taken away
+//	plants_test.go          the planted bugs that the stories in testdata/planted catch, and how many of them new stories catch
 //
 // In the rules, v.demand(rule, holds, ...) reports a breach unless holds is true. v.except(exception, applies) returns applies, and counts the
 // use of the exception. s.ever(options...) reports whether any configuration of a stream has had one of the options. A new rule needs a

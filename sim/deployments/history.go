@@ -38,6 +38,8 @@ type entry struct {
 	rollsUp bool
 	// life is from its storing to its removal.
 	life period
+	// gaps are the times from a removal to the restore that has brought it back.
+	gaps []period
 	// crowd is what the stream held just before the removal, and alike how many of those messages had its subject.
 	crowd load
 	alike int
@@ -45,6 +47,11 @@ type entry struct {
 	givenUp bool
 	// undone is set if a restore has taken the entry away, or may have.
 	undone bool
+}
+
+// stays reports whether an entry was in its stream throughout a period.
+func (e *entry) stays(p period) bool {
+	return e.life.contains(p.from) && e.life.contains(p.to) && !slices.ContainsFunc(e.gaps, p.overlaps)
 }
 
 type load struct{ messages, bytes int }
@@ -89,6 +96,15 @@ func (h *history) store(e *entry) {
 	if n := len(h.entries); n > 0 && h.entries[n-1].seq >= e.seq && (!h.restored || h.live[e.seq] != nil) {
 		h.remove(func(seq uint64) bool { return seq >= e.seq }) // the stream has gone back, and uses sequences again
 	}
+	if e.message != nil {
+		// A restart replays the purge with which a mirror has started over, and then the messages that have followed.
+		for _, former := range h.copies[e.message.id] {
+			if former.seq == e.seq && former.life.to.Equal(e.life.from) && !former.undone && former.life.from.Before(e.life.from) {
+				former.life.to, h.live[e.seq] = forever, former
+				return
+			}
+		}
+	}
 	h.entries, h.live[e.seq] = append(h.entries, e), e
 	if e.message != nil {
 		h.copies[e.message.id] = append(h.copies[e.message.id], e)
@@ -117,6 +133,8 @@ type drop struct {
 	site, queue, reason string
 	count               int
 	at                  time.Time
+	// left has all queues of the site just after the drop.
+	left []evidence.Queue
 }
 
 // Queues of links have these prefixes. The second kind holds what has crossed a link for a stream that cannot take it yet.
@@ -127,6 +145,14 @@ const (
 
 func (d *drop) ofLink() bool   { return strings.HasPrefix(d.queue, linkQueuePrefix) }
 func (d *drop) ofStream() bool { return strings.HasPrefix(d.queue, streamQueuePrefix) }
+
+// leadsTo reports whether the queue is that of the link to a site.
+func (d *drop) leadsTo(site string) bool {
+	if d.site != "hub" {
+		return site == "hub" && d.ofLink() && !d.ofStream()
+	}
+	return strings.HasPrefix(d.queue, linkQueuePrefix+site)
+}
 
 // limitAt names the counter of a limit of limits.md at a site.
 type limitAt struct{ site, limit string }
@@ -193,8 +219,8 @@ func (w witness) GaveUp(s evidence.Stream, seq uint64) {
 }
 
 // Dropped implements evidence.Witness.
-func (w witness) Dropped(s evidence.Stream, queue, reason string, count int) {
-	w.record(func() { w.drops = append(w.drops, &drop{w.site(s.Site), queue, reason, count, time.Now()}) })
+func (w witness) Dropped(s evidence.Stream, queue, reason string, count int, left []evidence.Queue) {
+	w.record(func() { w.drops = append(w.drops, &drop{w.site(s.Site), queue, reason, count, time.Now(), left}) })
 }
 
 // Reached implements evidence.Witness.

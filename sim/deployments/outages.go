@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"weir/sim/internal/evidence"
@@ -92,6 +93,13 @@ func (l *ledger) holdUps(a, b string) (all []holdUp) {
 			continue // the run shows what they have broken
 		case "stall-link":
 			h.part = evidence.Link
+		case "shutdown", "silent-power-off":
+			// An aimed fault is over when the servers are back, even if it could have waited longer for its message.
+			for _, down := range l.connection(f.site, evidence.Servers).down {
+				if f.has("aim") && f.contains(down.from) && down.to.Sub(down.from) >= f.duration("for") {
+					h.to = earliest(f.to, down.to)
+				}
+			}
 		}
 		if onTheWay(h.site, h.part, a, b) {
 			all = append(all, h)
@@ -155,6 +163,25 @@ func (o outages) calm(p period) bool {
 	return !slices.ContainsFunc(o.breaks, meets) && !slices.ContainsFunc(o.holdUps, meets)
 }
 
+// quiet reports whether nothing was broken or held up in a period, and somebody had recovered from earlier outages: in the usual time, or
+// as a message shows that was stored at the time proven, and has got through. A slow disk still finishes its writes when it has healed.
+func (o outages) quiet(p period, proven time.Time) bool {
+	return !o.met(period{latest(p.from.Add(-recovery), proven.Add(-2*slowness)), p.to.Add(stepGap)})
+}
+
+// outlasting returns the end of the outages that meet a period, or that of the period itself.
+func (o outages) outlasting(p period) time.Time {
+	for again := true; again; {
+		again = false
+		for _, outage := range slices.Concat(o.breaks, o.holdUps) {
+			if outage.overlaps(p) && outage.to.After(p.to) {
+				p.to, again = outage.to, true
+			}
+		}
+	}
+	return p.to
+}
+
 // learned returns when all servers on the way know of a stream or a subscription that was confirmed at a time.
 func (o outages) learned(confirmed time.Time) time.Time {
 	if confirmed.IsZero() {
@@ -180,6 +207,11 @@ func (v *verdict) calm(m *message, site string) bool {
 // restarted reports whether the single server of a site has stopped in a period.
 func (l *ledger) restarted(site string, p period) bool {
 	return l.servers(site) == 1 && slices.ContainsFunc(l.connection(site, evidence.Servers).down, p.overlaps)
+}
+
+// onlyDisksFail reports whether all faults of a site in a period are those of disks.
+func (l *ledger) onlyDisksFail(site string, p period) bool {
+	return !slices.ContainsFunc(l.faults, func(f fault) bool { return f.site == site && f.overlaps(p) && !strings.Contains(f.name, "disk") })
 }
 
 // endOfFaults returns when the last fault of one of the kinds ends, or of any kind if none is given.

@@ -301,7 +301,7 @@ func (r *receiver) selects(name string) bool {
 
 // startsLate reports whether a consumer leaves out messages that were stored before it was created.
 func (r *receiver) startsLate() bool {
-	return r.has("deliver_policy") && r.text("deliver_policy") != "by_start_sequence"
+	return r.has("deliver_policy") && r.text("deliver_policy") != "by_start_sequence" && r.text("mode") != "ordered"
 }
 
 // selected reports whether a worker has asked for a message, and would recognize it.
@@ -421,6 +421,43 @@ func (l *ledger) hindered(site string, s *stream) bool {
 	return len(denied) > 0 && slices.ContainsFunc(l.mayHold(s), func(filter string) bool { return overlapsAny(filter, denied) })
 }
 
+// guards returns the subjects by which permissions decide about an entry.
+func (v *verdict) guards(s *stream, e *entry) []string {
+	names := []string{e.subject}
+	if e.message != nil {
+		for _, w := range v.ways(s, e.message) {
+			names = append(names, w.guarded)
+		}
+	}
+	return names
+}
+
+// passes reports whether no rule of a link has ever stood between an entry of a stream and a site.
+func (v *verdict) passes(s *stream, e *entry, site string) bool {
+	denied := append(v.everDenied(s.site, site), v.everDenied(site, s.site)...)
+	return v.adjoin(site, s.site) && !slices.ContainsFunc(v.guards(s, e), func(name string) bool {
+		return matchesAny(name, denied) || (v.narrow(site, s.site) && !matchesAny(name, narrowLink))
+	})
+}
+
+// mayTake reports whether a client has always been allowed an entry of a stream, and no link is in its way.
+func (v *verdict) mayTake(who client, s *stream, e *entry) bool {
+	return v.passes(s, e, who.site) && v.always(who.user, func(p permissions) bool {
+		return !slices.ContainsFunc(v.guards(s, e), func(name string) bool { return !p.mayGet(name) })
+	})
+}
+
+// mayTakeAll reports whether a client is allowed every message that a stream has had in fact, under rights that have never changed.
+func (v *verdict) mayTakeAll(who client, s *stream) bool {
+	key := [2]any{who, s}
+	allowed, known := v.knownRights[key]
+	if !known {
+		allowed = !v.rightsChange() && !slices.ContainsFunc(s.entries, func(e *entry) bool { return !v.mayTake(who, s, e) })
+		v.knownRights[key] = allowed
+	}
+	return allowed
+}
+
 // hasInputs reports whether a stream gets messages from other streams.
 func (s *stream) hasInputs() bool { return s.ever("from") || s.config().isArchive() }
 
@@ -430,11 +467,6 @@ func (r *receiver) pattern() string {
 		return r.name
 	}
 	return r.text("subject")
-}
-
-// sharesSession reports whether several devices have had a subscriber's client id, so that its session may have their subscriptions too.
-func (l *ledger) sharesSession(r *receiver) bool {
-	return r.verb == "device" && slices.ContainsFunc(l.receivers, func(other *receiver) bool { return other != r && other.name == r.name })
 }
 
 // captures reports whether a stream may get a message on its subjects, and not only from an origin.

@@ -21,6 +21,8 @@ type worker struct {
 	// consuming is set if the library calls the worker.
 	// run.mu guards it. watched is the one whose end resume awaits.
 	consuming, watched jetstream.ConsumeContext
+	// reads has the time at which its connection has got each delivery, by the reply subject. run.mu guards it.
+	reads map[string]time.Time
 }
 
 // storedMessage is one copy of a message. Its sequence alone would not do, because a mirror that starts over uses its sequences again.
@@ -35,10 +37,10 @@ func (r *run) consume(s step) {
 	if from == nil {
 		return
 	}
-	w := &worker{run: r, receiver: r.receive(s, r.clientFor(s, from))}
+	w := &worker{run: r, receiver: r.receive(s, r.clientFor(s, from)), reads: map[string]time.Time{}}
 	r.record(func() { w.stream, from.readers = from, append(from.readers, w.receiver) })
 	q := r.ask(s, w.client, from)
-	js := r.jetStream(w.client, from.site, s.name, r.follow(w.connection)...)
+	js := r.jetStream(w.client, from.site, s.name, append(r.follow(w.connection), w.noteReads)...)
 	if s.has("once") {
 		r.createResults(w.client, js)
 	}
@@ -207,7 +209,10 @@ func (w *worker) fetch(consumer jetstream.Consumer) (jetstream.MessageBatch, err
 		return consumer.Fetch(batchSize, jetstream.FetchMaxWait(fetchWait), jetstream.FetchPriorityGroup(priorityGroup))
 	case w.has("cancel"):
 		ctx, cancel := context.WithTimeout(context.Background(), fetchWait)
-		time.AfterFunc(patience, cancel)
+		time.AfterFunc(patience, func() {
+			w.run.record(func() { w.timeouts = append(w.timeouts, moment(time.Now())) })
+			cancel()
+		})
 		return consumer.Fetch(batchSize, jetstream.FetchContext(ctx))
 	case w.text("mode") == "nowait":
 		return consumer.FetchNoWait(batchSize)
@@ -234,7 +239,9 @@ func (w *worker) accept(delivery jetstream.Msg) (finish func()) {
 			m.cancelled = m.cancelled || w.stream.everRetains("workqueue") || w.stream.everRetains("interest")
 		default:
 			fails = w.has("nak") && w.ackPolicy() == "explicit" && w.got[m.id] == 0
-			w.run.arrive(w.receiver, arrival{message: m, subject: delivery.Subject(), seq: stored.seq, deliveries: about.NumDelivered})
+			w.run.arrive(w.receiver, arrival{
+				message: m, subject: delivery.Subject(), read: w.reads[delivery.Reply()], seq: stored.seq, deliveries: about.NumDelivered,
+			})
 			w.done[m.id] = w.done[m.id] || !fails
 			w.revived[m.id] = w.revived[m.id] || w.confirmed[stored] >= about.NumDelivered
 		}

@@ -42,11 +42,17 @@ func (m *message) need() load {
 	return load{n, n * (m.number("size") + headerBytes)}
 }
 
-// neverTakes reports whether a stream could not have taken a message in a period, even if it had been empty.
+// neverTakes reports whether a stream could not have taken a message from a client in a period, even if it had been empty.
 func (v *verdict) neverTakes(s *stream, m *message, p period) bool {
-	size := m.number("size") + headerBytes
+	return v.neverCopies(s, m, p) || slices.ContainsFunc(v.configsDuring(s, p), func(c step) bool {
+		return above(c, "max_msg_size", m.number("size")+headerBytes) || (m.has("increment") && !c.has("allow_msg_counter"))
+	})
+}
+
+// neverCopies is neverTakes for a message that another stream has accepted already.
+func (v *verdict) neverCopies(s *stream, m *message, p period) bool {
 	return slices.ContainsFunc(v.configsDuring(s, p), func(c step) bool {
-		return c.has("sealed") || above(c, "max_msg_size", size) || above(c, "max_bytes", size) || c.has("allow_msg_counter") != m.has("increment")
+		return c.has("sealed") || above(c, "max_bytes", m.number("size")+headerBytes) || (c.has("allow_msg_counter") && !m.has("increment"))
 	})
 }
 
@@ -77,12 +83,25 @@ func (v *verdict) subjectFull(s *stream, m *message, p period) bool {
 
 // lacksRoom reports whether a stream had a reason not to take a message in a period.
 func (v *verdict) lacksRoom(s *stream, m *message, p period) bool {
+	return v.neverTakes(s, m, p) || v.cannotCopy(s, m, p)
+}
+
+// cannotCopy is lacksRoom for a message that another stream has accepted already.
+func (v *verdict) cannotCopy(s *stream, m *message, p period) bool {
 	// What a client has sent without a pause counts before it is stored, even if the stream removes it at once.
 	coming := m.need().bytes
 	if !m.fromMQTT() && !m.has("every") {
 		coming = max(coming, m.position()*(m.number("size")+headerBytes))
 	}
-	return v.neverTakes(s, m, p) || v.full(s, m, p) || v.storage(s.site, s.inMemory(), p).lacks(coming)
+	return v.neverCopies(s, m, p) || v.full(s, m, p) || v.storage(s.site, s.inMemory(), p).lacks(coming)
+}
+
+// diskWasFull reports whether a message was sent while a disk of a stream's site was full, and the stream has stored nothing for the rest
+// of that time.
+func (v *verdict) diskWasFull(s *stream, m *message) bool {
+	return slices.ContainsFunc(v.faults, func(f fault) bool {
+		return f.name == "disk-full" && f.site == s.site && f.contains(m.sent) && s.lastStored(f.to).Before(m.sent)
+	})
 }
 
 // storage is the use of a site's quota in a period. The quota is 0 if there is none that a story can reach.

@@ -8,6 +8,7 @@ import (
 
 	"weir/model/mqtt"
 	"weir/model/subject"
+	"weir/sim/internal/evidence"
 )
 
 // judgeMQTT has the rules for MQTT's publishers, for retained values, and for the queues of links.
@@ -21,8 +22,9 @@ func (v *verdict) judgeMQTT() {
 		v.judgePublisher(m)
 		for _, site := range m.carriedTo {
 			v.concernMessage(m, site, nil)
-			// A new queue takes everything until the other end has said what it wants.
-			v.demand("carried-for-receiver", v.wantedBeyond(m, site) || v.precedesQueue(m, site) || v.rebuiltOnTheWay(m, site),
+			// A new queue takes everything until the other end has said what it wants, and so does a link that has only just come up.
+			justUp := slices.ContainsFunc(v.connection(site, evidence.Link).down, func(down period) bool { return soonAfter(moment(down.to)).contains(m.sent) })
+			v.demand("carried-for-receiver", v.wantedBeyond(m, site) || v.precedesQueue(m, site) || justUp || v.rebuiltOnTheWay(m, site),
 				"%v has crossed the link to %s, where nobody wants it", m, site)
 		}
 		if m.has("retain") {
@@ -33,9 +35,7 @@ func (v *verdict) judgeMQTT() {
 		v.judgeTopic(topic, topics[topic])
 	}
 	for _, d := range v.drops {
-		v.concern(v.site(d.site), step{"drop", d.reason, nil}.marked("of-link", d.ofLink() && !d.ofStream()).marked("of-stream", d.ofStream()))
-		v.demand("dropped-for-cause", v.necessary(d),
-			"the queue %s at %s has dropped %d messages (%s) without need", d.queue, d.site, d.count, d.reason)
+		v.judgeDrop(d)
 	}
 	for _, site := range v.sites() {
 		v.judgeLeftovers(site)
@@ -54,7 +54,9 @@ func (v *verdict) judgePublisher(m *message) {
 	}
 	trying := soonAfter(period{m.sent, m.lastSent})
 	refuses := func(s *stream) bool { return len(v.ways(s, m)) > 0 && s.site == m.site && v.lacksRoom(s, m, trying) }
-	v.demand("acknowledged", m.acknowledged() || slices.ContainsFunc(v.streams, refuses) ||
+	// The ledger has forgotten the streams of a hub that a standby has replaced, so only the answer shows that one has refused the message.
+	byFormerHub := m.refusal != "" && m.site == "hub" && slices.ContainsFunc(v.restores, func(r restore) bool { return r.empty && m.sent.Before(r.from) })
+	v.demand("acknowledged", m.acknowledged() || byFormerHub || slices.ContainsFunc(v.streams, refuses) ||
 		v.except(publishersStop, v.sessionsLackRoom(m.site, m.number("size"), trying) || v.atStreamLimit(m.site, sessionStream, trying.to)) ||
 		v.except(faultsFail, !v.outages(m.site, m.site, m.connection).calm(trying)), "the publisher has no ack for %v: %q", m, m.refusal)
 }
@@ -78,18 +80,21 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 		case *stream:
 			return d.ofStream() && strings.Contains(d.queue, to.name)
 		case *receiver:
-			return to.verb == "device" && (strings.HasPrefix(d.queue, to.name) || (d.queue == "" && to.has("share")))
+			return d.ofSession(to)
 		}
 		return false
 	}
+	// Reports name no messages, so a message that has another excuse must not use one up.
+	if v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site)) {
+		return true
+	}
 	for _, d := range v.drops {
-		leadsThere := d.ofLink() && !d.ofStream() && d.site != site &&
-			(d.site != "hub" || strings.HasPrefix(d.queue, linkQueuePrefix+site))
+		leadsThere := d.site != site && (d.leadsTo(site) || (d.site != "hub" && d.leadsTo("hub")))
 		if slices.Contains(passed, d.site) && !d.at.Before(m.sent) && (leadsThere || (d.site == site && own(d))) && v.spend(destination, d, d.count) {
 			return v.except(queuesOverflow, true)
 		}
 	}
-	return v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site))
+	return false
 }
 
 // droppedBehind reports whether a site on the way of a message to another has reported any drop since the message was sent.
@@ -98,7 +103,7 @@ func (l *ledger) droppedBehind(m *message, to string) bool {
 }
 
 // keepsNothing reports whether a link has broken under a message, and had no queue. Either one of its ends had no storage for that, or
-// the leaf node has no MQTT, and the hub's first MQTT client has come in this outage.
+// the leaf node has no MQTT, and the hub's first MQTT client has come in this outage, or neither end has MQTT, and one has no sessions.
 func (v *verdict) keepsNothing(m *message, to string) bool {
 	sinceFirstClient := period{v.sessionsAt("hub").began.Add(transit), m.sent}
 	spans := func(down period) bool {
@@ -107,8 +112,11 @@ func (v *verdict) keepsNothing(m *message, to string) bool {
 	if m.site != to && v.site(to).has("no_mqtt") && slices.ContainsFunc(v.outages("hub", to).breaks, spans) {
 		return true
 	}
+	withoutMQTT := func(site string) bool {
+		return site != "hub" && v.site(site).has("no_mqtt") && v.site("hub").has("no_mqtt")
+	}
 	return m.site != to && v.outages(m.site, to).broken(m.underWay()) && slices.ContainsFunc(sitesBetween(m.site, to), func(site string) bool {
-		return v.cannotHaveSessions(site, m.underWay().widened(recovery, 0))
+		return v.cannotHaveSessions(site, m.underWay().widened(recovery, 0)) || (withoutMQTT(site) && v.precedesQueue(m, to))
 	})
 }
 
@@ -117,35 +125,36 @@ func (v *verdict) reported(destination any, l limitAt) bool {
 	return v.spend(destination, l, v.reached[l])
 }
 
-// linkReserveBytes is what the queues of links may hold beside any quota.
-const linkReserveBytes = 4 << 20
+// expiredOnTheWay reports whether something has kept a message waiting on its way to a site, and a site has still had it when its lifetime
+// was ending. Lifetimes count in whole seconds.
+func (v *verdict) expiredOnTheWay(m *message, to string, way outages) bool {
+	outlived := func(site string) bool {
+		return slices.ContainsFunc(v.sessionsAt(site).copies[m.id], func(e *entry) bool { return e.life.to.Sub(m.sent) >= expiry-time.Second })
+	}
+	return v.except(messagesExpire, m.expires() && v.heldBack(m, to, way) && slices.ContainsFunc(sitesBetween(m.site, to), outlived))
+}
 
-// necessary reports whether a queue was at its documented bound when it dropped messages.
-func (v *verdict) necessary(d *drop) bool {
-	at := moment(d.at).widened(transit, 0)
-	waiting, site := v.sessionsAt(d.site).loadDuring(at, nil).messages, v.site(d.site)
-	ofImporter := slices.ContainsFunc(v.streams, func(s *stream) bool { return s.account() == "B" && strings.Contains(d.queue, s.name) })
-	switch {
-	case d.ofStream() && !ofImporter:
-		return false // the senders can keep what a stream does not take
-	case d.reason == "permissions":
-		return v.rightsChange()
-	case d.reason == "storage" || d.reason == "slow_consumer":
-		// The queues of links may have a third of the free storage and of their reserve. A session loses messages only when all queues have more.
-		st := v.storage(d.site, false, at)
-		if d.ofLink() && st.quota > 0 {
-			st.quota = max(st.quota, st.streams) + v.scaled(d.site, linkReserveBytes)
-		}
-		return st.queuesHave(3, v.largestMessage())
+// brokeWhileWaiting reports whether a message has had to wait at a link, and a connection has broken later. That loses what no queue keeps
+// for its receiver. A message at QoS 0 waits only behind the acknowledged messages of its site.
+func (v *verdict) brokeWhileWaiting(m *message, to string, way outages) bool {
+	queued := func(other *message) bool {
+		return other.acknowledged() && other.site == m.site && !other.sent.After(m.sent)
 	}
-	if !d.ofLink() {
-		return above(site, "mqtt.max_queued", waiting)
-	}
-	// max_queued bounds the queue of a link only while that link is down.
-	down := slices.ContainsFunc(v.sites(), func(other string) bool {
-		return other != d.site && !betweenLeaves(d.site, other) && v.outages(d.site, other).broken(at)
+	return v.except(coreIsLossy, m.fromMQTT() && m.site != to && way.broken(since(m.sent)) && slices.ContainsFunc(v.messages, queued) &&
+		v.mayWait(m, to, soonAfter(m.underWay())))
+}
+
+// crowdedOut reports whether a message has waited for a link while the queues of its site were at the bound of a link. The link then first
+// gives up what no stream and no persistent session needs, and does not report that.
+func (v *verdict) crowdedOut(m *message, to string) bool {
+	passed := sitesBetween(m.site, to)
+	return slices.ContainsFunc(passed[:len(passed)-1], func(site string) bool {
+		return slices.ContainsFunc(v.sessionsAt(site).copies[m.id], func(e *entry) bool {
+			full := v.storage(site, false, e.life).queuesHave(3, v.largestMessage()) ||
+				v.sessionsAt(site).loadDuring(e.life, nil).messages > v.linkQueueMax(site)
+			return full && v.heldBack(m, to, v.outages(m.site, to))
+		})
 	})
-	return (down && above(site, "mqtt.max_queued", waiting)) || waiting > v.linkQueueMax(d.site)
 }
 
 func (l *ledger) largestMessage() (bytes int) {
@@ -192,6 +201,9 @@ func (v *verdict) wantedBeyond(m *message, site string) bool {
 	hasMQTT := !v.site(site).has("no_mqtt")
 	if v.site(site).has("remote.hub") || site == "hub" && (hasMQTT || len(v.sites()) > 2 || v.servers("hub") > 1) {
 		return true
+	}
+	if site == "hub" && m.has("retain") && v.servers(m.site) > 1 {
+		return true // each server of a leaf cluster has a link, and each link with MQTT wants all retained messages
 	}
 	if site != "hub" && hasMQTT && (m.site == "hub" || v.site(m.site).has("remote.hub") || m.has("retain")) {
 		return true

@@ -38,7 +38,7 @@ func (v *verdict) judgeRequest(q *request) {
 		}
 	case "inspect":
 		if v.mayManage(q.client, q.stream.site) {
-			complete := q.listed == nil || containsAll(q.listed, q.want) || v.lostConsumers(q.stream, q.stream.created)
+			complete := q.listed == nil || containsAll(q.listed, q.want) || v.lostConsumers(q.stream, since(q.stream.created))
 			v.demand("consumers-listed", q.denial == "" && complete,
 				"%q shows %v instead of %v %s", q.step, q.listed, q.want, q.denial)
 		}
@@ -62,7 +62,8 @@ func (v *verdict) judgeOutcome(q *request) {
 	if q.answered.IsZero() || q.verb == "list" || !v.adjoin(q.site, site) || (q.stream != nil && v.hindered(q.site, q.stream)) {
 		return
 	}
-	v.demand("answered", q.silence == "" || v.hasReason(q) || v.except(faultsFail, v.disturbed(q)), "%q fails: %s", q.step, q.silence)
+	v.demand("answered", q.silence == "" || v.hasReason(q) || v.except(faultsFail, v.disturbed(q)) ||
+		v.except(limitsLoseCore, site != q.site && v.linkLacksSubscription(q.site, moment(q.asked))), "%q fails: %s", q.step, q.silence)
 	refusal := q.refusal
 	if v.rights[q.user] == nil && q.verb != "consume" {
 		refusal += q.denial // this user has all permissions, and judgeRequest says who may read

@@ -63,7 +63,8 @@ func (v *verdict) addresses(s *stream, m *message) bool {
 		return false
 	}
 	alone := m.site == s.site && v.servers(s.site) == 1 && m.sent.After(s.since)
-	return addressed(m) && (alone || m.sent.After(v.outages(m.site, s.site).learned(s.since)))
+	proven := m.previous != nil && s.took(m.previous) && !s.hasInputs() && !m.has("retain")
+	return addressed(m) && (alone || proven || m.sent.After(v.outages(m.site, s.site).learned(s.since)))
 }
 
 // has reports whether a stream has stored a message on its subjects, or need not have.
@@ -82,11 +83,16 @@ func (v *verdict) has(s *stream, m *message) bool {
 // not store such a message.
 func (v *verdict) unwanted(s *stream, m *message, arriving period) bool {
 	waits := func(w *receiver) bool {
-		return v.selected(w, m) && w.text("mode") != "ordered" && w.since.Before(arriving.from) && !w.ended.Before(arriving.to) && !v.forgotConsumer(w)
+		return v.selected(w, m) && w.text("mode") != "ordered" && w.since.Before(arriving.from) && !w.ended.Before(arriving.to) &&
+			!v.forgotConsumer(w, arriving.to)
 	}
 	copies := func(c *stream) bool {
-		// Only a message that it has taken shows that it has reached its origin.
-		reached := len(originsOf(c.config())) == 1 && c.lastStored(arriving.from).After(c.declaredBefore(arriving.from)) && v.follows(c, s, arriving.from)
+		// Only a message that it has taken shows that it has reached a remote origin, or that it does not rest for lack of a reader.
+		reached := (!c.isRemote(s) && !c.everRetains("interest") && !c.ever("from.consumer")) || slices.ContainsFunc(s.entries, func(e *entry) bool {
+			copied := v.copiedIn(c, s, e)
+			return copied.from.After(c.declaredBefore(arriving.from)) && copied.to.Before(arriving.from)
+		})
+		reached = reached && v.follows(c, s, arriving.from)
 		return reached && v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && !v.restoredDuring(s, arriving)
 	}
 	return slices.ContainsFunc(v.configsDuring(s, arriving), step.isInterest) && !slices.ContainsFunc(s.readers, waits) &&
@@ -119,11 +125,12 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	if heldBack {
 		arriving = waiting
 	}
+	noRoom := v.lacksRoom(s, m, arriving) || v.diskWasFull(s, m)
 	// Reports name no messages, so a refused message may have used up the report of a dropped one.
 	mayBeDropped := heldBack && v.droppedBehind(m, s.site)
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
-		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || v.lacksRoom(s, m, arriving))) ||
-		v.except(messagesExpire, m.expires() && heldBack) ||
+		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || noRoom)) ||
+		(heldBack && v.expiredOnTheWay(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
 		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
 }
@@ -137,7 +144,8 @@ func (v *verdict) judgeUnacknowledged(s *stream, m *message) {
 	}
 	way := v.outages(m.site, s.site, m.connection)
 	excused := func() bool {
-		return v.lacksRoom(s, m, soonAfter(sending)) || v.except(coreIsLossy, way.broken(sending)) || v.except(faultsFail, !way.calm(sending))
+		return v.lacksRoom(s, m, soonAfter(sending)) || v.except(coreIsLossy, way.broken(sending)) || v.except(faultsFail, !way.calm(sending)) ||
+			v.brokeWhileWaiting(m, s.site, way)
 	}
 	switch {
 	case answers(s, m):
@@ -180,15 +188,41 @@ func (v *verdict) judgeCopying(s, origin *stream, m *message) {
 	v.demand("copied", s.took(m) || !slices.ContainsFunc(origin.copies[m.id], missed), "%s has not copied %v from %s", s.name, m, origin.name)
 }
 
-// mayCopy reports whether no rule of a link stands between a mirror or source and its origin.
+// mayCopy reports whether no rule of a link stands between a mirror or source and its origin. Either the link is denied none of the
+// origin's subjects, or the origin has never had a message that the link is denied, and one has got through under the only filter
+// that the mirror or source has had.
 func (v *verdict) mayCopy(s, origin *stream) bool {
-	return v.adjoin(origin.site, s.site) && !v.hindered(s.site, origin)
+	copied := func(e *entry) bool { return v.copiedIn(s, origin, e).to != forever }
+	refiltered := slices.ContainsFunc(s.configs, func(c step) bool { return !slices.Equal(filtersOfCopy(c), filtersOfCopy(s.config())) })
+	return v.adjoin(origin.site, s.site) &&
+		(!v.hindered(s.site, origin) || (!refiltered && v.mayTakeAll(s.client, origin) && slices.ContainsFunc(origin.entries, copied)))
 }
 
-// selectsThroughout reports whether a mirror or source has had one configuration in a period, and that selects a message of an origin.
+// copiedIn returns the time in which a mirror or source has stored an entry of an origin. A message can come in several ways, so that time is
+// forever unless the message has come in all of them.
+func (v *verdict) copiedIn(s, origin *stream, e *entry) period {
+	m := e.message
+	if m == nil || !s.took(m) || len(origin.copies[m.id]) != 1 {
+		return moment(forever)
+	}
+	offers, fromOrigin := 0, false
+	for _, w := range v.ways(s, m) {
+		if fromOrigin = fromOrigin || w.origin == origin; w.origin == nil {
+			offers += m.sends
+		} else {
+			offers += len(w.origin.copies[m.id])
+		}
+	}
+	if copies := s.copies[m.id]; fromOrigin && len(copies) == offers {
+		return period{copies[0].life.from, copies[offers-1].life.from}
+	}
+	return moment(forever)
+}
+
+// selectsThroughout reports whether each configuration that a mirror or source has had in a period selects a message of an origin.
 func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) bool {
 	configs := v.configsDuring(s, period{latest(p.from, s.since), latest(p.to, s.since)})
-	return len(configs) == 1 && v.selects(s, configs[0], origin, m)
+	return !slices.ContainsFunc(configs, func(c step) bool { return !v.selects(s, c, origin, m) })
 }
 
 // follows reports whether an origin has known at a time that a mirror or source reads it. A restart or a restore can make it forget that.
@@ -196,7 +230,7 @@ func (v *verdict) follows(s, origin *stream, t time.Time) bool {
 	idle := period{s.lastStored(t), t}
 	known := v.outages(origin.site, s.site).learned(s.declaredBefore(t))
 	if s.isRemote(origin) {
-		known = known.Add(renewalTime)
+		known = v.outages(origin.site, s.site).learned(known.Add(renewalTime))
 	}
 	return known.Before(t) && !v.restoredDuring(origin, idle) && !v.mayForget(origin, idle)
 }
@@ -229,14 +263,32 @@ func (s *stream) lastStored(before time.Time) time.Time {
 	return s.created
 }
 
-// turnToCopy returns the time in which a mirror or source has come to an entry: before it has taken a later one of the same kind.
+// inLineWith returns the other entries of an origin that a mirror or source must keep in order with an entry.
+func (v *verdict) inLineWith(s, origin *stream, e *entry) (before, after []*entry) {
+	takesAll := !s.ever("from.filter_subject") && (v.mayCopy(s, origin) || v.passes(origin, e, s.site))
+	at := slices.Index(origin.entries, e)
+	for i, other := range origin.entries {
+		switch {
+		case !takesAll && other.subject != e.subject:
+		case i < at && other.seq < e.seq:
+			before = append(before, other)
+		case i > at && other.seq > e.seq:
+			after = append(after, other)
+		}
+	}
+	return before, after
+}
+
+// turnToCopy returns the time in which a mirror or source has come to an entry: between its neighbours that the mirror or source has taken.
 func (v *verdict) turnToCopy(s, origin *stream, e *entry) period {
 	turn := since(latest(e.life.from, s.created))
-	takesAll := !s.ever("from.filter_subject") && v.mayCopy(s, origin)
-	for _, later := range origin.entries[slices.Index(origin.entries, e):] {
-		m := later.message
-		if m != nil && later.seq > e.seq && (takesAll || later.subject == e.subject) && s.took(m) && len(origin.copies[m.id])*len(v.ways(s, m)) == 1 {
-			turn.to = earliest(turn.to, s.copies[m.id][0].life.from)
+	before, after := v.inLineWith(s, origin, e)
+	for _, later := range after {
+		turn.to = earliest(turn.to, v.copiedIn(s, origin, later).to)
+	}
+	for _, earlier := range before {
+		if copied := v.copiedIn(s, origin, earlier).from; copied != forever && !copied.After(turn.to) {
+			turn.from = latest(turn.from, copied)
 		}
 	}
 	return turn
@@ -246,8 +298,9 @@ func (v *verdict) turnToCopy(s, origin *stream, e *entry) period {
 // the order of its origin.
 func (v *verdict) passedOverByCopy(s, origin *stream, e *entry, turn period) bool {
 	startsLater := s.ever("from.opt_start_seq", "from.opt_start_time") && !v.selects(s, s.configs[0], origin, e.message)
-	return e.life.to.After(turn.to) && !startsLater && !v.restoredDuring(origin, turn) && !v.mayForget(origin, turn) &&
-		!v.neverTakes(s, e.message, turn) && !v.subjectFull(s, e.message, turn)
+	waiting := period{e.life.from, turn.to}
+	return e.life.to.After(turn.to) && !startsLater && !v.restoredDuring(origin, waiting) && !v.mayForget(origin, waiting) &&
+		!v.neverCopies(s, e.message, turn)
 }
 
 // copyTime is more than a mirror or source that has room needs for a message in calm times.
@@ -260,11 +313,8 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 		if i > 0 && s.isRemote(origin) {
 			from = latest(from, s.declared[i].to.Add(renewalTime))
 		}
-		for j, c := range origin.configs[1:] {
-			// The consumer at a remote origin is replaced when the origin's retention changes.
-			if changed := origin.declared[j+1]; s.isRemote(origin) && c.text("retention") != origin.configs[j].text("retention") && changed.from.Before(from) {
-				from = latest(from, changed.to.Add(renewalTime))
-			}
+		if s.isRemote(origin) {
+			from = origin.afterRenewal(from)
 		}
 		copying := period{from, from.Add(copyTime)}
 		if config.isInterest() {
@@ -272,11 +322,40 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 		}
 		replaced := i+1 < len(s.configs) && s.declared[i+1].from.Before(copying.to)
 		if !replaced && e.life.contains(copying.to) && v.selects(s, config, origin, e.message) && !origin.everRetains("workqueue") &&
-			v.outages(origin.site, s.site).calm(copying) && !v.mayHaveStopped(s, origin, copying.to) && !v.wasFull(s, origin, e, copying.to) {
+			v.keepsUp(s, origin, e, copying) && !v.mayHaveStopped(s, origin, copying.to) && !v.wasFull(s, origin, e, copying.to) {
 			return true
 		}
 	}
 	return false
+}
+
+// afterRenewal returns a time, or the end of a renewal that is due then. A mirror or source replaces its consumer at a remote origin when
+// the origin's retention changes, and may learn of that change only from the next message.
+func (origin *stream) afterRenewal(t time.Time) time.Time {
+	for i, config := range origin.configs[1:] {
+		changed := origin.declared[i+1]
+		if config.text("retention") == origin.configs[i].text("retention") || !changed.from.Before(t) {
+			continue
+		}
+		learned := changed.to
+		if next := slices.IndexFunc(origin.entries, func(e *entry) bool { return e.life.from.After(changed.to) }); next >= 0 {
+			learned = earliest(origin.entries[next].life.from, t)
+		}
+		t = latest(t, latest(learned, changed.to).Add(renewalTime))
+	}
+	return t
+}
+
+// keepsUp reports whether a mirror or source was in touch with its origin throughout a period in which an entry was due.
+func (v *verdict) keepsUp(s, origin *stream, e *entry, p period) bool {
+	var proven time.Time
+	before, _ := v.inLineWith(s, origin, e)
+	for _, earlier := range before {
+		if v.copiedIn(s, origin, earlier).to.Before(p.from) {
+			proven = latest(proven, latest(earlier.life.from, s.created))
+		}
+	}
+	return v.outages(origin.site, s.site).quiet(p, proven)
 }
 
 // wasFull reports whether a mirror or source had no room for an entry of its origin by a time, or has recently had none for another.
@@ -285,13 +364,19 @@ func (v *verdict) wasFull(s, origin *stream, e *entry, t time.Time) bool {
 	stoppedAt := func(earlier *entry) bool {
 		return earlier.seq < e.seq && earlier.message != nil && v.subjectFull(s, earlier.message, recently)
 	}
-	return v.lacksRoom(s, e.message, recently) || v.stoppedAtOversized(s, origin, e) || slices.ContainsFunc(origin.entries, stoppedAt)
+	return v.cannotCopy(s, e.message, recently) || v.stoppedAtOversized(s, origin, e, recently) || slices.ContainsFunc(origin.entries, stoppedAt)
 }
 
 // mayHaveStopped reports whether an origin has gone back or lost its consumers by a time, which stops a mirror, and a source with a
 // consumer of the client's making.
 func (v *verdict) mayHaveStopped(s, origin *stream, t time.Time) bool {
-	idle := period{s.lastStored(forever), t} // it was still running when it last stored a message
+	// It was still running when it last stored a message, unless a restart has just found that message in its log.
+	idle := period{s.lastStored(forever), t}.widened(stepGap, 0)
+	// A mirror that was full can store what it had fetched long before, and only then find that the origin has lost it.
+	holdsLost := func(e *entry) bool { return e.undone && e.life.to.Before(t) && v.copiedIn(s, origin, e).to != forever }
+	if s.ever("mirror") && origin.restored && v.except(restoresGoBack, slices.ContainsFunc(origin.entries, holdsLost)) {
+		return true
+	}
 	return s.ever("mirror", "from.consumer") && idle.from.Before(t) &&
 		(v.mayForget(origin, idle) || v.except(restoresGoBack, v.restoredDuring(origin, idle) || v.restoredDuring(s, idle)))
 }
@@ -303,18 +388,28 @@ func (v *verdict) mayNotCopy(s, origin *stream, e *entry) bool {
 	case v.mayHaveStopped(s, origin, e.life.to):
 		return true
 	case origin.stillHolds(e):
-		return !v.selects(s, s.config(), origin, m) || v.lacksRoom(s, m, moment(v.now)) || v.stoppedAtOversized(s, origin, e)
-	case v.forgotten(origin, e), v.removedEarly(origin, e), !v.selectsThroughout(s, origin, m, e.life), v.neverTakes(s, m, e.life):
+		return !v.selects(s, s.config(), origin, m) || v.cannotCopy(s, m, moment(v.now)) || v.stoppedAtOversized(s, origin, e, moment(v.now))
+	case v.forgotten(origin, e), v.removedEarly(origin, e), !v.selectsThroughout(s, origin, m, e.life), v.neverCopies(s, m, e.life):
+		return true
+	case v.except(interestRemoves, v.removedByNewInterest(s, origin, e)), v.except(restoresGoBack, v.restoredDuring(s, e.life)):
 		return true
 	}
 	// Only acks can have removed it, and the origin waits for a mirror or source once that has reached it.
 	return !v.follows(s, origin, e.life.from) && (!origin.everRetains("workqueue") || v.except(queuesCompete, v.takenByAnother(origin, e, s)))
 }
 
+// removedByNewInterest reports whether a remote origin has removed an entry as it changed to interest retention, when a mirror or source
+// was not reading it: because of an outage, or for lack of room.
+func (v *verdict) removedByNewInterest(s, origin *stream, e *entry) bool {
+	configs, removal := v.configsDuring(origin, moment(e.life.to)), moment(e.life.to)
+	changing := len(configs) > 1 && !configs[0].isInterest() && slices.ContainsFunc(configs, step.isInterest)
+	return changing && s.isRemote(origin) && (!v.keepsUp(s, origin, e, removal) || v.wasFull(s, origin, e, e.life.to))
+}
+
 // stoppedAtOversized reports whether a copy has stopped before an entry, at a message that it can never take. It keeps the origin's order.
-func (v *verdict) stoppedAtOversized(s, origin *stream, e *entry) bool {
-	return s.ever("max_msg_size", "max_bytes") && slices.ContainsFunc(origin.entries, func(earlier *entry) bool {
-		return earlier.seq < e.seq && earlier.message != nil && v.neverTakes(s, earlier.message, moment(v.now))
+func (v *verdict) stoppedAtOversized(s, origin *stream, e *entry, p period) bool {
+	return s.ever("max_bytes") && slices.ContainsFunc(origin.entries, func(earlier *entry) bool {
+		return earlier.seq < e.seq && earlier.message != nil && v.neverCopies(s, earlier.message, p)
 	})
 }
 
@@ -449,7 +544,7 @@ func (v *verdict) keepsJob(s *stream, m *message) bool {
 
 // removedEarly reports whether a client or a limit had a reason to remove an entry at the time of its removal, whoever had read it.
 func (v *verdict) removedEarly(s *stream, e *entry) bool {
-	return v.purged(s, e) || v.rolledUp(s, e) || v.except(limitsRemove, v.expired(s, e) || v.displaced(s, e))
+	return v.purged(s, e) || v.rolledUp(s, e) || v.rolledUpUnstored(s, e) || v.except(limitsRemove, v.expired(s, e) || v.displaced(s, e))
 }
 
 func (v *verdict) purged(s *stream, e *entry) bool {
@@ -491,6 +586,19 @@ func (v *verdict) rolledUp(s *stream, e *entry) bool {
 			sameInput := func(w way) bool { return by.origin == w.origin && by.republisher == w.republisher }
 			return by.direct() || (e.message != nil && slices.ContainsFunc(v.ways(s, e.message), sameInput))
 		})
+	})
+}
+
+// rolledUpUnstored reports whether an interest stream has acknowledged a rollup as it removed an entry. It carries out a rollup that no
+// reader wants, and does not store it.
+func (v *verdict) rolledUpUnstored(s *stream, e *entry) bool {
+	return s.everRetains("interest") && s.rollsUp() && slices.ContainsFunc(v.messages, func(m *message) bool {
+		if !m.has("rollup") || !m.ackedBy[s.name] || s.took(m) {
+			return false
+		}
+		arriving := period{m.sent, v.outages(m.site, s.site, m.connection).learned(m.sent)}
+		sameSubject := slices.ContainsFunc(v.ways(s, m), func(w way) bool { return w.name == e.subject })
+		return arriving.contains(e.life.to) && (sameSubject || m.text("rollup") == "all")
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/model/subject"
+	"weir/sim/internal/evidence"
 )
 
 // judgeSubscriber says what a NATS or MQTT subscriber may get, and what it must get.
@@ -39,7 +40,8 @@ func (v *verdict) judgeRight(r *receiver, m *message) {
 
 // judgeHearing says that a subscriber, or some member of its group, gets a message unless the run shows why not.
 func (v *verdict) judgeHearing(r *receiver, m *message) {
-	if !v.listens(r, m) && (!r.hasNeighbours(m) || v.inheritsShare(r)) {
+	listens := v.listens(r, m)
+	if !listens && (r.verb != "device" || v.inheritsShare(r) || !(r.hasNeighbours(m) || v.reachedSession(r, m))) {
 		return
 	}
 	members, rule := []*receiver{r}, "heard"
@@ -52,9 +54,12 @@ func (v *verdict) judgeHearing(r *receiver, m *message) {
 	for _, member := range members {
 		got += member.got[m.id]
 	}
+	if !listens && slices.ContainsFunc(v.namesakes(r), func(other *receiver) bool { return other.got[m.id] > 0 }) {
+		got++ // an earlier device has got it for the session
+	}
 	mayMiss := func(member *receiver) bool {
 		denied := len(members) > 1 && !v.always(member.user, func(p permissions) bool { return p.mayGet(v.due(m, r.client)) })
-		absent := member != r && (member.since.IsZero() || member.left.Before(m.sent))
+		absent := member != r && (member.since.IsZero() || member.left.Before(m.sent) || v.hasLeftGroup(member, m))
 		return !absent && (denied || v.mayNotHear(member, m))
 	}
 	v.demand(rule, got > 0 || slices.ContainsFunc(members, mayMiss), "%s of %v has not got %v", r.name, r.client, m)
@@ -66,59 +71,45 @@ func (v *verdict) judgeHearing(r *receiver, m *message) {
 	}
 }
 
-// hasNeighbours reports whether a session has got the messages that a publisher has sent just before and just after one, on the same topic.
-// Whatever its rights and however new its subscription, it is then due that message too.
-func (r *receiver) hasNeighbours(m *message) bool {
-	inside := m.previous != nil && m.position() < len(m.together) && !m.has("numbered", "retain") && m.acknowledged()
-	return inside && r.persists() && r.got[m.previous.id] > 0 && r.got[m.id+1] > 0
-}
-
-// inheritsShare reports whether the session of a subscriber may have a shared subscription, its own or that of a device with its client id.
-func (l *ledger) inheritsShare(r *receiver) bool {
-	return slices.ContainsFunc(l.receivers, func(other *receiver) bool { return other.name == r.name && other.has("share") })
-}
-
-// persists reports whether a subscriber has an MQTT session that keeps messages while it is offline.
-func (r *receiver) persists() bool { return r.number("qos") > 0 && !r.has("clean") }
-
 // mayNotHear reports whether the run shows why a subscriber has not got a message.
 func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 	way := v.outages(m.site, r.site, m.connection, r.connection)
+	for _, former := range v.subscriptionsOf(r)[1:] {
+		if m.sent.Before(r.since) {
+			way = way.with(former.connection) // the session was that device's then
+		}
+	}
 	switch {
 	case m.number("qos") > 0 && !m.acknowledged():
 		return true // its publisher knows
 	case v.overtaken(r, m):
 		return false
-	case r.ended != forever && (!way.calm(m.underWay()) || soonAfter(m.underWay()).to.After(r.ended) || v.mayWait(m, r.site, since(m.sent))):
+	case r.ended != forever && !v.hadTimeToHear(r, m) &&
+		(!way.calm(m.underWay()) || soonAfter(m.underWay()).to.After(r.ended) || v.mayWait(m, r.site, since(m.sent))):
 		return true
 	case m.has("will") && v.sessionsLackRoom(r.site, 0, soonAfter(m.underWay())):
 		return v.except(publishersStop, true)
-	case m.acknowledged() && r.persists():
-		return v.except(messagesExpire, m.expires() && v.heldBack(m, r.site, way)) || v.lostOnTheWay(r, m, r.site)
-	case v.except(coreIsLossy, way.broken(m.underWay())):
+	case v.expiredOnTheWay(m, r.site, way):
 		return true
-	case m.site != r.site && v.reached[limitAt{r.site, "mqtt_subscriptions"}] > 0:
-		return true // the link has the same limit as the device that has reached it, and all of that device's subscriptions
+	case m.acknowledged() && r.persists():
+		return v.lostOnTheWay(r, m, r.site)
+	case v.except(coreIsLossy, way.broken(m.underWay())), v.except(limitsLoseCore, v.crowdedOut(m, r.site) || (m.site != r.site && v.linkLacksSubscription(r.site, period{r.asked, m.sent}))):
+		return true
 	case m.fromMQTT() && r.verb == "device" && v.sessionsLackRoom(r.site, m.number("size"), soonAfter(m.underWay())):
 		return v.except(publishersStop, true) // a full queue misses what its subscriber wants at QoS 0
 	}
-	// What has waited at a link, for a receiver without a session, is lost if the link breaks meanwhile.
-	waited := m.acknowledged() && m.site != r.site && v.mayWait(m, r.site, soonAfter(m.underWay())) && way.broken(since(m.sent))
-	return m.fromMQTT() && (v.except(coreIsLossy, waited) || v.lostOnTheWay(r, m, r.site))
+	return m.fromMQTT() && (v.brokeWhileWaiting(m, r.site, way) || v.lostOnTheWay(r, m, r.site))
 }
 
-// overtaken reports whether a session has got a later message of the same publisher, before a message could expire or be dropped, and
-// before any restore.
-func (v *verdict) overtaken(r *receiver, m *message) bool {
-	i := slices.IndexFunc(r.arrivals, func(a arrival) bool { return a.first() == m.first() && a.id > m.id })
-	if i < 0 || !m.acknowledged() || !r.persists() || v.inheritsShare(r) {
-		return false
+// linkLacksSubscription reports whether the hub may have refused the link of a leaf node a subscription, which was made at the start of a
+// period and needed at its end. The link has the limit max_subscriptions too, so a device that has reached that limit uses it up for
+// whatever the link subscribes to afterwards. A new link makes all subscriptions again.
+func (v *verdict) linkLacksSubscription(site string, p period) bool {
+	usesUp := func(device *receiver) bool {
+		relinked := slices.ContainsFunc(v.connection(site, evidence.Link).down, period{device.asked, p.to}.overlaps)
+		return device.site == site && v.hasTooManyFilters(device) && device.asked.Before(p.to) && (!p.from.Before(device.asked) || relinked)
 	}
-	waiting := period{m.sent, r.arrivals[i].at}
-	return !(m.expires() && waiting.to.Sub(m.sent) >= expiry-transit) &&
-		!slices.ContainsFunc(v.drops, func(d *drop) bool { return waiting.contains(d.at) }) &&
-		!slices.ContainsFunc(v.restores, func(r restore) bool { return r.stream == nil && r.overlaps(waiting) }) &&
-		!v.keepsNothing(m, r.site)
+	return site != "hub" && v.reached[limitAt{site, "mqtt_subscriptions"}] > 0 && slices.ContainsFunc(v.receivers, usesUp)
 }
 
 // judgeHeard says how often, when and in which order a subscriber may get a message.

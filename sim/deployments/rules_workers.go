@@ -3,6 +3,8 @@ package deployments
 import (
 	"slices"
 	"time"
+
+	"weir/sim/internal/evidence"
 )
 
 // judgeWorker is promise 4: it says what the worker of a consumer may get, and what it must get.
@@ -36,15 +38,32 @@ func (v *verdict) judgeDelivery(w *receiver, m *message) {
 		return
 	}
 	missed := func(e *entry) bool {
+		if v.resumesBeyond(w, e) {
+			return false
+		}
 		if refused := w.got[m.id] > 0; refused {
 			// The worker has a right to the next attempt while there is one.
 			wasLast := w.has("max_deliver") && (e.givenUp || w.got[m.id] >= w.number("max_deliver"))
-			return !wasLast && v.mayRead(w.client, w.stream, w.filters()) && !v.mayMiss(w, e)
+			return !wasLast && v.served(w) && !v.mayMiss(w, e)
 		}
-		return v.passedOver(w, e) || (v.mayRead(w.client, w.stream, w.filters()) && !w.skips(e) && (v.hadTime(w, e) || !v.mayMiss(w, e)))
+		return v.passedOver(w, e) || (v.served(w) && !w.skips(e) && (v.hadTime(w, e) || !v.mayMiss(w, e)))
 	}
 	v.demand("delivered", w.done[m.id] || !slices.ContainsFunc(w.stream.copies[m.id], missed),
 		"%s has not got %v from %s", w.name, m, w.stream.name)
+}
+
+// served reports whether no permission can have stopped a worker. Either it is entitled to all that it selects, or it has got a message,
+// and its stream has never had one that it may not read.
+func (v *verdict) served(w *receiver) bool {
+	return v.mayRead(w.client, w.stream, w.filters()) || (len(w.arrivals) > 0 && v.mayTakeAll(w.client, w.stream))
+}
+
+// resumesBeyond reports whether an ordered consumer has got the sequence of an entry before a restart has made the stream use it again.
+// Its library asks only for later sequences.
+func (v *verdict) resumesBeyond(w *receiver, e *entry) bool {
+	return w.text("mode") == "ordered" && slices.ContainsFunc(w.arrivals, func(a arrival) bool {
+		return a.seq >= e.seq && a.read.Before(e.life.from) && v.mayForget(w.stream, period{a.read.Add(-transit), e.life.from})
+	})
 }
 
 // skips reports whether the deliver policy of a consumer may leave out an entry.
@@ -59,25 +78,34 @@ func (w *receiver) skips(e *entry) bool {
 // passedOver reports whether a worker has got a later message while an entry was there, and no outage has met
 // the entry's turn.
 func (v *verdict) passedOver(w *receiver, e *entry) bool {
-	entitled := v.mayRead(w.client, w.stream, w.filters())
+	entitled := v.mayRead(w.client, w.stream, w.filters()) || v.mayTake(w.client, w.stream, e)
 	inOneLine := entitled && !w.has("metadata.weir.order_per_subject")
 	i := slices.IndexFunc(w.arrivals, func(a arrival) bool {
-		return w.comesAfter(a, e) && (inOneLine || a.subject == e.subject) && e.life.contains(a.at)
+		return w.comesAfter(a, e) && (inOneLine || a.subject == e.subject) && e.stays(period{e.life.from, a.read})
 	})
-	if i < 0 || w.skips(e) || w.has("cancel") {
+	if i < 0 || w.skips(e) {
 		return false
 	}
-	turn := period{w.turn(e).from, w.arrivals[i].at}
-	if w.gaveUp(turn) {
+	turn := period{v.turn(w, e).from, w.arrivals[i].read}
+	if v.gaveUp(w, turn) {
 		return false
 	}
 	return turn.isInstant() || (!v.way(w).met(turn) && !v.moved(w.stream, turn) && (entitled || !v.rightsChange()))
 }
 
-// gaveUp reports whether a fetch can have been served in a period although its library had given it up, and so had unsubscribed without
-// draining. Such a fetch can still wait beside the next one when an outage ends.
-func (w *receiver) gaveUp(p period) bool {
-	return slices.ContainsFunc(w.timeouts, p.widened(2*fetchWait, 0).overlaps)
+// gaveUp reports whether a fetch can have been served in a period although its worker had given it up, and so had unsubscribed without
+// draining. The worker's server learns that when any outage has ended. Beyond a link, the fetch can then still wait beside the next one.
+func (v *verdict) gaveUp(w *receiver, p period) bool {
+	way := v.way(w)
+	return slices.ContainsFunc(w.timeouts, func(fetch period) bool {
+		open := period{fetch.from, way.outlasting(fetch)}
+		if w.site != w.stream.site && way.met(fetch) {
+			open = open.widened(0, 2*fetchWait)
+		} else if !slices.ContainsFunc(way.breaks, open.overlaps) && v.onlyDisksFail(w.site, open) {
+			open = moment(fetch.to) // a server that waits for its disk still reads its connections
+		}
+		return open.widened(stepGap/2, stepGap/2).overlaps(p)
+	})
 }
 
 // comesAfter reports whether an arrival is that of a message which the stream has stored after an entry. Sequences alone cannot tell, because
@@ -89,20 +117,22 @@ func (w *receiver) comesAfter(a arrival, e *entry) bool {
 }
 
 // turn returns the time in which a consumer has first sent an entry, if it has: between its neighbours that have reached the worker.
-func (w *receiver) turn(e *entry) period {
-	turn := since(latest(e.life.from, w.asked))
-	// A slow worker takes its messages from a buffer, long after they were sent.
-	buffered := 0
-	if w.has("work") && !w.fetches() {
-		buffered = 2 * batchSize
+func (v *verdict) turn(w *receiver, e *entry) period {
+	stored := e.life.from
+	// An entry that a crash has interrupted appears only at the restart, and the record of its delivery can have survived with it.
+	for _, down := range slices.Backward(v.connection(w.stream.site, evidence.Servers).down) {
+		if !e.message.sent.After(down.from) && down.widened(0, election).contains(stored) {
+			stored = down.from
+		}
 	}
-	for i, a := range w.arrivals {
+	turn := since(latest(stored, w.asked))
+	for _, a := range w.arrivals {
 		switch {
-		case a.at.Before(turn.from) || w.has("metadata.weir.order_per_subject") && a.subject != e.subject:
+		case a.read.Before(turn.from) || w.has("metadata.weir.order_per_subject") && a.subject != e.subject:
 		case w.comesAfter(a, e):
-			return period{turn.from, a.at}
-		case a.deliveries == 1 && i >= buffered && (buffered == 0 || (w.text("mode") != "push" && w.text("mode") != "ordered")):
-			turn.from = latest(turn.from, w.arrivals[i-buffered].at)
+			return period{turn.from, a.read}
+		case a.deliveries == 1:
+			turn.from = a.read
 		}
 	}
 	return turn
@@ -125,11 +155,43 @@ func (v *verdict) hadTime(w *receiver, e *entry) bool {
 			idleUntil = a.at.Add(wait)
 		}
 	}
+	// The arrivals do not show how long a slow worker has spent on schedules and markers.
+	comesFirst := func(other *entry) bool {
+		return other.message == nil && other.seq < e.seq && w.selects(other.subject) && other.life.overlaps(period{w.since, idleUntil})
+	}
+	if w.has("work") && slices.ContainsFunc(w.stream.entries, comesFirst) {
+		return false
+	}
 	life := period{w.asked, idleUntil}
 	forgot := (w.has("mem_storage") || w.stream.ever("storage", "persist_mode")) && slices.ContainsFunc(v.way(w).breaks, life.overlaps)
 	// A consumer cannot record its deliveries on a full disk.
 	diskFull := v.site(w.stream.site).has("volume") && v.storage(w.stream.site, false, period{from, idleUntil}).lacks(0)
-	return e.life.contains(idleUntil) && idleUntil.Before(w.ended) && v.steady(w, period{from, idleUntil}) && !forgot && !diskFull && !v.stalled(w, life)
+	return e.stays(period{from, idleUntil}) && idleUntil.Before(w.ended) && v.asking(w, period{from, idleUntil}) && !forgot && !diskFull &&
+		!v.stalled(w, life)
+}
+
+// heartbeatWait is how long Consume of nats.go hears nothing before it sends its pull again.
+const heartbeatWait = 30 * time.Second
+
+// asking reports whether a worker was in touch with one leader of its stream throughout a period.
+func (v *verdict) asking(w *receiver, p period) bool {
+	var proven time.Time
+	for _, a := range w.arrivals {
+		if copies := w.stream.copies[a.id]; len(copies) > 0 && a.read.Before(p.from) {
+			proven = latest(proven, copies[0].life.from)
+		}
+	}
+	// A pull can be lost with a link, or find no responder at a server that is starting. The library then waits for heartbeats.
+	unanswered := period{latest(p.from.Add(-heartbeatWait-transit), proven), p.to}
+	if !w.fetches() && w.text("mode") != "push" && slices.ContainsFunc(v.way(w).breaks, unanswered.overlaps) {
+		return false
+	}
+	// These consumers wait for acks that an outage has lost, whatever else they have delivered.
+	if w.has("max_ack_pending", "metadata.weir.order_per_subject") || w.stream.ever("consumer_limits.max_ack_pending") ||
+		v.story.find("account", "A").has("jetstream.max_ack_pending") {
+		proven = time.Time{}
+	}
+	return v.way(w).quiet(p, proven) && !v.moved(w.stream, p)
 }
 
 // stalled reports whether an ordered consumer has needed a replacement in a period, which a limit on consumers can refuse.
@@ -155,7 +217,7 @@ func (v *verdict) mayMiss(w *receiver, e *entry) bool {
 	switch {
 	case w.ended.Before(e.life.to), e.life.to.Before(w.since), e.life.from.After(s.surveyed):
 		return true
-	case v.forgotConsumer(w), v.lostInDelivery(w, e), !s.stillHolds(e) && (v.forgotten(s, e) || v.removedEarly(s, e)):
+	case v.forgotConsumer(w, e.life.to), v.lostInDelivery(w, e), !s.stillHolds(e) && (v.forgotten(s, e) || v.removedEarly(s, e)):
 		return true
 	case w.text("mode") == "ordered":
 		// It holds nothing back, and its library replaces it after an outage.
@@ -169,9 +231,9 @@ func (v *verdict) way(w *receiver) outages { return v.outages(w.site, w.stream.s
 
 // lostInDelivery reports whether an outage has met the delivery of an entry that the consumer need not repeat.
 func (v *verdict) lostInDelivery(w *receiver, e *entry) bool {
-	way, turn := v.way(w), w.turn(e)
+	way, turn := v.way(w), v.turn(w, e)
 	broken := func(o outages) bool { return slices.ContainsFunc(o.breaks, turn.widened(stepGap, 0).overlaps) }
-	gaveUp := w.gaveUp(turn)
+	gaveUp := v.gaveUp(w, turn)
 	ownFailure := broken(outages{holdUps: way.holdUps}.with(w.connection)) && !v.stoppedWithServer(w, turn)
 	switch policy := w.ackPolicy(); {
 	case w.text("mode") == "ordered" || (turn.isInstant() && !gaveUp):
@@ -213,7 +275,7 @@ func (v *verdict) wentBack(s *stream) bool {
 // judgeRepetition says when a message may come again, and that its result is stored once nevertheless.
 func (v *verdict) judgeRepetition(w *receiver, m *message) {
 	s, copies := w.stream, len(w.stream.copies[m.id])
-	v.demand("ack-is-final", !w.revived[m.id] || v.mayForget(s, since(m.sent)) || v.forgotConsumer(w) ||
+	v.demand("ack-is-final", !w.revived[m.id] || v.mayForget(s, since(m.sent)) || v.forgotConsumer(w, forever) ||
 		v.except(restoresGoBack, v.restoredSince(s, m.sent)),
 		"%s got %v again after its confirmed ack", w.name, m)
 	if !w.has("nak", "work", "cancel") && v.mayRead(w.client, s, w.filters()) {
@@ -246,12 +308,13 @@ func (v *verdict) judgeRead(who client, asked time.Time, s *stream, m *message) 
 	}
 }
 
-// forgotConsumer reports whether a restart has deleted the consumer of a worker, or its state.
-func (v *verdict) forgotConsumer(w *receiver) bool {
-	return v.except(consumersForget, w.has("mem_storage") && v.restarted(w.stream.site, since(w.asked))) || v.lostConsumers(w.stream, w.asked)
+// forgotConsumer reports whether a restart has deleted the consumer of a worker, or its state, by a time.
+func (v *verdict) forgotConsumer(w *receiver, t time.Time) bool {
+	life := period{w.asked, t.Add(transit)}
+	return v.except(consumersForget, w.has("mem_storage") && v.restarted(w.stream.site, life)) || v.lostConsumers(w.stream, life)
 }
 
-// lostConsumers reports whether a restart has deleted the consumers that were created on a stream at a time.
-func (v *verdict) lostConsumers(s *stream, created time.Time) bool {
-	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, since(created)))
+// lostConsumers reports whether a restart has deleted the consumers of a stream in a period.
+func (v *verdict) lostConsumers(s *stream, p period) bool {
+	return v.except(memoryForgets, s.inMemory() && v.restarted(s.site, p))
 }

@@ -269,6 +269,9 @@ func (h *history) rewind(point *restorePoint) {
 		switch {
 		case e.undone || e.life.to.Before(point.taken.from):
 		case e.life.from.Before(point.taken.from) && e.life.to.After(point.taken.to):
+			if e.life.to != forever {
+				e.gaps = append(e.gaps, period{e.life.to, time.Now()})
+			}
 			e.life.to, h.live[e.seq] = forever, e
 		default:
 			e.undone, e.life.to = true, earliest(e.life.to, time.Now())

@@ -59,7 +59,7 @@ func (p *sender) connect(will *mqttwire.Will) bool {
 		Will: will, CleanStart: will != nil,
 	}}
 	if p.version == mqttwire.V5 && will == nil {
-		login.Properties = login.Properties.AppendInt(mqttwire.SessionExpiryInterval, uint32(time.Hour.Seconds()))
+		login.Properties = login.Properties.AppendInt(mqttwire.SessionExpiryInterval, uint32(sessionExpiry.Seconds()))
 	}
 	for range attemptsMax {
 		if conn, err := c.MQTTDialer()(c.MQTTAddress(m.server)); err == nil {
@@ -82,11 +82,16 @@ func (p *sender) connect(will *mqttwire.Will) bool {
 
 func (p *sender) read(conn net.Conn, answers chan<- mqttwire.Packet) {
 	defer close(answers)
-	parser, buffer := mqttwire.NewClientParser(p.version, mqttwire.Limits{}), make([]byte, 512)
+	readPackets(conn, p.version, answers)
+	p.run.record(func() { p.first.connection.set(false) })
+}
+
+// readPackets passes on what a server sends, until the connection ends.
+func readPackets(conn net.Conn, version mqttwire.Version, to chan<- mqttwire.Packet) {
+	parser, buffer := mqttwire.NewClientParser(version, mqttwire.Limits{}), make([]byte, 512)
 	for {
 		n, err := conn.Read(buffer)
 		if err != nil {
-			p.run.record(func() { p.first.connection.set(false) })
 			return
 		}
 		for data := buffer[:n]; len(data) > 0; {
@@ -95,7 +100,7 @@ func (p *sender) read(conn net.Conn, answers chan<- mqttwire.Packet) {
 				return
 			}
 			for i := range packets {
-				answers <- packets[i].Clone()
+				to <- packets[i].Clone()
 			}
 			data = data[used:]
 		}
@@ -111,9 +116,11 @@ func (p *sender) hangUp() {
 	}
 }
 
-func (p *sender) write(packet *mqttwire.Packet) bool {
-	_ = p.conn.SetWriteDeadline(time.Now().Add(mqttTimeout)) // it fails only if the write does
-	_, err := p.conn.Write(mqttwire.Append(nil, p.version, packet))
+func (p *sender) write(packet *mqttwire.Packet) bool { return writePacket(p.conn, p.version, packet) }
+
+func writePacket(conn net.Conn, version mqttwire.Version, packet *mqttwire.Packet) bool {
+	_ = conn.SetWriteDeadline(time.Now().Add(mqttTimeout)) // it fails only if the write does
+	_, err := conn.Write(mqttwire.Append(nil, version, packet))
 	return err == nil
 }
 

@@ -15,7 +15,7 @@ import (
 // These checks keep the fixed cases from becoming weaker unnoticed. A change of the generator draws other cases, and can move the figures.
 
 // noticedMin is how many erased arrivals in 100 the rules must notice. Raise a figure when the rules have become stronger.
-var noticedMin = map[string]float64{atStreams: 94, atCopies: 86, atWorkers: 88, atSessions: 86, atTheEnd: 99}
+var noticedMin = map[string]float64{atStreams: 91.5, atCopies: 91.5, atWorkers: 88.5, atSessions: 94.5, atTheEnd: 99}
 
 func (c *campaign) checkStrength(t *testing.T) {
 	for _, rule := range slices.Sorted(maps.Keys(promises)) {
@@ -102,7 +102,7 @@ var unreachedLimits = map[string]string{
 
 	"routing_depth":      "no client of a story responds to a response",
 	"gateway_replies":    "weirtest has no superclusters",
-	"mqtt_undeliverable": "Paho speaks MQTT 3.1.1, which has no maximum packet size",
+	"mqtt_undeliverable": "no device of a story sets a maximum packet size",
 }
 
 var limitRow = regexp.MustCompile("(?m)^\\| `([a-z_]+)` \\|")
@@ -115,9 +115,11 @@ func TestEveryExceptionIsNeededAndEveryLimitReached(t *testing.T) {
 		t.Fatal(err)
 	}
 	needed, reached := map[exception]bool{}, map[string]bool{}
+	var runs []*verdict
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			v := mustPass(t, c.story)
+			runs = append(runs, v)
 			for e := range v.excepted {
 				needed[e] = true
 			}
@@ -139,6 +141,52 @@ func TestEveryExceptionIsNeededAndEveryLimitReached(t *testing.T) {
 	for _, row := range limitRow.FindAllStringSubmatch(string(page), -1) {
 		if limit := row[1]; !reached[limit] && unreachedLimits[limit] == "" {
 			t.Errorf("no story in testdata/excused reaches the limit %s", limit)
+		}
+	}
+	checkMQTTLimits(t, runs)
+}
+
+// mqttLimits says how a run shows that it has reached a row of the table of limits in mqtt.md. The rows have no names, and share counters.
+var mqttLimits = map[string]func(*verdict) bool{
+	"the filters of a session": func(v *verdict) bool { return slices.Contains(limitsReached(v.ledger), "mqtt_subscriptions") },
+	"one queue": func(v *verdict) bool {
+		return slices.ContainsFunc(v.drops, func(d *drop) bool { return !d.ofLink() && d.reason == "max_queued" })
+	},
+	"the queue of a link": func(v *verdict) bool {
+		return slices.ContainsFunc(v.drops, func(d *drop) bool { return d.ofLink() && d.reason != "permissions" })
+	},
+	"the filters that a link names to its other end":                    func(v *verdict) bool { return slices.Contains(limitsReached(v.ledger), "mqtt_link_filters") },
+	"the removals of retained messages that are kept for offline sites": func(v *verdict) bool { return v.excepted[removalsAreLost] > 0 },
+	"all queues, without retained messages": func(v *verdict) bool {
+		return v.excepted[publishersStop] > 0 && slices.Contains(limitsReached(v.ledger), "mqtt_state")
+	},
+}
+
+// unreachedMQTTLimits is unreachedLimits for that table.
+var unreachedMQTTLimits = map[string]string{
+	"a message with its headers": tooLarge,
+	"a topic or filter":          tooLarge,
+	"messages at QoS 0 that wait for a client's queued messages":      tooLarge,
+	"the memory for an account's sessions, wills and retained topics": tooLarge,
+}
+
+// checkMQTTLimits fails for each row of that table that none of some runs has reached.
+func checkMQTTLimits(t *testing.T, runs []*verdict) {
+	page, err := os.ReadFile("../../docs/mqtt.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## Limits\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	_, table, _ := strings.Cut(section, "|---|\n")
+	rows := regexp.MustCompile(`(?m)^\| ([^|]+) \|`).FindAllStringSubmatch(table, -1)
+	if len(rows) != len(mqttLimits)+len(unreachedMQTTLimits) {
+		t.Errorf("mqtt.md has %d limits, and the tables mqttLimits and unreachedMQTTLimits have %d", len(rows), len(mqttLimits)+len(unreachedMQTTLimits))
+	}
+	for _, row := range rows {
+		limit := plainText(row[1])
+		if shows := mqttLimits[limit]; unreachedMQTTLimits[limit] == "" && (shows == nil || !slices.ContainsFunc(runs, shows)) {
+			t.Errorf("no story in testdata/excused reaches the limit of mqtt.md on %s", limit)
 		}
 	}
 }

@@ -25,8 +25,16 @@ import (
 // Active names the active faults. It changes only between simulations.
 var Active = strings.Fields(os.Getenv("` + Variable + `"))
 
+// Asked is told of each call of Is, unless it is nil. It changes only between simulations.
+var Asked func(name string)
+
 // Is reports whether the fault with the name is active.
-func Is(name string) bool { return slices.Contains(Active, name) }
+func Is(name string) bool {
+	if Asked != nil {
+		Asked(name)
+	}
+	return slices.Contains(Active, name)
+}
 `
 
 // builtFile tells a planted build from an ordinary one, and switches plants on.
@@ -46,6 +54,9 @@ func Activate(p *Plant) {
 		planted.Active = append([]string{p.Name}, p.With...)
 	}
 }
+
+// Watch has a function called whenever the place of a plant is reached.
+func Watch(reached func(name string)) { planted.Asked = reached }
 `
 
 // Overlay returns the source files that a build with all plants has instead of, or besides, those of the module: the text of

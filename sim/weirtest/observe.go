@@ -150,7 +150,7 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 	for _, f := range entry.effects {
 		if queue := f.Name + string(f.Payload); f.Kind == effect.MQTTDropped && f.Seq > g.dropped[queue] {
 			g.dropped[queue] = f.Seq
-			o.Dropped(g.stream, f.Name, f.Reason, int(f.Count))
+			o.Dropped(g.stream, f.Name, f.Reason, int(f.Count), queuesOf(m))
 		} else if f.Kind == effect.MaxDeliveries {
 			o.GaveUp(g.stream, f.Seq)
 		}
@@ -162,6 +162,18 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 			o.Removed(g.stream, 0, math.MaxUint64, f.Seqs)
 		}
 	}
+}
+
+// queuesOf returns the queues in the stream of the MQTT sessions.
+func queuesOf(m *stream.Machine) (queues []evidence.Queue) {
+	if table := m.MQTT(); table != nil {
+		for _, info := range table.List(0, table.Slots()) {
+			queues = append(queues, evidence.Queue{
+				Name: info.ClientID, Messages: info.Queued + info.InFlight, Bytes: int(info.BacklogBytes), Connected: info.Connected,
+			})
+		}
+	}
+	return queues
 }
 
 // observeEnd precedes the end of the server's process.

@@ -7,6 +7,14 @@ import "weir/model/seqset"
 // Stream names a stream. The site of the hub is "hub".
 type Stream struct{ Site, Account, Name string }
 
+// Queue is what an MQTT session, a shared subscription or the queue of a link holds, with the messages in flight. A shared subscription has
+// no name.
+type Queue struct {
+	Name            string
+	Messages, Bytes int
+	Connected       bool
+}
+
 // Part is a kind of connection between servers.
 type Part string
 
@@ -27,8 +35,9 @@ type Witness interface {
 	Removed(s Stream, first, last uint64, set *seqset.Set)
 	// GaveUp says that a consumer has reached max_deliver for a message.
 	GaveUp(s Stream, seq uint64)
-	// Dropped says that the stream of the MQTT sessions has counted lost messages for a session or for the queue of a link.
-	Dropped(s Stream, queue, reason string, count int)
+	// Dropped says that the stream of the MQTT sessions has counted lost messages for a session or for the queue of a link. left
+	// has all queues of the stream as they are after that step of the server.
+	Dropped(s Stream, queue, reason string, count int, left []Queue)
 	// Reached says that the servers of a site have counted a limit so many more times. It comes when a server ends, and on request.
 	Reached(site, limit string, count int)
 	// Connected says that a part of a site has gone down, or has come up.

@@ -1,5 +1,5 @@
 # A site that is pinned to cluster version 17 keeps that version's rules for the queues of links. Here, a restored site misses its queue.
-breaks stored|stored-promptly|stored-once|stored-in-order|session|heard|heard-once|heard-in-order|heard-by-group|retained|ends-on-retained|drained|dropped-for-cause
+breaks stored|stored-promptly|stored-once|stored-in-order|session|heard|heard-once|heard-in-order|heard-by-group|retained|ends-on-retained|drained|dropped-for-cause|carried-for-receiver
 needs site pinned
 about send|drop
 

@@ -1,0 +1,117 @@
+package deployments
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"weir/spec/gate"
+)
+
+// tampering takes the evidence for an excuse out of a finished story. The rule must then object.
+type tampering struct {
+	rule  string
+	apply func(*ledger)
+}
+
+func forgetLimits(l *ledger) { clear(l.reached) }
+
+func forgetBreaks(l *ledger) {
+	l.connections = nil
+	for _, r := range l.receivers {
+		r.connection.down = nil
+	}
+	for _, m := range l.messages {
+		m.connection.down = nil
+	}
+}
+
+// forgetWaiting makes it seem that no site has kept a message for long.
+func forgetWaiting(l *ledger) {
+	for _, site := range l.sites() {
+		for _, e := range l.sessionsAt(site).entries {
+			e.life.to = e.life.from
+		}
+	}
+}
+
+// blameAnotherQueue makes it seem that what a dropping queue held was in an online session instead.
+func blameAnotherQueue(l *ledger) {
+	for _, d := range l.drops {
+		for i := range d.left {
+			d.left[i].Name, d.left[i].Connected = "other", true
+		}
+	}
+}
+
+func eachEntry(change func(*entry)) func(*ledger) {
+	return func(l *ledger) {
+		for _, s := range l.streams {
+			for _, e := range s.entries {
+				change(e)
+			}
+		}
+	}
+}
+
+// tamperings has one for some of the stories in testdata/excused, by the name of the story.
+var tamperings = map[string]tampering{
+	"resumed-session-has-too-many-filters": {"admitted", forgetLimits},
+	"device-uses-up-subscriptions-of-link": {"heard", forgetLimits},
+	"full-link-queue-sheds-qos-0":          {"heard", forgetWaiting},
+	"message-expires-at-stalled-link":      {"heard", forgetWaiting},
+	"qos-0-waits-behind-queue":             {"heard", forgetBreaks},
+	"pull-is-lost-with-link":               {"delivered", forgetBreaks},
+	"interest-passes-disconnected-source":  {"copied", forgetBreaks},
+	"queues-fill":                          {"dropped-for-cause", blameAnotherQueue},
+	"link-queue-fills-its-storage":         {"dropped-for-cause", blameAnotherQueue},
+	"full-mirror-holds-lost-messages":      {"copied", eachEntry(func(e *entry) { e.undone = false })},
+	"slow-worker-is-busy-with-schedules":   {"delivered", eachEntry(func(e *entry) { e.message = cmp.Or(e.message, e.schedule) })},
+	"mirror-stops-at-large-message":        {"copied", func(l *ledger) { l.messages[0].step = l.messages[0].without("size") }},
+	"restore-brings-message-back":          {"delivered", eachEntry(func(e *entry) { e.gaps = nil })},
+
+	"link-drops-what-it-is-denied": {"dropped-for-cause", func(l *ledger) {
+		rights := l.rights["shop"]
+		rights[len(rights)-1].step = step{"reload", "shop", map[string]string{"link.subscribe.deny": "[b.>]"}}
+	}},
+	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
+		l.receivers[0].arrivals[0].seq = 0
+	}},
+	"source-learns-of-retention-late": {"copied", func(l *ledger) {
+		origin := l.streams[0]
+		origin.entries = slices.Insert(origin.entries, 0, &entry{life: moment(origin.declared[1].to.Add(time.Millisecond))})
+	}},
+	"link-without-mqtt-keeps-nothing": {"stored", func(l *ledger) {
+		for _, site := range l.sites() {
+			l.sessionsAt(site).began = l.streams[0].created
+		}
+	}},
+	"full-disk-misses-fellow-leaf": {"stored", func(l *ledger) {
+		s := l.streams[0]
+		s.entries = append(s.entries, &entry{life: moment(l.faults[0].to.Add(-time.Millisecond))})
+	}},
+	"unwanted-rollup-removes": {"delivered", func(l *ledger) {
+		for _, m := range l.messages {
+			clear(m.ackedBy)
+		}
+	}},
+}
+
+func TestExcusesNeedTheirEvidence(t *testing.T) {
+	gate.Only(t, "plays a story for each excuse")
+	for _, name := range slices.Sorted(maps.Keys(tamperings)) {
+		t.Run(name, func(t *testing.T) {
+			text, err := os.ReadFile("testdata/excused/" + name + ".story")
+			if err != nil {
+				t.Fatal(err)
+			}
+			l, c := mustPass(t, parseStory(string(text))).ledger, tamperings[name]
+			if c.apply(l); !judge(l).breaks(c.rule) {
+				t.Errorf("the rule %s holds without the evidence too", c.rule)
+			}
+		})
+	}
+}
