@@ -26,7 +26,8 @@ func (v *verdict) necessary(d *drop) bool {
 		return v.haveThird(d, isOfLink)
 	case d.reason == "storage" || d.reason == "slow_consumer":
 		// A session loses messages only when all queues together have more than a link may, and the largest offline session goes first.
-		larger := func(q evidence.Queue) bool { return !isOfLink(q) && !q.Connected && q.Bytes > held.bytes }
+		// A server plans its drops while messages go on coming, so a queue that is nearly the largest can be among them.
+		larger := func(q evidence.Queue) bool { return !isOfLink(q) && !q.Connected && q.Bytes*3/4 > held.bytes }
 		return v.haveThird(d, func(evidence.Queue) bool { return true }) && (d.reason != "storage" || !slices.ContainsFunc(d.left, larger))
 	case !d.ofLink():
 		return above(site, "mqtt.max_queued", held.messages)

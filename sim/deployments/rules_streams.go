@@ -145,7 +145,8 @@ func (v *verdict) judgeUnacknowledged(s *stream, m *message) {
 	way := v.outages(m.site, s.site, m.connection)
 	excused := func() bool {
 		return v.lacksRoom(s, m, soonAfter(sending)) || v.except(coreIsLossy, way.broken(sending)) || v.except(faultsFail, !way.calm(sending)) ||
-			v.brokeWhileWaiting(m, s.site, way)
+			v.brokeWhileWaiting(m, s.site, way) ||
+			v.except(limitsLoseCore, m.site != s.site && v.linkLacksSubscription(s.site, period{s.created, m.sent}))
 	}
 	switch {
 	case answers(s, m):
@@ -185,7 +186,8 @@ func (v *verdict) judgeCopying(s, origin *stream, m *message) {
 		due := v.passedOverByCopy(s, origin, e, turn) || (promised && (v.hadTimeToCopy(s, origin, e) || !v.mayNotCopy(s, origin, e)))
 		return due && !v.unwanted(s, m, turn)
 	}
-	v.demand("copied", s.took(m) || !slices.ContainsFunc(origin.copies[m.id], missed), "%s has not copied %v from %s", s.name, m, origin.name)
+	v.demand("copied", s.took(m) || !slices.ContainsFunc(origin.copies[m.id], missed) ||
+		v.except(limitsLoseCore, s.site != origin.site && v.linkLacksSubscription(s.site, period{s.created, v.now})), "%s has not copied %v from %s", s.name, m, origin.name)
 }
 
 // mayCopy reports whether no rule of a link stands between a mirror or source and its origin. Either the link is denied none of the

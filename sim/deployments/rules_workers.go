@@ -276,7 +276,7 @@ func (v *verdict) wentBack(s *stream) bool {
 func (v *verdict) judgeRepetition(w *receiver, m *message) {
 	s, copies := w.stream, len(w.stream.copies[m.id])
 	v.demand("ack-is-final", !w.revived[m.id] || v.mayForget(s, since(m.sent)) || v.forgotConsumer(w, forever) ||
-		v.except(restoresGoBack, v.restoredSince(s, m.sent)),
+		v.except(restoresGoBack, v.restoredSince(s, m.sent)) || (copies > 1 && v.wentBackUpstream(s, m)),
 		"%s got %v again after its confirmed ack", w.name, m)
 	if !w.has("nak", "work", "cancel") && v.mayRead(w.client, s, w.filters()) {
 		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w), "%s has got %v %d times", w.name, m, w.got[m.id])
