@@ -127,6 +127,17 @@ func (a RestoreConsumerArgs) append(b []byte) []byte {
 	return append(b, a.Progress...)
 }
 
+// SkipSequencesArgs are the arguments of SkipSequences.
+type SkipSequencesArgs struct {
+	// Floor is the lowest sequence that a new message may get. It replaces an earlier floor.
+	Floor uint64
+}
+
+// Command implements Args.
+func (a SkipSequencesArgs) Command() Command { return Command{Kind: SkipSequences, Args: a} }
+
+func (a SkipSequencesArgs) append(b []byte) []byte { return binary.AppendUvarint(b, a.Floor) }
+
 // RestoreInputsArgs are the arguments of RestoreInputs.
 type RestoreInputsArgs struct {
 	// Record is one of the records in archive.State.Once.
@@ -501,6 +512,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
 	case RestoreInputs:
 		return RestoreInputsArgs{Record: r.Bytes()}
+	case SkipSequences:
+		return SkipSequencesArgs{Floor: r.Uvarint()}
 	case Purge:
 		return PurgeArgs{Filter: string(r.Bytes()), Below: r.Uvarint(), Keep: r.Uvarint()}
 	case DeleteMsg:

@@ -150,6 +150,8 @@ const (
 	RetryDeadLetter Kind = 76
 	// RestoreInputs adds to the inputs that a stream under restore remembers for the header field Weir-Once: RestoreInputsArgs.
 	RestoreInputs Kind = 79
+	// SkipSequences sets the lowest sequence that a new message of a restored stream may get: SkipSequencesArgs.
+	SkipSequences Kind = 83
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind

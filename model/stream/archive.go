@@ -79,3 +79,18 @@ func (m *Machine) resumeSource(name []byte, through uint64, time int64, history 
 	m.noteSourceTime(name, time)
 	m.sources.ResumeHistory(name, history, m.Version())
 }
+
+// skipSequences applies a SkipSequences command.
+func (m *Machine) skipSequences(c command.SkipSequencesArgs) {
+	switch {
+	case !m.entry.Rules.Has(rules.RestoresSkipSequences):
+		m.entry.Reject(jsapi.CodeStreamRestore.With("the stream has not adopted the cluster's new version yet; restore it again"))
+	case !m.index.SetFloor(c.Floor):
+		m.entry.Reject(jsapi.CodeStreamRestore.With("the archive skips more sequences than a stream has"))
+	default:
+		m.entry.Result()
+	}
+}
+
+// SequenceFloor returns the lowest sequence that a new message may get, or 0 if no restore has set one. The stream may have passed it.
+func (m *Machine) SequenceFloor() uint64 { return m.index.Floor() }

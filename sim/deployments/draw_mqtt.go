@@ -144,8 +144,15 @@ func (d *drawer) runbook() {
 		d.send()["every"] = "300ms"
 		d.add(verb, site)["for"] = "2.5s"
 	case verb != "failover":
-		if d.below(2) == 0 && !slices.ContainsFunc(d.story, func(s step) bool { return s.text("stream") == stream.name }) {
-			maps.Copy(d.add("consume", d.fresh("consume", "C")), map[string]string{"stream": stream.name, "at": site, "once": "true"})
+		reader := map[string]string{"stream": stream.name, "at": site}
+		switch once := d.below(2) == 0; {
+		case slices.ContainsFunc(d.story, func(s step) bool { return s.text("stream") == stream.name }):
+		case once:
+			reader["once"] = "true"
+			maps.Copy(d.add("consume", d.fresh("consume", "C")), reader)
+		case !stream.has("retention"): // it stays open, and resumes behind a sequence that the restore loses
+			reader["mode"] = "ordered"
+			maps.Copy(d.add("consume", d.fresh("consume", "C")), reader)
 		}
 		d.add("backup", site)
 		if verb == "unpurge" {

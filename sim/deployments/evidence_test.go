@@ -71,6 +71,8 @@ var tamperings = map[string]tampering{
 	"full-mirror-holds-lost-messages":      {"copied", eachEntry(func(e *entry) { e.undone = false })},
 	"slow-worker-is-busy-with-schedules":   {"delivered", eachEntry(func(e *entry) { e.message = cmp.Or(e.message, e.schedule) })},
 	"mirror-stops-at-large-message":        {"copied", func(l *ledger) { l.messages[0].step = l.messages[0].without("size") }},
+	"restored-input-is-processed-twice":    {"processed-once", eachEntry(func(e *entry) { e.undone = false })},
+	"pinned-site-restores-without-skip":    {"delivered", func(l *ledger) { l.restores[0].withoutSkip = false }},
 	"restore-brings-message-back":          {"delivered", eachEntry(func(e *entry) { e.gaps = nil })},
 
 	"link-drops-what-it-is-denied": {"dropped-for-cause", func(l *ledger) {

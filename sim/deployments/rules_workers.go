@@ -59,10 +59,11 @@ func (v *verdict) served(w *receiver) bool {
 }
 
 // resumesBeyond reports whether an ordered consumer has got the sequence of an entry before a restart has made the stream use it again.
-// Its library asks only for later sequences.
+// Its library asks only for later sequences. A restore has that effect only at a site that is pinned to the previous cluster version.
 func (v *verdict) resumesBeyond(w *receiver, e *entry) bool {
 	return w.text("mode") == "ordered" && slices.ContainsFunc(w.arrivals, func(a arrival) bool {
-		return a.seq >= e.seq && a.read.Before(e.life.from) && v.mayForget(w.stream, period{a.read.Add(-transit), e.life.from})
+		between := period{a.read.Add(-transit), e.life.from}
+		return a.seq >= e.seq && a.read.Before(e.life.from) && (v.mayForget(w.stream, between) || v.restoredWithoutSkip(w.stream, between))
 	})
 }
 
@@ -282,11 +283,24 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w), "%s has got %v %d times", w.name, m, w.got[m.id])
 	}
 	if w.has("once") {
-		// What a restore has taken away and the stream has then stored again is still one input.
 		inputs, results := min(copies, len(v.ways(s, m))*m.sends), v.results(w, m)
-		v.demand("processed-once", results <= inputs || v.willRepeats(m, s.site) || v.rebuiltOnTheWay(m, s.site) || v.wentBack(s),
+		v.demand("processed-once", results <= inputs || v.willRepeats(m, s.site) || v.rebuiltOnTheWay(m, s.site) || v.wentBack(s) ||
+			v.except(inputsAreNew, results <= min(copies, inputs+v.producedAgain(s, m))),
 			"%s has %d results for %v", w.name, results, m)
 	}
+}
+
+// producedAgain counts the entries of a message that restores have taken from a stream, or from one before it, and that a source or a
+// schedule could then store anew. What a mirror copies again has its former sequence and timestamp, and so is the same input.
+func (v *verdict) producedAgain(s *stream, m *message) (count int) {
+	for _, u := range v.upstream(s) {
+		for _, e := range u.copies[m.id] {
+			if e.undone && u.ever("from", "allow_msg_schedules") && !u.ever("mirror") {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // judgeRead is promise 9: a stored message is read only by those whose link and whose own rules allow its subject.

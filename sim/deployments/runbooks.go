@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 
+	"weir/model/rules"
 	"weir/sim/internal/evidence"
 	"weir/sim/internal/runbook"
 	"weir/sim/weirtest"
@@ -33,6 +34,8 @@ type restore struct {
 	period
 	// empty is set if the site has begun without any backup, and so has not known what the others want.
 	empty bool
+	// withoutSkip is set if the site was at a cluster version whose restored streams use their lost sequences again.
+	withoutSkip bool
 }
 
 // standbyName is what weirtest calls the second hub. The story calls it hub once it has taken over.
@@ -140,10 +143,11 @@ func (r *run) goBack(site string, only *stream, do func(point uint64)) {
 			}
 		}
 	})
+	withoutSkip := !runbook.Version(r.cluster(site)).Has(rules.RestoresSkipSequences)
 	do(point.number)
 	r.record(func() {
 		r.connection(site, operating).set(true)
-		r.restores = append(r.restores, restore{site: site, stream: only, period: period{began, time.Now()}})
+		r.restores = append(r.restores, restore{site: site, stream: only, period: period{began, time.Now()}, withoutSkip: withoutSkip})
 	})
 	for _, w := range r.running {
 		if w.stream.site == site && (only == nil || w.stream == only) {
@@ -285,7 +289,16 @@ func (h *history) rewind(point *restorePoint) {
 
 // restoredDuring reports whether a stream has gone back to a restore point in a period.
 func (l *ledger) restoredDuring(s *stream, p period) bool {
-	return slices.ContainsFunc(l.restores, func(r restore) bool { return r.site == s.site && (r.stream == nil || r.stream == s) && r.overlaps(p) })
+	return slices.ContainsFunc(l.restores, func(r restore) bool { return r.meets(s, p) })
+}
+
+// restoredWithoutSkip is restoredDuring for the restores after which a stream has used its lost sequences again.
+func (l *ledger) restoredWithoutSkip(s *stream, p period) bool {
+	return slices.ContainsFunc(l.restores, func(r restore) bool { return r.withoutSkip && r.meets(s, p) })
+}
+
+func (r restore) meets(s *stream, p period) bool {
+	return r.site == s.site && (r.stream == nil || r.stream == s) && r.overlaps(p)
 }
 
 func (l *ledger) restoredSince(s *stream, t time.Time) bool { return l.restoredDuring(s, since(t)) }

@@ -43,7 +43,7 @@ func (s *Stream) storeBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) {
 	var before []Message
 	for _, d := range drafts {
 		header, fields := s.receive(d.Header)
-		m := Message{Seq: s.Last + 1 + uint64(len(before)), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
+		m := Message{Seq: s.next() + uint64(len(before)), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 		s.inherit(&m, fields)
 		if fields["Nats-Expected-Last-Msg-Id"] != "" {
 			return 0, jsapi.CodeAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")
@@ -108,8 +108,12 @@ func (s *Stream) checkMember(now int64, m *Message, fields map[string]string, be
 		return err
 	}
 	if expected := fields["Nats-Expected-Last-Sequence"]; expected != "" {
-		if expected != fmt.Sprint(m.Seq-1) {
-			return jsapi.CodeStreamWrongLastSequence.With(fmt.Sprint(m.Seq - 1))
+		last := s.Last
+		if len(before) > 0 {
+			last = m.Seq - 1
+		}
+		if expected != fmt.Sprint(last) {
+			return jsapi.CodeStreamWrongLastSequence.With(fmt.Sprint(last))
 		}
 		if len(before) > 0 {
 			return jsapi.CodeStreamWrongLastSequenceConstant.Err()

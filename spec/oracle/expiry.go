@@ -156,9 +156,9 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 		if s.at(m.Seq) == nil {
 			continue // removed by a limit
 		}
-		s.noteOrigin(s.Last+1, s.capturedFrom[s.Last])
+		s.noteOrigin(s.next(), s.capturedFrom[s.next()-1])
 		s.keepMember(now, Message{
-			Seq: s.Last + 1, Time: now, Subject: m.Subject,
+			Seq: s.next(), Time: now, Subject: m.Subject,
 			Header: fmt.Sprintf("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", life),
 		}, "")
 	}

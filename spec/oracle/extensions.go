@@ -107,7 +107,7 @@ func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
 			header += line + "\r\n"
 		}
 	}
-	m := Message{Seq: s.Last + 1, Time: now, Subject: c.deadLetterSubject(), Header: header + "\r\n", Payload: original.Payload}
+	m := Message{Seq: s.next(), Time: now, Subject: c.deadLetterSubject(), Header: header + "\r\n", Payload: original.Payload}
 	fields := parseFields(m.Header)
 	stored = s.checkCopy(m, fields) == nil && (s.Config.Retention != jsapi.InterestRetention || s.wanted(m)) && !s.pushesOutDeadLetter(m)
 	c.giveUp(*p, stored)

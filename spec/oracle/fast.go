@@ -131,7 +131,7 @@ func (t *fastTalk) ping(place command.Fast) []string {
 func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s, b := t.stream, t.batch
 	header, fields := s.receive(d.Header)
-	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
+	m := Message{Seq: s.next(), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 	s.inherit(&m, fields)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)

@@ -97,6 +97,7 @@ func (r *machineRun) allSteps() map[string]func() {
 		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters, "retry": r.retry,
 		"sent": r.sent, "source": r.copySourceIfAny, "on credit": r.onCredit, "expedite": r.expedite,
 		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged, "reuse ids": r.reuseIDs, "watch": r.watch,
+		"skip": r.skip,
 	}
 }
 

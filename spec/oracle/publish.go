@@ -25,7 +25,7 @@ func (s *Stream) publish(now int64, subject, header, payload, sent string, from 
 	if fields["Weir-Chunks-Sent"] != "" && s.Version.Has(rules.MetadataNeedsChunks) {
 		header = withoutField(header, "Weir-Chunks-Sent")
 	}
-	m := Message{Seq: s.Last + 1, Time: now, Subject: subject, Header: header, Payload: payload}
+	m := Message{Seq: s.next(), Time: now, Subject: subject, Header: header, Payload: payload}
 	s.inherit(&m, fields)
 	if err := s.checkForm(m, fields); err != nil {
 		return PubAck{}, err

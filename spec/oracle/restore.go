@@ -1,6 +1,21 @@
 package oracle
 
-import "weir/model/jsapi"
+import (
+	"weir/model/jsapi"
+	"weir/model/rules"
+)
+
+// SkipSequences lets no new message have a sequence below floor, and changes nothing else. It reports false if it is refused.
+func (s *Stream) SkipSequences(floor uint64) bool {
+	if !s.Version.Has(rules.RestoresSkipSequences) || floor > 1<<62 {
+		return false
+	}
+	s.Floor = floor
+	return true
+}
+
+// next returns the sequence of the next new message.
+func (s *Stream) next() uint64 { return max(s.Last+1, s.Floor) }
 
 // Restore stores the next message of an archive in a stream that is being restored, with its original sequence and timestamp. after is the
 // sequence that the stream must have reached. An empty subject means that the archive has no message up to the sequence of m. A message that

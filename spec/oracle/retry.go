@@ -18,7 +18,7 @@ func (s *Stream) RetryDeadLetter(now int64, seq uint64, time int64, d Draft) *js
 		return s.Delete(seq)
 	}
 
-	m := Message{Seq: s.Last + 1, Time: now, Subject: d.Subject, Header: d.Header, Payload: d.Payload}
+	m := Message{Seq: s.next(), Time: now, Subject: d.Subject, Header: d.Header, Payload: d.Payload}
 	bytes, onSubject := s.size(m), int64(1)
 	for _, other := range s.Messages {
 		if other.Seq == seq {

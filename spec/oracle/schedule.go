@@ -254,7 +254,7 @@ func (s *Stream) Fire(now int64, of Message, d Draft) *jsapi.Error {
 	if !due {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
 	}
-	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
+	m := Message{Seq: s.next(), Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 	fields := parseFields(d.Header)
 	var refused *jsapi.Error
 	if limit := int(s.Config.MaxMsgSize); d.Subject != "" && limit >= 0 && len(m.Header)+len(m.Payload) > limit {

@@ -76,7 +76,7 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	identity := Identity{ID: fields["Nats-Msg-Id"], Payload: d.Payload, Copied: !s.Config.AllowMsgCounter || !hasSources}
 	origin := s.taking(d)
 	if d.Subject != "" && s.original(now, identity) == 0 {
-		m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
+		m := Message{Seq: s.next(), Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 		if err := s.checkCopy(m, fields); err != nil {
 			return err
 		}

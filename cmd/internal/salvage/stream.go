@@ -123,7 +123,7 @@ func (s *Stream) replayCovered(r *records) {
 func (s *Stream) describe(m *stream.Machine, consumers []*consumer.State) {
 	if state := m.State(); state.LastSeq >= s.State.LastSeq {
 		s.State.StreamState = state
-		s.State.Time = m.LastTime()
+		s.State.Time, s.State.SequenceFloor = m.LastTime(), m.SequenceFloor()
 	}
 	if sessions := m.MQTT(); sessions != nil {
 		capture, _ := sessions.Capture()

@@ -41,6 +41,8 @@ type Transfer struct {
 	ChunkBytes int
 	// State is that of the restored stream, once Confirm has succeeded.
 	State jsapi.StreamState
+	// NextSeq is then the sequence to which the stream will skip, or 0.
+	NextSeq uint64
 
 	ended bool
 }
@@ -91,7 +93,10 @@ func (t *Transfer) send(request Requester, chunk []byte) error {
 	// A reply has a body only when the restore has ended, well or not.
 	if err == nil && len(reply) > 0 {
 		t.ended = true
-		err = Decode(reply, &struct{ State *jsapi.StreamState }{&t.State})
+		err = Decode(reply, &struct {
+			State   *jsapi.StreamState
+			NextSeq *uint64 `json:"weir_next_seq"`
+		}{&t.State, &t.NextSeq})
 	}
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)

@@ -26,6 +26,10 @@ func (r *Restore) compare(ctx context.Context, present *jsapi.StreamInfo, s *sto
 	movedOn := r.ReplaceLost && continues(present, s)
 	restored := !movedOn && r.stemsFrom(ctx, present, s.head)
 
+	if restored {
+		r.restoredBefore = append(r.restoredBefore, name)
+	}
+
 	var lacking string
 	var doubt error
 	if !restored && int64(present.Created) == s.Created && !r.reachesEnd(ctx, present, s) {

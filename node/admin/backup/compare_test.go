@@ -34,7 +34,8 @@ func TestRestoreNamesWhatAStreamHasLostByGoingBack(t *testing.T) {
 					s.publish("s", "old")
 					check(s.backup(r, 0))
 				}
-				check(errors.Join(s.call("STREAM.DELETE.S", `{}`), s.restore(r, c.from, "")))
+				s.lose("S")
+				s.restoreSkipping(r, c.from, 0) // as a rescue skips nothing
 				for range 3 {
 					s.publish("s", "new")
 				}

@@ -32,7 +32,15 @@ type Restore struct {
 	Settings Settings
 	// ReplaceLost also restores the streams whose only replica is lost, and expects the others to have moved on since the point.
 	ReplaceLost bool
+	// Skip is how many sequences each stream leaves out before its first new message, at most LongestSkip. If it is nil, they are estimated.
+	Skip *uint64
+	// ServerFlags and Flags go into the commands that the restore suggests. The first reach the server, also for the nats tool. The others
+	// name the backup, and say how streams are restored. Neither holds a secret.
+	ServerFlags, Flags []string
 
+	// restored are the streams that this run has restored under their own names, and restoredBefore those that needed no restore.
+	restored, restoredBefore []string
+	others                   otherPoints
 	// unconfirmedSince is when a server first failed to confirm that a stream is lost, or zero.
 	unconfirmedSince time.Time
 }
@@ -51,19 +59,22 @@ func (r *Restore) Run(ctx context.Context) error {
 		r.Out.say("ANOTHER ACCOUNT: the point is of %q, and is restored into %q", p.Account, account)
 	}
 
+	r.restored, r.restoredBefore, r.others = nil, nil, otherPoints{}
+	defer r.nameOutputs(ctx, p)
 	return r.each(ctx, p, "NOT RESTORED", func(s *stored) error {
-		// Watchers make new consumers by themselves, and a server refuses push consumers from a user with any limit on publishing.
+		// Watchers make new consumers by themselves, and a server refuses push consumers from a user with any limit on publishing. Those of
+		// nats.js are left to the server, which drops them only for such a user, because that library takes over a minute to miss one.
 		s.dropConsumers(func(c *jsapi.ConsumerConfig) bool { return c.Push() && c.Ordered() })
 
 		name := cmp.Or(r.As, s.Name)
 		present, err := streamInfo(ctx, r.Server, name)
 		switch {
 		case importer.Refused(err, jsapi.CodeStreamNotFound):
-			return r.withRemedy(r.restore(ctx, s, name))
+			return r.bringBack(ctx, p, s, name, r.restore)
 		case err == nil && name == mqtt.StreamName && !r.stemsFrom(ctx, present, s.head) && r.Server.DiscardExpendableSessions(ctx):
-			return r.withRemedy(r.restore(ctx, s, name))
+			return r.bringBack(ctx, p, s, name, r.restore)
 		case isLost(err) && r.ReplaceLost:
-			return r.withRemedy(r.replace(ctx, s, name))
+			return r.bringBack(ctx, p, s, name, r.replace)
 		case isLost(err):
 			// The server advises creating the stream, which would only be in the way.
 			return fmt.Errorf("%s exists, but its only replica is lost; bring its volume back if you can, or else pass --replace-lost", name)
@@ -77,6 +88,19 @@ func (r *Restore) Run(ctx context.Context) error {
 		}
 		return r.compare(ctx, present, s)
 	})
+}
+
+// bringBack restores a stream of the point p by one of the methods restore and replace, and deals with what the stream has lost since.
+func (r *Restore) bringBack(ctx context.Context, p *points.Point, s *stored, name string, by func(context.Context, *stored, string) error) error {
+	r.planSkip(ctx, p, s, name)
+	if err := by(ctx, s, name); err != nil {
+		return r.withRemedy(err)
+	}
+	if name == s.Name {
+		r.restored = append(r.restored, name)
+		r.warnOfNewInputs(s)
+	}
+	return nil
 }
 
 func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
@@ -117,6 +141,7 @@ func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 		r.Out.say("%s: %d of the point's %d messages are GONE AT ONCE; to keep them, delete it and restore with %s", name, sent-held, s.Messages,
 			strings.Join(liftingFlags(applied), " "))
 	}
+	r.reportSkip(name, &s.head.State, to.NextSeq())
 	return nil
 }
 

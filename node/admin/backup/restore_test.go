@@ -157,7 +157,7 @@ func TestArchiveOfAShortStreamHasNoGap(t *testing.T) {
 		check(errors.Join(s.backup(r, 0), s.backup(r, 0)))
 
 		target := newSite(t, weirtest.Start(t))
-		check(target.restore(r, 0, ""))
+		target.restoreSkipping(r, 0, 0)
 		last := must(target.js().Publish(s.ctx, "LIVE", []byte("new"))).Sequence
 		time.Sleep(20 * time.Second)
 		for name, want := range map[string]int{"A": int(last), "B": int(last), "SHORT": 1} {

@@ -125,5 +125,8 @@ func (u *Upload) Confirm(ctx context.Context) error { return u.to.confirm(ctx) }
 // State returns that of the stream in the server, after Confirm.
 func (u *Upload) State() *jsapi.StreamState { return &u.to.transfer.State }
 
+// NextSeq returns, after Confirm, the sequence to which the stream will skip, or 0 if the server skips none.
+func (u *Upload) NextSeq() uint64 { return u.to.transfer.NextSeq }
+
 // Abort makes the server remove the stream, unless it is restored.
 func (u *Upload) Abort() { u.to.abort() }

@@ -67,8 +67,10 @@ func (c client) want(stream, letters string) {
 	if s, err := c.Stream(c.t.Context(), stream); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		check(err)
 		got = ""
-		for state := s.CachedInfo().State; state.Msgs > 0 && state.FirstSeq <= state.LastSeq; state.FirstSeq++ {
-			got += string(must(s.GetMsg(c.t.Context(), state.FirstSeq)).Data)
+		next := uint64(1)
+		for range s.CachedInfo().State.Msgs {
+			m := must(s.GetMsg(c.t.Context(), next, jetstream.WithGetMsgSubject(">")))
+			got, next = got+string(m.Data), m.Sequence+1
 		}
 	}
 	if got != letters {
@@ -116,6 +118,27 @@ func TestAStreamIsRestoredFromTheChosenPoint(t *testing.T) {
 			t.Error("a stream that the backup lacks is restored")
 		}
 	})
+}
+
+func TestPinnedClusterRestoresWithoutASkipAndSaysSo(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, hub *weirtest.Cluster) {
+		c, b := connect(t, hub), runbook.Backup(t.TempDir())
+		c.create("LOG", 3, "ab")
+		must(b.Save(t.Context(), c.Conn()))
+		restore := func() (printed string, next uint64) {
+			check(c.DeleteStream(t.Context(), "LOG"))
+			return must(b.Restore(t.Context(), c.Conn(), 0)), must(c.Publish(t.Context(), "LOG", nil)).Sequence
+		}
+
+		if printed, next := restore(); next != 3 || !strings.Contains(printed, "LOG: COULD NOT SKIP") {
+			t.Errorf("while the cluster is pinned, the stream goes on at %d after:\n%s", next, printed)
+		}
+		runbook.Finalize(hub)
+		time.Sleep(settling)
+		if printed, next := restore(); next < 1e6 || !strings.Contains(printed, fmt.Sprintf("gets the sequence %d\n", next)) {
+			t.Errorf("after the upgrade, the stream goes on at %d after:\n%s", next, printed)
+		}
+	}, weirtest.Servers(3), runbook.With(runbook.Pinned))
 }
 
 func TestRebuildRestoresWhileLinksAndDevicesAreKeptAway(t *testing.T) {

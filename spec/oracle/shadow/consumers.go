@@ -183,6 +183,9 @@ func (s *Shadow) compare(m *stream.Machine) string {
 	if got != want {
 		return differ("the stream has", got, want)
 	}
+	if m.SequenceFloor() != o.Floor {
+		return differ("the floor of the sequences is", m.SequenceFloor(), o.Floor)
+	}
 	for i := range o.Messages {
 		msg := &o.Messages[i]
 		if has, ok := m.Get(msg.Seq); !ok || has.Time != msg.Time || has.Subject != msg.Subject || has.Size != len(msg.Header)+len(msg.Payload) {

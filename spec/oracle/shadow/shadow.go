@@ -158,6 +158,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		}
 	case command.BeginEpoch, command.ConfirmDeparture: // only copies can tell
 	case command.RestoreInputs: // no write can name them before the restore has ended, and the shadow with it
+	case command.SkipSequences:
+		o.SkipSequences(c.Args.(command.SkipSequencesArgs).Floor)
 	case command.Forwarded: // it only names senders
 	case command.SetClockBack:
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))

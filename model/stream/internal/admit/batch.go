@@ -177,7 +177,11 @@ func (c *Checker) checkMemberID(p *Message, before *Batch) *jsapi.Error {
 func (c *Checker) checkMemberExpected(p *Message, before *Batch) *jsapi.Error {
 	f := &p.Fields
 	if len(f.expectedLastSeq) > 0 {
-		if last := c.index.Last() + before.count; header.ParseSequence(f.expectedLastSeq) != last {
+		last := c.index.Last()
+		if before.count > 0 {
+			last = c.index.Next() + before.count - 1
+		}
+		if header.ParseSequence(f.expectedLastSeq) != last {
 			return jsapi.CodeStreamWrongLastSequence.With(strconv.FormatUint(last, 10))
 		}
 		if before.count > 0 {
@@ -236,7 +240,7 @@ func (c *Checker) checkMemberLimits(p *Message, before *Batch) *jsapi.Error {
 
 	earlier := before.growth
 	before.add(p, growth)
-	if err := c.CheckSeq(c.index.Last() + before.count); err != nil {
+	if err := c.CheckSeq(c.index.Next() + before.count - 1); err != nil {
 		return err
 	}
 	if err := c.checkScheduleRoom(p, &before.scheduled); err != nil {

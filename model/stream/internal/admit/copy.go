@@ -73,7 +73,7 @@ func (c *Checker) Sourced(p *Message) *jsapi.Error {
 	if err := c.increment(p, nil); err != nil {
 		return err
 	}
-	return c.CheckSeq(c.index.Last() + 1)
+	return c.CheckSeq(c.index.Next())
 }
 
 // Fired checks a message that a schedule produced.
@@ -84,5 +84,5 @@ func (c *Checker) Fired(p *Message) *jsapi.Error {
 	if c.ExceedsMaxSize(p.Header, p.Payload) {
 		return jsapi.CodeStreamMessageExceedsMaximum.Err()
 	}
-	return c.CheckSeq(c.index.Last() + 1)
+	return c.CheckSeq(c.index.Next())
 }

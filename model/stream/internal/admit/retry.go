@@ -38,5 +38,5 @@ func (c *Checker) Retried(p *Message, letter index.Meta) *jsapi.Error {
 	case p.Keyed && c.window.Full(p.Now, 0):
 		return jsapi.CodeInsufficientResources.Err()
 	}
-	return c.CheckSeq(c.index.Last() + 1)
+	return c.CheckSeq(c.index.Next())
 }

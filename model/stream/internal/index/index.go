@@ -52,6 +52,7 @@ type Index struct {
 	fileSizes   bool // account bytes as for file storage, not memory storage
 	compressed  bool
 	first, last uint64
+	floor       uint64 // see floor.go
 	lastTime    int64
 	timeline    timeline
 	bytes       uint64
@@ -253,6 +254,9 @@ func (x *Index) Digest(h uint64) uint64 {
 	sum := x.sum + x.Schedules.Digest().Times + x.Counters.Digest()
 	for _, v := range [...]uint64{x.first, x.last, uint64(x.lastTime), x.bytes, x.live.Len(), sum} {
 		h = digest.Mix(h, v)
+	}
+	if x.floor != 0 {
+		h = digest.Mix(h, x.floor)
 	}
 	return x.timeline.digest(h)
 }

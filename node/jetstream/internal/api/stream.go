@@ -36,6 +36,8 @@ type Stream interface {
 	Estimator() *stream.Estimator
 	// SourcePositions returns how far each source has been copied, as an archive records it.
 	SourcePositions() (seqs map[string]uint64, times map[string]int64)
+	// SequenceFloor returns the lowest sequence that a new message may get, or 0.
+	SequenceFloor() uint64
 	// SourceHistories returns which messages each source has taken, as an archive records it.
 	SourceHistories() map[string][]byte
 	// FollowedLineage returns the lineage of what a source copies or, for "", the mirror.

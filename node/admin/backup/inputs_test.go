@@ -1,0 +1,50 @@
+package backup
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"weir/node/admin/points"
+)
+
+func TestRestoreNamesTheOutputsThatItLeavesAlone(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		pass := func(input, output string) {
+			check(s.call("CONSUMER.CREATE."+input+".w", `{"stream_name":%q,"config":{"durable_name":"w","ack_policy":"explicit"}}`, input))
+			s.store(output, "Weir-Once", must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT."+input+".w", []byte("1"), time.Minute)).Reply)
+		}
+		for _, name := range []string{"ORDERS", "INVOICES", "LEDGER"} {
+			s.create(name, `"max_msgs":9`)
+		}
+		s.create("COPY", `"sources":[{"name":"ORDERS"}]`)
+		check(s.backup(r, 0))
+		s.create("$it's", `"subjects":["late"]`)
+		s.store("ORDERS")
+		pass("ORDERS", "INVOICES")
+		pass("INVOICES", "LEDGER")
+		pass("LEDGER", "late")
+		check(s.backup(r, 0))
+
+		s.lose("INVOICES")
+		restore := s.restorer(r, 1, "", "INVOICES")
+		restore.Flags, restore.ServerFlags = []string{"--from=my backups"}, []string{"--context=app"}
+		check(restore.Run(s.ctx))
+		if text := s.log.String(); strings.Contains(text, "ORDERS") || strings.Contains(text, "NEW INPUT") {
+			t.Errorf("a warning concerns bystanders:\n%s", text)
+		}
+		s.expect(t, "LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", `
+    nats --context=app stream rm --force -- INVOICES
+    nats --context=app stream rm --force -- LEDGER
+    nats --context=app stream rm --force -- '$it'\''s'
+    weir restore '--from=my backups' --point 1 --stream INVOICES --stream LEDGER --context=app
+$it's: is not in point 1`)
+
+		s.lose("ORDERS", "INVOICES", "LEDGER", "$it's", "COPY")
+		check(s.restore(r, 2, ""))
+		if text := s.log.String(); strings.Contains(text, "REMEMBERS") {
+			t.Errorf("no stream was left alone:\n%s", text)
+		}
+		s.expect(t, "COPY: what its sources or schedules produce again is a NEW INPUT for Weir-Once")
+	})
+}
