@@ -1,14 +1,11 @@
 package weirtest
 
-// Digest is a hash of everything that clients have sent so far and the sizes of what they have received, with the times.
-func (c *Cluster) Digest() (digest uint64) {
-	c.do(func() { digest = c.digest })
-	return digest
-}
+import "weir/sim/internal/testcluster"
 
-// UseProductionRouteTimers makes the servers notice a broken route when real ones do, instead of after a random time.
-func (c *Cluster) UseProductionRouteTimers() { c.do(c.mesh.UseProductionTimers) }
+func (c *Cluster) Digest() uint64 { return c.core().Digest() }
 
-const UnansweredMax, NotesMax, ShownMax = unansweredMax, notesMax, shownMax
+func (c *Cluster) UseProductionRouteTimers() { c.core().UseProductionRouteTimers() }
+
+const UnansweredMax, NotesMax, ShownMax = testcluster.UnansweredMax, testcluster.NotesMax, testcluster.ShownMax
 
 var InSeries, DropTimers = inSeries, dropTimers

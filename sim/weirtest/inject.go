@@ -1,16 +1,13 @@
 package weirtest
 
 import (
-	"slices"
 	"time"
-
-	"weir/sim/internal/machines"
 )
 
 // PowerCut cuts the power of servers, of all at the same moment, and turns it on again. What they had not synced is lost, and their clients
 // are disconnected. It returns when the servers run again, and serve again unless other faults prevent it.
 func (c *Cluster) PowerCut(servers ...int) {
-	c.t.Helper()
+	c.core().T().Helper()
 	c.PowerOff(servers...)
 	c.PowerOn(servers...)
 }
@@ -18,45 +15,34 @@ func (c *Cluster) PowerCut(servers ...int) {
 // PowerOff cuts the power of servers until PowerOn or Heal. What they had not synced is lost. Their clients are disconnected at once,
 // which a real machine does not do; see SilentPowerOff.
 func (c *Cluster) PowerOff(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: PowerOff, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: PowerOff, Servers: servers})
 }
 
 // SilentPowerOff is like PowerOff, but closes no connection, as when a real machine loses power. The other servers wait for an election
 // timeout. A client notices when its pings go unanswered, or when the server starts again. That takes seconds with Options, and four to six
 // minutes with the default pings of nats.go. New connections are refused at once.
 func (c *Cluster) SilentPowerOff(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: SilentPowerOff, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: SilentPowerOff, Servers: servers})
+}
+
+// Shutdown stops servers gracefully until PowerOn or Heal, as the signal SIGTERM does: they hand over their streams, close their clients and
+// links, and finish their writes. It returns when they have stopped.
+func (c *Cluster) Shutdown(servers ...int) {
+	c.core().T().Helper()
+	c.core().Shutdown(servers...)
 }
 
 // PowerOn starts servers that are off on what their disks hold. It returns when they serve, unless other faults prevent it.
 func (c *Cluster) PowerOn(servers ...int) {
-	c.t.Helper()
-	c.endFaults(servers, PowerOff, SilentPowerOff, Shutdown)
-}
-
-// endFaults takes servers out of all faults of some kinds, and waits until they serve.
-func (c *Cluster) endFaults(servers []int, kinds ...Kind) {
-	c.t.Helper()
-	c.check(servers)
-	c.do(func() {
-		ended := Fault{Servers: servers}
-		for i := range c.servers {
-			for _, kind := range kinds {
-				if ended.hits(i) {
-					c.relieve(kind, i)
-				}
-			}
-		}
-		c.apply()
-	})
-	c.settle()
+	c.core().T().Helper()
+	c.core().EndFaults(servers, PowerOff, SilentPowerOff, Shutdown)
 }
 
 // KillLeader cuts the power of the server that leads a stream until PowerOn or Heal, and returns its number.
 func (c *Cluster) KillLeader(stream string) int {
-	c.t.Helper()
+	c.core().T().Helper()
 	leader := c.Leader(stream)
 	c.PowerOff(leader)
 	return leader
@@ -64,183 +50,80 @@ func (c *Cluster) KillLeader(stream string) int {
 
 // Pause stops servers until Heal, as a long pause of a virtual machine does: they keep their connections and answer nothing.
 func (c *Cluster) Pause(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: Pause, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: Pause, Servers: servers})
 }
 
 // Partition cuts all links between the servers and the others until Heal; without servers, all links of the cluster. Clients still reach
 // each server.
 func (c *Cluster) Partition(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: Partition, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: Partition, Servers: servers})
 }
 
 // PartitionOneWay is like Partition, but blocks only the traffic from the servers to the others.
 func (c *Cluster) PartitionOneWay(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: PartitionOneWay, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: PartitionOneWay, Servers: servers})
 }
 
 // SlowDisk lets each use of the disks of servers take longer, until Heal.
 func (c *Cluster) SlowDisk(by time.Duration, servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: SlowDisk, Servers: servers, By: by})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: SlowDisk, Servers: servers, By: by})
 }
 
 // HungDisk makes the disks of servers answer nothing until Heal, when the calls that have waited succeed. The servers keep running, and
 // other replicas take over their streams.
 func (c *Cluster) HungDisk(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: HungDisk, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: HungDisk, Servers: servers})
 }
 
 // DiskFull fills the disks of servers until Heal. Writes in progress may stay unanswered until then; later ones are refused.
 func (c *Cluster) DiskFull(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: DiskFull, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: DiskFull, Servers: servers})
 }
 
 // Disconnect closes the connections of all clients of servers, once. They may connect again at once.
 func (c *Cluster) Disconnect(servers ...int) {
-	c.t.Helper()
-	c.inject(Fault{Kind: Disconnect, Servers: servers})
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: Disconnect, Servers: servers})
+}
+
+// ThinLink limits the network of servers until Heal. Each of their routes and client connections carries bitsPerSecond, or any amount if
+// that is 0, and takes longer by delay, in each direction. What a client has sent or was sent before Heal still takes its time.
+func (c *Cluster) ThinLink(bitsPerSecond int64, delay time.Duration, servers ...int) {
+	c.core().T().Helper()
+	if bitsPerSecond < 0 || delay < 0 {
+		c.core().T().Fatalf("weirtest: a link cannot have %d bit/s and a delay of %v; use 0 for no limit", bitsPerSecond, delay)
+	}
+	c.core().Inject(Fault{Kind: ThinLink, Servers: servers, By: delay, BitsPerSecond: bitsPerSecond})
+}
+
+// CutLink closes the links that servers of a site have to the hub, and refuses new links until HealLink or Heal. Both ends notice at once.
+func (c *Cluster) CutLink(servers ...int) {
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: CutLink, Servers: servers})
+}
+
+// StallLink holds back all that servers of a site and the hub send to each other, until HealLink or Heal. The ends notice that only by
+// their pings. If the link is still open when the stall ends, everything arrives.
+func (c *Cluster) StallLink(servers ...int) {
+	c.core().T().Helper()
+	c.core().Inject(Fault{Kind: StallLink, Servers: servers})
+}
+
+// HealLink ends CutLink and StallLink for servers of a site. It returns when their links are up, unless other faults prevent it.
+func (c *Cluster) HealLink(servers ...int) {
+	c.core().T().Helper()
+	c.core().HealLink(servers...)
 }
 
 // Heal ends all faults, and drops those of schedules that have not begun. For a hub, that includes the faults of its sites. It returns when
 // everything is served again.
 func (c *Cluster) Heal() {
-	c.t.Helper()
-	c.do(func() {
-		for _, site := range c.withSites() {
-			site.note("heal")
-			site.begun.heal(c.now)
-			site.faults, site.played = nil, slices.Repeat([]*Fault{nil}, len(site.played))
-			site.aimed = nil
-			site.apply()
-		}
-	})
-	c.settle()
-}
-
-// check fails the test if one of the servers does not exist.
-func (c *Cluster) check(servers []int) {
-	c.t.Helper()
-	for _, n := range servers {
-		if n < 0 || n >= len(c.servers) {
-			c.t.Fatalf("weirtest: there is no server %d; they are numbered from 0 to %d", n, len(c.servers)-1)
-		}
-	}
-}
-
-// checkFault fails the test if a fault has nothing to hit.
-func (c *Cluster) checkFault(f Fault) {
-	c.t.Helper()
-	c.check(f.Servers)
-	if (f.Kind == CutLink || f.Kind == StallLink) && c.isHub() {
-		c.t.Fatalf("weirtest: a link belongs to its site, so give the fault %q to c.Site(name), or set its field Site", f.Kind)
-	}
-}
-
-// inject begins a fault.
-func (c *Cluster) inject(f Fault) {
-	c.t.Helper()
-	c.checkFault(f)
-	c.begun.addCertain()
-	c.do(func() { c.begin(&f) })
-}
-
-// begin puts a fault in force.
-func (c *Cluster) begin(f *Fault) {
-	c.noteFault("%v", *f)
-	if f.Kind == Disconnect {
-		for i, s := range c.servers {
-			for _, l := range s.connections() {
-				if f.hits(i) && l.link == nil {
-					c.hangUp(l)
-				}
-			}
-		}
-		return
-	}
-	c.faults = append(c.faults, f)
-	c.apply()
-}
-
-// finish ends a fault of a schedule, if it is still in force.
-func (c *Cluster) finish(f *Fault) {
-	if i := slices.Index(c.faults, f); i >= 0 {
-		c.noteFault("end of %v", *f)
-		c.faults = slices.Delete(c.faults, i, i+1)
-		c.apply()
-	}
-}
-
-// relieve takes a server out of all faults of a kind.
-func (c *Cluster) relieve(kind Kind, server int) {
-	for i, f := range c.faults {
-		if f.Kind != kind || !f.hits(server) {
-			continue
-		}
-		rest := *f
-		rest.Servers = nil
-		for other := range c.servers {
-			if other != server && f.hits(other) {
-				rest.Servers = append(rest.Servers, other)
-			}
-		}
-		c.faults[i] = &rest
-	}
-	c.faults = slices.DeleteFunc(c.faults, func(f *Fault) bool { return f.Kind == kind && len(f.Servers) == 0 })
-}
-
-// apply updates the cluster to match the active faults.
-func (c *Cluster) apply() {
-	for i, s := range c.servers {
-		var in [kinds]bool
-		slow := time.Duration(0)
-		for _, f := range c.faults {
-			if f.hits(i) && f.Kind != ThinLink {
-				in[f.Kind] = true
-				slow = max(slow, f.By)
-			}
-		}
-		switch {
-		case in[PowerOff], c.state == machines.Killed:
-			s.off()
-		case in[SilentPowerOff]:
-			s.offSilently()
-		case in[Shutdown], c.state == machines.Stopped:
-			s.beginShutdown()
-		default:
-			s.on()
-		}
-		s.fill(in[DiskFull] && s.node != nil) // leave space for the writes of a start
-		s.slow = int64(slow)
-		s.hang(in[HungDisk])
-		s.pause(in[Pause])
-	}
-	for _, link := range c.links {
-		link.applyFaults()
-	}
-	for from := range c.servers {
-		for to := range c.servers {
-			if from != to {
-				c.link(direction{from, to})
-				c.mesh.Line(from, to).Reshape(c.shape(from, to))
-			}
-		}
-	}
-}
-
-// link cuts or restores one direction between two servers.
-func (c *Cluster) link(way direction) {
-	cut := slices.ContainsFunc(c.faults, func(f *Fault) bool { return f.cuts(way.from, way.to) })
-	switch i := slices.Index(c.cuts, way); {
-	case cut && i < 0:
-		c.cuts = append(c.cuts, way)
-		c.mesh.Cut(way.from, way.to, false)
-	case !cut && i >= 0:
-		c.cuts = slices.Delete(c.cuts, i, i+1)
-		c.mesh.Mend(way.from, way.to, false)
-	}
+	c.core().T().Helper()
+	c.core().Heal()
 }
