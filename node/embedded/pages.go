@@ -9,18 +9,6 @@ import (
 	"weir/transport/tcp"
 )
 
-// parseOrigins reads a list of origins of the configuration.
-func parseOrigins(texts []string) (origins []tcp.Origin, err error) {
-	for _, text := range texts {
-		origin, err := tcp.ParseOrigin(text)
-		if err != nil {
-			return nil, err
-		}
-		origins = append(origins, origin)
-	}
-	return origins, nil
-}
-
 // guardFromPages keeps web pages of other sites from reading the answers of a port for monitoring or profiling.
 func (p *process) guardFromPages(port config.Port, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -156,6 +156,14 @@ func (c *Conn) upgrade(w *WebSockets, h *Handshake) error {
 	return nil
 }
 
+// Accept performs the server's side of the handshake on a socket that no Conn serves, and returns the framed connection. mqtt reports whether
+// it carries MQTT. After an error the caller has to close sock.
+func (w *WebSockets) Accept(sock net.Conn) (conn net.Conn, h Handshake, mqtt bool, err error) {
+	c := &Conn{sock: sock}
+	err = c.upgrade(w, &h)
+	return c.sock, h, c.MQTT(), err
+}
+
 // failUpgrade sends the client its answer if err is a refusal, and returns the error for the log.
 func (c *Conn) failUpgrade(err error, timeout time.Duration) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -95,6 +95,9 @@ func (p *Portable) Linked() config.Config {
 	return c
 }
 
+// Whole returns all options of the file, without defaults that depend on other options. The caller must not change what they refer to.
+func (p *Portable) Whole() config.Config { return p.whole }
+
 // MapsLeafCertificates reports whether leaf nodes log in by their certificates, which they cannot do with Linked.
 func (p *Portable) MapsLeafCertificates() bool {
 	return p.whole.LeafNodes.TLS != nil && p.whole.LeafNodes.TLS.VerifyAndMap
