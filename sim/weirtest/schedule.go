@@ -35,6 +35,19 @@ const (
 	StallLink       = testcluster.StallLink
 )
 
+// The kinds of faults that need an Aim. They hit only the client of their message.
+const (
+	// Stall holds back its message, and all that follows it on the connection in either direction. Everything arrives when the fault ends,
+	// even if the client has closed the connection meanwhile. This fault makes a write arrive after a newer write of another client:
+	//
+	//	weirtest.Fault{Kind: weirtest.Stall, Aim: weirtest.Aim{
+	//		Message: weirtest.Request, Operation: "put STATUS.*", Overtaken: 1, Lasts: time.Minute,
+	//	}}
+	Stall = testcluster.Stall
+	// Crash ends a program of Cluster.Supervise at one of its messages, which is lost. It does not count the messages of other clients.
+	Crash = testcluster.Crash
+)
+
 // Aim makes a fault of a schedule wait for a message between a client and a server. A request takes about two milliseconds, so a fault that
 // is placed by the clock seldom meets one. This fault breaks the connection that carries the third ack, and the ack is lost:
 //
@@ -43,10 +56,11 @@ const (
 // The fault waits from its time At, and begins just before the message arrives. It still ends at At+For or with Heal, and does not happen
 // if the message has not come by then. If several faults wait for one message, the first takes it, and the others wait for the next.
 //
-// The message is lost if the fault is a Disconnect, or cuts the power of the message's server. As with TCP, nothing that follows the message
-// on its connection arrives either.
+// The message is lost if the fault is a Disconnect or a Crash, or cuts the power of the message's server. As with TCP, nothing that follows
+// the message on its connection arrives either.
 //
-// This command describes all fields:
+// Message and Skip choose the message. Operation, such as "publish orders.*", Client and NewSubject narrow the choice, and Next aims at what
+// follows the preceding fault. Delay postpones the fault, and Lasts and Overtaken end it. This command describes all fields:
 //
 //	go doc weir/sim/internal/testcluster Aim
 type Aim = testcluster.Aim

@@ -1,5 +1,5 @@
 // Package machines lets the simulator do to the servers of sim/weirtest what an operator does, although weirtest exports no names for that.
-// Package weirtest implements it, and package runbook is its only user.
+// Package testcluster implements it, and package runbook is its only user.
 package machines
 
 import (

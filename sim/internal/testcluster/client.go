@@ -78,44 +78,39 @@ func (c *Cluster) listen() (err error) {
 			s.mqttPort = s.port + ServersMax
 			continue
 		}
-		if s.port, err = c.openPort(i, false); err != nil {
+		if s.port, err = c.openPort(func(sock net.Conn) { c.admitOrClose(&conn{sock: sock, server: i}) }); err != nil {
 			return err
 		}
-		if s.mqttPort, err = c.openPort(i, true); err != nil {
+		s.mqttPort, err = c.openPort(func(sock net.Conn) { c.admitOrClose(&conn{sock: sock, server: i, packets: c.newMQTTParser()}) })
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) openPort(server int, mqtt bool) (port int, err error) {
+// openPort passes the clients of a new port to accepted, until the cluster ends. The port stays open while its server is down, so that no
+// other process takes it.
+func (c *Cluster) openPort(accepted func(net.Conn)) (port int, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return 0, err
 	}
 	c.listeners = append(c.listeners, l)
-	c.running.Add(1)
-	go c.accept(l, server, mqtt)
+	c.running.Go(func() {
+		for {
+			if sock, err := l.Accept(); err == nil {
+				accepted(sock)
+			} else if errors.Is(err, net.ErrClosed) {
+				return
+			}
+		}
+	})
 	return l.Addr().(*net.TCPAddr).Port, nil
 }
 
-// accept accepts clients until the cluster ends. The port stays open while the server is down, so that no other process takes it.
-func (c *Cluster) accept(l net.Listener, server int, mqtt bool) {
-	defer c.running.Done()
-	for {
-		sock, err := l.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			continue
-		}
-		client := &conn{sock: sock, server: server}
-		if mqtt {
-			client.packets = c.newMQTTParser()
-		}
-		if c.admit(client) == nil {
-			_ = sock.Close() // the client sees that the server is down
-		}
+func (c *Cluster) admitOrClose(l *conn) {
+	if c.admit(l) == nil {
+		_ = l.sock.Close() // the client sees that the server is down
 	}
 }

@@ -55,6 +55,8 @@ type Cluster struct {
 	clients   uint64 // how many dialers there are
 	draws     uint64 // how many schedules were drawn
 
+	supervised sync.Map // has the names of the connections of supervised programs
+
 	listeners []net.Listener
 	wake      chan struct{} // signals work for the loop
 	ended     chan struct{}
@@ -74,11 +76,13 @@ type Cluster struct {
 	faults    []*Fault      // in force
 	played    []*Fault      // of schedules, by number; nil: dropped
 	aimed     []*aimedFault // of schedules, until their message comes
+	stalls    []*stall      // in force
 	cuts      []direction
 	links     []*leafLink               // those that the servers have dialed
 	requests  map[replyKey]request      // of clients, until their answers come
 	newest    map[ident.Group]storeMark // the last message that each stream has stored
 	barred    barredSubjects
+	recording Recording
 	refused   error  // why a server does not start
 	digest    uint64 // of what clients have sent, how much they have received, and when
 }

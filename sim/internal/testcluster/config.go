@@ -3,6 +3,7 @@ package testcluster
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"weir/node/embedded/translate"
 	"weir/node/engine"
 	"weir/sim/internal/machines"
+	"weir/transport/tcp"
 	"weir/transport/wire"
 )
 
@@ -65,6 +67,8 @@ type rules struct {
 	accounts []string
 	// mapsCertificates is set if leaf nodes log in by their certificates in production.
 	mapsCertificates bool
+	// webSockets configures the HTTP upgrade. It is nil without Options.Processes.
+	webSockets *tcp.WebSockets
 
 	// handshakes is a second authenticator for admits, which runs outside the loop. It is nil if everybody gets in.
 	mu         sync.Mutex
@@ -77,11 +81,19 @@ func (c *Cluster) loadRules(file *configFile, settings machines.Settings) (_ *ru
 	given.JetStream.Limits.MaxConsumers = 0 // a test without a configuration may create any number
 	given.Complete()
 	linked, mapsCertificates := c.site > 0 || len(c.options.sites) > 0, false
+	var web config.WebSocket
 	switch {
 	case file != nil:
 		portable, err := file.read(c.options.Env)
 		if err != nil {
 			return nil, err
+		}
+		if c.options.Processes {
+			whole := portable.Whole()
+			if err := checkForProcesses(&whole); err != nil {
+				return nil, fmt.Errorf("%s: %w", file.name, err)
+			}
+			web = whole.WebSocket
 		}
 		if given = portable.Config; linked {
 			given = portable.Linked()
@@ -109,6 +121,13 @@ func (c *Cluster) loadRules(file *configFile, settings machines.Settings) (_ *ru
 		given.LeafNodes, given.MQTT, linked = blank.LeafNodes, blank.MQTT, false
 	}
 
+	var webSockets *tcp.WebSockets
+	if c.options.Processes {
+		if webSockets, err = enableWebSockets(&given, web); err != nil {
+			return nil, err
+		}
+	}
+
 	users := translate.Users(&given)
 	if settings.Callout != nil {
 		given.Authorization.Callout = calloutBeside(users.Users)
@@ -116,6 +135,7 @@ func (c *Cluster) loadRules(file *configFile, settings machines.Settings) (_ *ru
 	}
 	users.LeafNodes = translate.LeafUsers(&given)
 	c.secrets.add("", given.Authorization.Token, given.MQTT.Token)
+	c.secrets.add(web.User, web.Password, web.Token)
 	c.secrets.add(given.MQTT.User, given.MQTT.Password)
 	for _, u := range users.Users {
 		c.secrets.add(u.Name, u.Password)
@@ -133,7 +153,8 @@ func (c *Cluster) loadRules(file *configFile, settings machines.Settings) (_ *ru
 		Accounts: translate.Accounts(&given), SystemAccount: given.SystemAccount, Shared: given.Shared(),
 		Limits: translate.ClientLimits(&given), MQTT: translate.MQTT(&given), JetStream: translate.JetStream(&given.JetStream, dataDir),
 	}}
-	r.file, r.settings = file, settings
+	r.file, r.settings, r.webSockets = file, settings, webSockets
+	r.engine.WebSockets.AuthTimeoutNanos, r.engine.WebSockets.PingIntervalNanos = web.AuthTimeoutNanos, web.PingIntervalNanos
 	r.engine.JetStream.Scale, r.engine.HoldVersion = c.options.Scale, settings.HoldVersion
 	if linked {
 		r.engine.Linked, r.engine.LeafNodes = true, translate.LeafNodes(&given)

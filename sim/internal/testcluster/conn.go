@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"weir/sim/internal/sched"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
+	"weir/transport/tcp"
 	"weir/transport/wire"
 )
 
@@ -32,6 +34,11 @@ type conn struct {
 	device *deviceLog
 	// link is set if this is an end of a leaf connection, which has no socket and no goroutines.
 	link *leafLink
+	// process is nil unless the client has used a port of Attach. ownPorts then rewrites the addresses that a server advertises.
+	process  *Process
+	ownPorts *strings.Replacer
+	// web is the outcome of the handshake if the connection is a WebSocket, and otherwise nil.
+	web *tcp.Handshake
 
 	// The fields below are owned by the loop.
 	id       ident.Conn
@@ -46,6 +53,8 @@ type conn struct {
 
 	// The loop also owns these fields, which serve aimed faults.
 	conversation conversation
+	owner        string        // for Aim.Client, from the CONNECT on
+	stalled      *stall        // nil unless a Stall is in force
 	broken       bool          // a message was lost, so nothing more arrives in either direction
 	held         []event.Input // parsed, but the server was paused before it read them
 
@@ -142,7 +151,7 @@ func (l *conn) write() {
 		out := bytes.Join(l.out, nil)
 		l.out = nil
 		l.c.mu.Unlock()
-		_, err := l.sock.Write(out)
+		_, err := l.sock.Write(l.advertiseOwnPorts(out))
 		l.c.mu.Lock()
 		if err != nil {
 			return // the reader notices as well
@@ -186,6 +195,9 @@ func (c *Cluster) opened(l *conn) {
 	c.mu.Unlock()
 	// In virtual time a client has a dialer of its own, so it keeps its number when it reconnects.
 	l.name = fmt.Sprintf("client %d", cmp.Or(l.client, uint64(l.id)))
+	if l.process != nil {
+		l.name = l.process.Label
+	}
 	l.label = l.name
 	limits := c.rules.Load().engine.Limits
 	newParser := wire.NewParser
@@ -202,6 +214,9 @@ func (c *Cluster) opened(l *conn) {
 
 // collect schedules the delivery of a client's input.
 func (c *Cluster) collect(l *conn) {
+	if l.stalled != nil {
+		return // the input stays where it blocks a client that sends too much
+	}
 	c.mu.Lock()
 	data, gone := l.in, l.gone
 	l.in, l.listed = nil, false
@@ -246,12 +261,16 @@ func (s *server) open(l *conn) {
 		return
 	}
 	in := event.Input{Kind: event.Opened, Conn: l.id, Text: fmt.Sprintf("127.0.0.1:%d", 10_000+l.id%50_000), Nonce: nonce}
-	if l.packets != nil {
+	l.known = true
+	switch {
+	case l.web != nil:
+		s.openWebSocket(l, in)
+		return
+	case l.packets != nil:
 		in.ConnType = auth.MQTT
-	} else if l.link != nil {
+	case l.link != nil:
 		in.ConnType, in.Uplink = l.link.typeAt(l), l.link.uplinkOf(l)
 	}
-	l.known = true
 	s.step(in)
 }
 
@@ -278,15 +297,18 @@ func (s *server) feed(l *conn, data []byte) {
 		s.c.note("%s has more than %d unanswered requests; aimed faults will count their answers as deliveries", l.name, UnansweredMax)
 		l.conversation = conversation{}
 	}
-	if s.paused {
-		// An aimed fault has paused the server in the middle of these bytes.
-		s.held = append(s.held, sched.Event{Kind: evFeed, Node: uint32(s.index), Gen: s.life, Conn: uint64(l.id), Bytes: data})
+	// An aimed fault may have stalled the connection, or paused the server, in the middle of these bytes.
+	rest := sched.Event{Kind: evFeed, Node: uint32(s.index), Gen: s.life, Conn: uint64(l.id), Bytes: data}
+	if l.stalled != nil {
+		l.handleLater(rest)
+	} else if s.paused {
+		s.held = append(s.held, rest)
 	}
 }
 
 // reads reports whether the server takes more input from a connection now.
 func (s *server) reads(l *conn) bool {
-	return s.node != nil && !l.refused && !l.broken && !s.paused && !s.shutdown.ignoresInput()
+	return s.node != nil && !l.refused && !l.broken && l.stalled == nil && !s.paused && !s.shutdown.ignoresInput()
 }
 
 // receive passes parsed input to the node, or holds it during a pause. The input stays valid, because nothing is parsed meanwhile.
@@ -294,17 +316,20 @@ func (s *server) receive(l *conn, in event.Input) {
 	switch {
 	case s.node == nil:
 		// When a pause of several servers ends, a fault that is aimed at another server's input can cut the power in the middle of this input.
-	case s.paused:
+	case s.paused, len(l.held) > 0:
 		l.held = append(l.held, in)
 	default:
 		s.step(in)
 	}
 }
 
-// describe returns a message for each operation or packet of a client. Until a schedule is played they are zero, because nobody reads them.
+// describes reports whether anybody reads the descriptions of messages.
+func (c *Cluster) describes() bool { return len(c.played) > 0 || c.options.Processes }
+
+// describe returns a message for each operation or packet of a client. They are zero if nobody reads them.
 func describe[Op any](c *Cluster, ops []Op, one func(Op) message) []message {
 	messages := make([]message, len(ops))
-	if len(c.played) > 0 {
+	if c.describes() {
 		for i := range ops {
 			messages[i] = one(ops[i])
 		}
@@ -325,15 +350,14 @@ func (s *server) feedOps(l *conn, data []byte) (rest []byte) {
 			s.introduce(l, &ops[0])
 		}
 		aimable := func(op wire.Op) message {
-			op.Payload = s.c.secrets.beginning(op.Payload)
-			return l.conversation.fromClient(&op)
+			return l.conversation.fromClient(&op, s.c.secrets.beginning(op.Payload))
 		}
 		s.c.pass(l, describe(s.c, ops, aimable), func(from, to int) {
 			s.c.noteOps(l, ops[from:to])
 			s.receive(l, event.Input{Kind: event.Ops, Conn: l.id, Ops: ops[from:to]})
 		})
 		if err != nil && !l.broken {
-			s.refuse(l, err)
+			l.whenFlowing(func() { s.refuse(l, err) })
 		}
 	}
 	return data
@@ -360,6 +384,7 @@ func (s *server) introduce(l *conn, op *wire.Op) {
 	if about.Name != "" {
 		l.name, l.label = fmt.Sprintf("client %q", about.Name), about.Name
 	}
+	l.setOwner(about.Name)
 	s.c.note("%s connected to %s", l.name, name(s.index))
 }
 
@@ -492,7 +517,7 @@ func (c *Cluster) toClient(s *server, e *sched.Event) {
 		c.delivered = append(c.delivered, delivery{to: l, bytes: data, end: data == nil})
 		c.digest += memfs.Hash(l.client, "received", uint64(c.now), uint64(len(data)))
 	}
-	if e.Bytes == nil || len(c.played) == 0 {
+	if e.Bytes == nil || !c.describes() {
 		deliver(e.Bytes)
 		return
 	}

@@ -30,13 +30,15 @@ const (
 	Shutdown
 	CutLink
 	StallLink
+	Stall
+	Crash
 
 	kinds
 )
 
 var kindNames = [kinds]string{
 	"power off", "pause", "partition", "partition one way", "slow disk", "disk full", "disconnect", "hung disk", "thin link",
-	"silent power off", "shutdown", "cut link", "stall link",
+	"silent power off", "shutdown", "cut link", "stall link", "stall", "crash",
 }
 
 // String returns the name in words.
@@ -52,7 +54,12 @@ func (k Kind) constant() string {
 }
 
 // endsConnections reports whether the clients of a server that is hit lose their connections.
-func (k Kind) endsConnections() bool { return k == Disconnect || k == PowerOff || k == SilentPowerOff }
+func (k Kind) endsConnections() bool {
+	return k == Disconnect || k == Crash || k == PowerOff || k == SilentPowerOff
+}
+
+// hitsOneClient reports whether an aimed fault of the kind hits only the client of its message.
+func (k Kind) hitsOneClient() bool { return k == Disconnect || k == Stall || k == Crash }
 
 // Fault is a temporary failure.
 type Fault struct {
@@ -106,7 +113,7 @@ func (f Fault) target() string {
 	}
 
 	text := "the client's server"
-	if f.Kind == Disconnect {
+	if f.Kind.hitsOneClient() {
 		text = "the client"
 	}
 	if servers != "" {
@@ -207,21 +214,23 @@ func (c *Cluster) Play(schedule Schedule) {
 			targets[i] = c.Site(f.Site)
 		}
 		targets[i].checkFault(f)
-		if f.Aim.Skip < 0 || f.Aim.Delay < 0 || f.Aim.Lasts < 0 {
-			c.t.Fatalf("weirtest: Skip, Delay and Lasts cannot be negative in %#v", f)
+		if problem := schedule.aimProblem(i); problem != "" {
+			c.t.Fatalf("weirtest: %s in %#v", problem, f)
 		}
 	}
 	// The hub has the first turn of the loop, so faults that are due at once begin in the same round everywhere.
 	c.hub().do(func() {
+		var previous *aimedFault
 		for i, f := range schedule {
 			f.Site = "" // the timeline names the place of every line
-			targets[i].schedule(&f)
+			previous = targets[i].schedule(&f, previous)
 		}
 	})
 }
 
-// schedule queues the beginning and the end of a fault, or lets it wait for its message.
-func (c *Cluster) schedule(f *Fault) {
+// schedule queues the beginning and the end of a fault, or lets it wait for its message. previous is what it has returned for the
+// preceding fault of the schedule. It returns nil for a fault that is not aimed.
+func (c *Cluster) schedule(f *Fault, previous *aimedFault) (aimed *aimedFault) {
 	c.played = append(c.played, f)
 	n := uint64(len(c.played) - 1)
 	from, until := c.now+int64(f.At), int64(math.MaxInt64)
@@ -232,11 +241,13 @@ func (c *Cluster) schedule(f *Fault) {
 	if f.Aim.Message == 0 {
 		c.queue.Push(sched.Event{At: from, Kind: evFault, N: n})
 	} else {
-		c.aimed = append(c.aimed, &aimedFault{Fault: f, number: n, from: from, until: until, seen: map[subjectKey]bool{}})
+		aimed = &aimedFault{Fault: f, number: n, from: from, until: until, previous: previous, seen: map[subjectKey]bool{}}
+		c.aimed = append(c.aimed, aimed)
 	}
 	if f.For > 0 {
 		c.queue.Push(sched.Event{At: until, Kind: evFaultEnd, N: n})
 	}
+	return aimed
 }
 
 // drawnKinds is the number of kinds that RandomFaults draws. Another would change the run of every seed that a user has noted.

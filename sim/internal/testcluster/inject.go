@@ -35,6 +35,7 @@ func (c *Cluster) Heal() {
 			site.faults, site.played = nil, slices.Repeat([]*Fault{nil}, len(site.played))
 			site.aimed = nil
 			site.apply()
+			site.endStalls(func(*stall) bool { return true })
 		}
 	})
 	c.settle()
@@ -86,6 +87,7 @@ func (c *Cluster) begin(f *Fault) {
 
 // finish ends a fault of a schedule, if it is still in force.
 func (c *Cluster) finish(f *Fault) {
+	c.endStalls(func(s *stall) bool { return s.fault.Fault == f })
 	if i := slices.Index(c.faults, f); i >= 0 {
 		c.noteFault("end of %v", *f)
 		c.faults = slices.Delete(c.faults, i, i+1)

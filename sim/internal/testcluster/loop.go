@@ -146,6 +146,9 @@ func (c *Cluster) watch() {
 // handle dispatches an event.
 func (c *Cluster) handle(e *sched.Event) {
 	s := c.servers[e.Node]
+	if len(c.stalls) > 0 && c.holdsBack(e) {
+		return
+	}
 	switch e.Kind {
 	case network.Connect, network.Transmit:
 		c.mesh.Handle(e)

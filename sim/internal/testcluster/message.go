@@ -40,6 +40,9 @@ type message struct {
 	kind    Message
 	subject string // for an answer, that of its request; for an ack, the stream
 	name    string // as in "the ack of JOBS 3"
+
+	operation Operation
+	awaited   bool // its sender waits for an answer
 }
 
 // subjectKey is equal for messages that Aim.NewSubject does not tell apart.
@@ -62,6 +65,7 @@ func (m message) subjectKey() subjectKey {
 type conversation struct {
 	unanswered map[string]message // by reply subject, or by the direction and ID of an MQTT packet
 	newest     string             // the key of the client's last request
+	aliases    map[uint32]string  // the topics of an MQTT client, by their aliases
 }
 
 // UnansweredMax is the number of messages above which a conversation is forgotten. A request may never be answered, or be answered on
@@ -86,8 +90,8 @@ func (v *conversation) answered(key string) (m message, ok bool) {
 	return m, ok
 }
 
-// fromClient describes an operation of a NATS client.
-func (v *conversation) fromClient(op *wire.Op) (m message) {
+// fromClient describes an operation of a NATS client. shown is the part of its payload that the timeline may show.
+func (v *conversation) fromClient(op *wire.Op, shown []byte) (m message) {
 	if op.Kind != wire.KindPub {
 		return message{}
 	}
@@ -98,19 +102,27 @@ func (v *conversation) fromClient(op *wire.Op) (m message) {
 	case strings.HasPrefix(subject, "$JS.API.CONSUMER.MSG.NEXT."), strings.HasPrefix(subject, "$JS.FC."):
 		return message{}
 	case isAck:
-		m = message{Ack, acked.Stream, fmt.Sprintf("the %s of %s %d", ackName(op.Payload), acked.Stream, acked.StreamSeq)}
+		m = message{kind: Ack, subject: acked.Stream, name: fmt.Sprintf("the %s of %s %d", ackName(shown), acked.Stream, acked.StreamSeq)}
 	case strings.HasPrefix(subject, "_INBOX."):
-		m = message{Answer, "_INBOX", "the client's reply " + excerpt(op.Payload)}
+		m = message{kind: Answer, subject: "_INBOX", name: "the client's reply " + excerpt(shown)}
 	case strings.HasPrefix(subject, "$JS.API."):
-		m = message{Request, subject, "the request " + subject}
+		m = message{kind: Request, subject: subject, name: "the request " + subject}
 	default:
-		m = publishOf(op.Payload, subject)
+		m = publishOf(shown, subject)
 	}
-	if len(op.Reply) > 0 {
+
+	m.operation = operationOf(natsMessage{subject: subject, header: op.Header, payload: op.Payload})
+	if request, isReply := v.answered(replyOwed + subject); isReply {
+		m.operation = Operation{Verb: "reply", Subject: request.subject}
+	}
+	if m.awaited = len(op.Reply) > 0; m.awaited {
 		v.expect(string(op.Reply), m)
 	}
 	return m
 }
+
+// replyOwed begins the keys of the requests that a client has received. No subject has a blank.
+const replyOwed = "reply "
 
 func ackName(body []byte) string {
 	switch {
@@ -125,7 +137,7 @@ func ackName(body []byte) string {
 }
 
 func publishOf(payload []byte, subject string) message {
-	return message{Request, subject, fmt.Sprintf("the publish of %s to %s", excerpt(payload), subject)}
+	return message{kind: Request, subject: subject, name: fmt.Sprintf("the publish of %s to %s", excerpt(payload), subject)}
 }
 
 // excerpt quotes the beginning of a payload.
@@ -147,15 +159,45 @@ func (v *conversation) toClient(data []byte) (_ message, size int) {
 
 	subject := m.subject
 	if stored, ok := jsapi.ParseAckReply(m.reply); ok {
-		return message{Delivery, subject, fmt.Sprintf("the delivery of %s %d", stored.Stream, stored.StreamSeq)}, size
+		return message{
+			kind: Delivery, subject: subject, name: fmt.Sprintf("the delivery of %s %d", stored.Stream, stored.StreamSeq),
+			operation: Operation{Verb: "receive", Subject: stored.Stream + "." + stored.Consumer},
+		}, size
 	}
 	if request, ok := v.answered(subject); ok {
-		return message{Answer, request.subject, "the answer to " + request.name}, size
+		return message{kind: Answer, subject: request.subject, name: "the answer to " + request.name, operation: request.operation}, size
 	}
 	if m.status() != "" {
 		return message{}, size
 	}
-	return message{Delivery, subject, "a delivery on " + subject}, size
+
+	delivery := deliveryOn(subject)
+	if isInbox(subject) { // a further answer, or one to a request of an earlier connection
+		delivery.operation = Operation{}
+	}
+	if m.reply != "" {
+		v.expect(replyOwed+m.reply, delivery)
+	}
+	return delivery, size
+}
+
+func deliveryOn(subject string) message {
+	return message{kind: Delivery, subject: subject, name: "a delivery on " + subject, operation: Operation{Verb: "receive", Subject: subject}}
+}
+
+// topicOf returns the topic of a client's PUBLISH, and remembers its alias.
+func (v *conversation) topicOf(p *mqttwire.Packet) string {
+	alias, aliased := p.Properties.Int(mqttwire.TopicAlias)
+	if !aliased {
+		return string(p.Topic)
+	}
+	if v.aliases == nil {
+		v.aliases = map[uint32]string{}
+	}
+	if len(p.Topic) > 0 {
+		v.aliases[alias] = string(p.Topic)
+	}
+	return v.aliases[alias]
 }
 
 // fromMQTTClient describes a packet of an MQTT client.
@@ -163,7 +205,8 @@ func (v *conversation) fromMQTTClient(p *mqttwire.Packet) message {
 	switch p.Type {
 	case mqttwire.PUBLISH:
 		m := publishOf(p.Payload, string(p.Topic))
-		if p.QoS > 0 {
+		m.operation = Operation{Verb: "publish", Subject: v.topicOf(p)}
+		if m.awaited = p.QoS > 0; m.awaited {
 			v.expect(packetKey(Request, p.ID), m)
 		}
 		return m
@@ -187,7 +230,7 @@ func (v *conversation) toMQTTClient(data []byte) (m message, size int) {
 	case mqttwire.PUBLISH:
 		topicEnd := 2 + int(binary.BigEndian.Uint16(body))
 		topic := string(body[2:topicEnd])
-		m = message{Delivery, topic, "a delivery on " + topic}
+		m = deliveryOn(topic)
 		if qos := data[0] >> 1 & 3; qos > 0 {
 			v.expect(packetKey(Delivery, binary.BigEndian.Uint16(body[topicEnd:])), m)
 		}
@@ -211,5 +254,12 @@ func (v *conversation) followUp(kind Message, packet mqttwire.Type, key string) 
 	if packet == mqttwire.PUBACK || packet == mqttwire.PUBCOMP {
 		delete(v.unanswered, key)
 	}
-	return message{kind, publish.subject, fmt.Sprintf("the %v for %s", packet, publish.name)}
+	m := message{kind: kind, subject: publish.subject, name: fmt.Sprintf("the %v for %s", packet, publish.name)}
+	// PUBREL and PUBCOMP concern only the client's library, so they belong to no operation.
+	if packet == mqttwire.PUBACK || packet == mqttwire.PUBREC {
+		if m.operation = publish.operation; kind == Ack && known {
+			m.operation.Verb = "ack"
+		}
+	}
+	return m
 }

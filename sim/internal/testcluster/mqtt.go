@@ -59,6 +59,7 @@ func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
 			connect := packets[0].Connect
 			s.c.secrets.add(string(connect.Username), string(connect.Password))
 			l.name, l.label = fmt.Sprintf("MQTT client %q", connect.ClientID), cmp.Or(string(connect.ClientID), l.label)
+			l.setOwner(string(connect.ClientID))
 			l.device, s.c.barred.hasDevices = newDeviceLog(l, connect.Version), true
 		}
 		aimable := func(p mqttwire.Packet) message {
@@ -72,8 +73,10 @@ func (s *server) feedPackets(l *conn, data []byte) (rest []byte) {
 			s.receive(l, event.Input{Kind: event.Packets, Conn: l.id, Packets: packets[from:to]})
 		})
 		if failure != nil && !l.broken {
-			l.refused = true
-			s.receive(l, event.Input{Kind: event.Malformed, Conn: l.id, Malformed: failure})
+			l.whenFlowing(func() {
+				l.refused = true
+				s.receive(l, event.Input{Kind: event.Malformed, Conn: l.id, Malformed: failure})
+			})
 		}
 	}
 	return data

@@ -45,6 +45,10 @@ func (c *Cluster) notePublish(l *conn, m natsMessage) {
 		return
 	}
 	n := &note{client: l.label, text: words}
+	if c.options.Processes {
+		n.operation = operationOf(m)
+		c.recording.learnFromWrite(m)
+	}
 	if kind == otherRequest || kind == keyWrite {
 		n.content = contentOf(m)
 	}
@@ -114,6 +118,9 @@ func (c *Cluster) noteReceived(l *conn, m natsMessage) {
 	}
 
 	delete(c.requests, key)
+	if c.options.Processes && r.kind == apiRequest {
+		c.recording.learnFromAnswer(m.payload)
+	}
 	words, failed := wording{c.secrets}.answerWords(r.kind, m)
 	c.noteAnswer(r.note, words, failed)
 	if r.note.content != 0 {

@@ -24,6 +24,9 @@ type Options struct {
 	VolumeBytes int64
 	Setup       machines.Setup
 
+	// Processes prepares the cluster for Attach.
+	Processes bool
+
 	// Virtual says that the cluster runs in a bubble of testing/synctest. Progress, unless it is nil, is called for each turn of the loop.
 	Virtual  bool
 	Progress func()

@@ -181,6 +181,9 @@ func (s *server) config() node.Config {
 			Name: clusterName, Address: fmt.Sprintf("127.0.0.1:%d", 1000+s.index), Expected: len(c.servers),
 			ClientURLs: []string{s.address()}, TickNanos: tick, ElectionTicks: election,
 		}
+		if c.options.Processes {
+			config.Engine.Cluster.WebURLs = []string{s.address()} // advertiseOwnPorts replaces it
+		}
 		config.Engine.Pin = func(group ident.Group, term uint64, role uint8) int {
 			return election + int(c.key.Below(uint64(election), "election", life, uint64(group), term, uint64(role)))
 		}

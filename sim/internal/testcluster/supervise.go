@@ -23,7 +23,7 @@ var errBroken = errors.New("weirtest: the program has crashed, because its conne
 
 // Supervise implements weirtest.Cluster.Supervise.
 func (c *Cluster) Supervise(name string, program func(ctx context.Context, nc *nats.Conn), options ...nats.Option) {
-	options = slices.Concat(c.Options(), []nats.Option{nats.Name(name)}, options, []nats.Option{nats.NoReconnect()})
+	options = slices.Concat(c.Options(), []nats.Option{nats.Name(name)}, options, []nats.Option{nats.NoReconnect(), c.noteSupervised})
 	s := &supervisor{c: c, name: name, program: program, url: c.URL(), options: options}
 	test, endTest := context.WithCancel(context.Background())
 	returned := make(chan struct{})
@@ -50,6 +50,21 @@ func (c *Cluster) Supervise(name string, program func(ctx context.Context, nc *n
 			c.t.Fatalf("weirtest: the program %q has not returned within %v; it must return when its context ends", name, returnWait)
 		}
 	})
+}
+
+// noteSupervised is an option that lets the fault Crash recognize the connection. It comes last, because other options may change the name.
+func (c *Cluster) noteSupervised(o *nats.Options) error {
+	c.supervised.Store(o.Name, true)
+	return nil
+}
+
+// canCrash reports whether the connection is that of a program that is restarted after a crash.
+func (l *conn) canCrash() bool {
+	if l.process != nil {
+		return l.process.Kill != nil
+	}
+	_, supervised := l.c.supervised.Load(l.owner)
+	return supervised
 }
 
 // supervisor is one call of Supervise.

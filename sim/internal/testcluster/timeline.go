@@ -40,6 +40,10 @@ type note struct {
 	answer    string  // noAnswer while a request waits, and "" if there is no request
 	content   content // 0 unless the line is a publish
 	relevance int     // 0, unusual or likelyCause
+
+	// These fields serve excerpts. The line of an aimed fault has the operation of its message, and the label of the client that it has hit.
+	operation Operation
+	victim    string
 }
 
 const noAnswer = "no answer"
@@ -71,9 +75,10 @@ func (c *Cluster) noteFault(format string, args ...any) {
 }
 
 // noteMet records that an aimed fault has met its message on a connection.
-func (c *Cluster) noteMet(l *conn, format string, args ...any) {
+func (c *Cluster) noteMet(l *conn, m message, format string, args ...any) {
 	text := fmt.Sprintf("%s at %s: %s", l.name, name(l.server), fmt.Sprintf(format, args...))
-	c.noteFault("%s", text)
+	c.add(&c.timeline, &note{text: text, relevance: likelyCause, operation: m.operation, victim: c.secrets.hide(l.label)})
+	c.recording.lastFault = c.now
 	c.noteIn(&c.messages, "%s", text)
 
 	c.mu.Lock()

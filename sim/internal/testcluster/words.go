@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 )
 
@@ -78,13 +79,64 @@ var apiWords = [...]struct{ prefix, words string }{
 	{"CONSUMER.INFO.", "look up consumer"},
 }
 
-// cutAPI returns what follows $JS.API or $JS.DOMAIN.API in a subject, or else the whole subject.
+// apiCalls begin what follows the prefix in a subject of the JetStream API.
+var apiCalls = [...]string{"STREAM.", "CONSUMER.", "DIRECT.GET.", "$KV."}
+
+// cutAPI returns what follows the prefix of the JetStream API in a subject, or else the whole subject. The prefix is $JS.API or
+// $JS.DOMAIN.API, or any other under which an account has imported the API.
 func cutAPI(subject string) (rest string, found bool) {
 	prefix, rest, found := strings.Cut(subject, ".API.")
-	if !found || prefix != "$JS" && !(strings.HasPrefix(prefix, "$JS.") && strings.Count(prefix, ".") == 1) {
+	if found && (prefix == "$JS" || strings.HasPrefix(prefix, "$JS.") && strings.Count(prefix, ".") == 1) {
+		return rest, true
+	}
+	// Other subjects that begin with "$" are the server's, such as its advisories, or are keys and objects, whose names users choose.
+	if strings.HasPrefix(subject, "$") {
 		return subject, false
 	}
-	return rest, true
+	for _, call := range apiCalls {
+		if at := strings.Index(subject, call); at > 0 && subject[at-1] == '.' && isAPICall(subject[at:]) {
+			return subject[at:], true
+		}
+	}
+	return subject, false
+}
+
+// isAPICall tells the calls that applications commonly make from subjects that merely have a token such as "STREAM".
+func isAPICall(rest string) bool {
+	for _, api := range apiWords {
+		if strings.HasPrefix(rest, api.prefix) {
+			return true
+		}
+	}
+	_, isRead := cutRead(rest)
+	return isRead || strings.HasPrefix(rest, pullPrefix) || strings.HasPrefix(rest, "$KV.")
+}
+
+// pullPrefix begins the call of a pull request.
+const pullPrefix = "CONSUMER.MSG.NEXT."
+
+// cutRead returns the stream, perhaps followed by a subject, if a call of the API reads stored messages.
+func cutRead(call string) (target string, found bool) {
+	if target, found = strings.CutPrefix(call, "DIRECT.GET."); found {
+		return target, true
+	}
+	return strings.CutPrefix(call, "STREAM.MSG.GET.")
+}
+
+// storedRead is what a client asks for when it reads stored messages.
+type storedRead struct {
+	stream string
+	Seq    uint64
+	Last   string `json:"last_by_subj"`
+	Next   string `json:"next_by_subj"`
+}
+
+// parseRead takes a result of cutRead, and the payload of the request.
+func parseRead(target string, payload []byte) (get storedRead) {
+	_ = json.Unmarshal(payload, &get) // the server's answer says what is wrong
+	stream, subject, _ := strings.Cut(target, ".")
+	get.stream, get.Last = stream, cmp.Or(subject, get.Last)
+	return get
 }
 
 // cutKey returns "BUCKET KEY" for the subject of a key.
@@ -101,27 +153,42 @@ func (w wording) requestWords(m natsMessage) (string, requestKind) {
 	subject, isAPI := cutAPI(m.subject)
 	key, isKey := cutKey(subject)
 	switch {
-	case isAPI && strings.HasPrefix(subject, "CONSUMER.MSG.NEXT."), strings.HasPrefix(subject, "$JS.FC."):
+	case isAPI && strings.HasPrefix(subject, pullPrefix), strings.HasPrefix(subject, "$JS.FC."):
 		return "", otherRequest
 	case isKey:
-		return w.keyWriteWords(key, m), keyWrite
+		return w.keyWriteWords(key, m) + headerWords(m, "Nats-Expected-Last-Subject-Sequence"), keyWrite
 	case isAPI:
 		return w.apiRequestWords(subject, m)
 	case strings.HasPrefix(subject, "_INBOX."):
 		return "reply " + w.value(m.payload), otherRequest
 	}
 
-	words := fmt.Sprintf("publish %s to %s", w.value(m.payload), subject)
+	return fmt.Sprintf("publish %s to %s%s", w.value(m.payload), subject, headerWords(m, "")), otherRequest
+}
+
+// headerWords describes the headers that decide whether a write is stored, except for one.
+func headerWords(m natsMessage, except string) (words string) {
 	for _, h := range [...]struct{ field, words string }{
 		{"Nats-Msg-Id", "with ID"}, {"Nats-Expected-Last-Sequence", "if the stream ends at"},
 		{"Nats-Expected-Last-Subject-Sequence", "if the subject ends at"}, {"Nats-Expected-Last-Msg-Id", "if the last ID is"},
 		{"Nats-Batch-Id", "in batch"},
 	} {
-		if value := m.field(h.field); value != "" {
+		if value := m.field(h.field); value != "" && h.field != except {
 			words += fmt.Sprintf(", %s %s", h.words, value)
 		}
 	}
-	return words, otherRequest
+	for name, value := range header.Fields(m.header) {
+		if string(name) != header.Once {
+			continue
+		}
+		ack, label := header.CutOnce(value)
+		input := strconv.Quote(string(ack))
+		if stored, ok := jsapi.ParseAckReply(string(ack)); ok {
+			input = fmt.Sprintf("%s %d", stored.Stream, stored.StreamSeq)
+		}
+		words += strings.TrimSuffix(fmt.Sprintf(", with %s for %s %s", header.Once, input, label), " ")
+	}
+	return words
 }
 
 func (w wording) keyWriteWords(key string, m natsMessage) string {
@@ -143,10 +210,8 @@ func (w wording) keyWriteWords(key string, m natsMessage) string {
 }
 
 func (w wording) apiRequestWords(subject string, m natsMessage) (string, requestKind) {
-	for _, prefix := range [...]string{"DIRECT.GET.", "STREAM.MSG.GET."} {
-		if target, ok := strings.CutPrefix(subject, prefix); ok {
-			return w.readWords(target, m)
-		}
+	if target, ok := cutRead(subject); ok {
+		return w.readWords(parseRead(target, m.payload), m)
 	}
 	for _, api := range apiWords {
 		if target, ok := strings.CutPrefix(subject, api.prefix); ok {
@@ -157,16 +222,9 @@ func (w wording) apiRequestWords(subject string, m natsMessage) (string, request
 	return "request " + m.subject, apiRequest
 }
 
-// readWords describes a read of a stored message. The target is a stream, perhaps followed by a subject.
-func (w wording) readWords(target string, m natsMessage) (string, requestKind) {
-	var get struct {
-		Seq  uint64
-		Last string `json:"last_by_subj"`
-		Next string `json:"next_by_subj"`
-	}
-	_ = json.Unmarshal(m.payload, &get) // the server's answer says what is wrong
-	stream, subject, _ := strings.Cut(target, ".")
-	subject = cmp.Or(subject, get.Last)
+// readWords describes a read of a stored message.
+func (w wording) readWords(get storedRead, m natsMessage) (string, requestKind) {
+	stream, subject := get.stream, get.Last
 	if key, ok := cutKey(subject); ok {
 		return "get " + key, keyRead
 	}
