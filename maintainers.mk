@@ -41,7 +41,8 @@
 # The parts of `make soak`. PARTS="tests plants" runs some of them. The summary includes the parts that earlier runs have made on the same
 # commit, so a soak can be spread over several days.
 #
-#   tests        the tests that the gate skips, such as drills, torture and spec/conformance, and all cases of those that call soak.Cases
+#   tests        the tests that the gate skips, such as drills, torture and spec/conformance, and all cases of those that call soak.Cases;
+#                examples/typescript needs Node.js 26
 #   upgrades     the upgrade drill from the previous release
 #   apps         ordinary applications through outages, beside the previous release
 #   costs        the costs of requests, in an instrumented build
@@ -75,7 +76,7 @@ check:
 	$(GO) test -count=1 ./spec/arch/
 
 race:
-	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
+	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest ./sim/apptest
 	$(GO) test -race -timeout 1h ./node/admin/... ./node/embedded/... ./cmd/...
 	$(GO) test -race -run 'MonitoringWhile|Chromium' ./node/embedded ./node/embedded/internal/console
 

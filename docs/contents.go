@@ -16,7 +16,7 @@ func Contents() []Section {
 	return []Section{
 		{"Start", []string{"tutorial", "replication", "guarantees", "limitations", "performance", "index"}},
 		{"Develop", []string{"streams", "consumers", "buckets", "mirrors", "failover", "mqtt", "embedding"}},
-		{"Test", []string{"simulation", "plans", "testing-applications", "linearizability"}},
+		{"Test", []string{"test", "testing-applications", "simulation", "plans", "linearizability"}},
 		{"Deploy", []string{
 			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "migrating",
 			"differences",

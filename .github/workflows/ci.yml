@@ -46,6 +46,9 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/need chromium chromium
       - run: .ci/need promtool prometheus
       - run: .ci/need wine wine

@@ -25,7 +25,11 @@ func expectShownLines(t *testing.T, command string, lines []string) {
 	if !succeeded {
 		t.Fatalf("%s has failed:\n%s", command, output)
 	}
+	expectLines(t, command, output, lines)
+}
 
+// expectLines is expectShownLines for the output of a command that has run.
+func expectLines(t *testing.T, command, output string, lines []string) {
 	shape := func(line string) string {
 		return strings.Join(strings.Fields(variesInReadme.ReplaceAllString(line, "_")), " ")
 	}
@@ -56,6 +60,8 @@ func TestReadmeShowsWhatItsCommandsPrint(t *testing.T) {
 			switch shown.command {
 			case "weir sim --plant skips-fsync --shrink":
 				expectShownLines(t, "weir sim --plant skips-fsync --shrink --dir .", shown.output)
+			case "weir test --service 'node worker.ts' -- node test.ts":
+				expectTypeScriptExample(t, shown.command, shown.output)
 			case "make sim":
 				expectShownLines(t, "weir sim --nodes 3 --seeds 3", shown.output)
 			case "make properties":

@@ -2,9 +2,11 @@ package main
 
 import "github.com/spf13/cobra"
 
-// These commands would start servers and send them signals, which Windows does not have.
+// These commands would start processes and send them signals, which Windows does not have.
 
 func localClusterCommands() []*cobra.Command { return nil }
+
+func applicationCommands() []*cobra.Command { return nil }
 
 func testbedCommands() []*cobra.Command { return nil }
 

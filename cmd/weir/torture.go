@@ -71,9 +71,6 @@ func tortureCommand() *cobra.Command {
 				fmt.Fprintln(os.Stderr, "warning: --faults:", warning)
 			}
 			o.Nemesis.Faults = faults
-			if o.Nemesis.Wants(nemesis.LoseMessage) && len(program) == 0 {
-				return errors.New("--faults: lose-message needs a program, as in: weir torture --faults lose-message -- ./my-program")
-			}
 
 			if c.Flags().Changed("config") {
 				if len(program) == 0 {
@@ -146,7 +143,7 @@ func tortureCommand() *cobra.Command {
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range
-	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all, or none (default: all but thin-link and hung-disk); with a program, you can add lose-message")
+	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all, or none (default: all but thin-link and hung-disk)")
 	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
 	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
 	f.Float64Var(&linkMbits, "link-mbits", nemesis.DefaultLinkRate/bytesPerMbit, "bandwidth between servers during the fault thin-link, in Mbit/s")

@@ -14,8 +14,8 @@ import (
 
 const programHelp = `With a PROGRAM, your program is the only client. It finds the servers in NATS_URL, and the faults aim at the streams that it creates.
 After --duration all faults are healed. The run ends when the program does, and with its exit code, or with 2 if the program succeeds
-before any fault was injected. See "weir help testing-applications".
-The fault lose-message breaks a connection of the program at a PubAck or an ack, which is lost. It is not part of "--faults all".
+before any fault was injected. These faults hit servers at random, and seldom meet a message. To find the bugs of a program, begin with
+"weir test", which aims its faults at messages. "weir help test" says when each command is the right one.
 With a program, the default also leaves out wipe, rot, scale and hostile, which could lose a stream with one replica, or change your setup.
 With --config, the servers take their rules from your file, but not its addresses, TLS and directories. These four faults are then
 impossible, and so are reload and the three that ask a leader to step down, because weir torture adds no login of its own.

@@ -30,45 +30,26 @@ func TestMain(m *testing.M) {
 			time.Sleep(2 * time.Minute)
 		}
 		os.Exit(1)
-	case len(os.Args) > 1 && os.Args[1] == "publisher":
-		os.Exit(publishUntilAPubAckIsLost())
 	case len(os.Args) > 1 && os.Args[1] == "shop":
 		os.Exit(useShopAccount())
 	}
 	m.Run()
 }
 
-// publishUntilAPubAckIsLost returns survived once the stream holds more messages than were acknowledged.
-func publishUntilAPubAckIsLost() int {
-	nc, err := nats.Connect(os.Getenv("NATS_URL"), nats.ReconnectWait(10*time.Millisecond))
-	if err != nil {
-		return 1
-	}
-	js, err := nc.JetStream()
-	if err != nil {
-		return 1
-	}
-	if _, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS"}); err != nil {
-		return 1
-	}
-	var acknowledged uint64
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
-		ack, err := js.Publish("ORDERS", nil)
-		if err != nil {
-			continue
-		}
-		acknowledged++
-		if ack.Sequence > acknowledged {
-			return survived
-		}
-	}
-	return 1
-}
-
 func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
 	soak.Only(t, soak.Elections)
-	t.Run("kill-leader", func(t *testing.T) { runUnder(t, "kill-leader", "program") })
-	t.Run(nemesis.LoseMessage, func(t *testing.T) { runUnder(t, nemesis.LoseMessage, "publisher") })
+	port, err := testbed.FreePorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, err := RunProgram(t.Context(), ProgramOptions{
+		Program: []string{os.Args[0], "program"}, Duration: time.Hour, Out: t.Output(),
+		Cluster: testbed.Options{Nodes: 1, Dir: t.TempDir(), Network: "off", Port: port, Command: []string{os.Args[0], "server"}},
+		Nemesis: nemesis.Options{Faults: []string{"kill-leader"}, Quiet: time.Second, Hold: 10 * time.Millisecond},
+	})
+	if code != survived || err != nil {
+		t.Errorf("exit code %d, error %v; want %d", code, err, survived)
+	}
 }
 
 func TestAProgramThatMeetsNoFaultPassesOnlyIfNoneWasAskedFor(t *testing.T) {
@@ -96,20 +77,5 @@ func TestAProgramThatMeetsNoFaultPassesOnlyIfNoneWasAskedFor(t *testing.T) {
 		if _, gap, _ := strings.Cut(out.String(), "not checked: "); code != c.want || err != nil || strings.TrimSpace(gap) != c.gap {
 			t.Errorf("%+v: exit code %d, error %v:\n%s", c, code, err, &out)
 		}
-	}
-}
-
-func runUnder(t *testing.T, fault, program string) {
-	port, err := testbed.FreePorts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	code, err := RunProgram(t.Context(), ProgramOptions{
-		Program: []string{os.Args[0], program}, Duration: time.Hour, Out: t.Output(),
-		Cluster: testbed.Options{Nodes: 1, Dir: t.TempDir(), Network: "off", Port: port, Command: []string{os.Args[0], "server"}},
-		Nemesis: nemesis.Options{Faults: []string{fault}, Quiet: time.Second, Hold: 10 * time.Millisecond},
-	})
-	if code != survived || err != nil {
-		t.Errorf("exit code %d, error %v; want %d", code, err, survived)
 	}
 }

@@ -14,7 +14,7 @@ func TestSelect(t *testing.T) {
 		{names: "none", want: "none"},
 		{names: "off", want: "none"},
 		{names: "all", want: strings.Join(Kinds(), " ")},
-		{names: "all lose_message", want: strings.Join(Kinds(), " ") + " lose-message"},
+		{names: "all lose_message", refusal: "replaced by `weir test"},
 		{names: "isolate kill_leader", want: "isolate kill-leader"},
 		{names: "partition slow_network slow_disk", want: "isolate slow hung-disk"},
 		{names: "kill puase", want: "kill", warning: `there is no fault "puase"; did you mean pause?`},
@@ -44,7 +44,6 @@ func TestMissed(t *testing.T) {
 		want   bool
 	}{
 		{want: true},
-		{faults: []string{LoseMessage}, want: true},
 		{faults: []string{"split"}, want: true},
 		{events: []Event{{Kind: "step-down", Error: "refused"}}, want: true},
 		{events: []Event{{Kind: "kill"}}},

@@ -25,7 +25,7 @@ import (
 type Options struct {
 	// Seed determines the schedule.
 	Seed uint64
-	// Faults names the Kinds to draw from; empty means all but ThinLink and HungDisk. It may also name LoseMessage.
+	// Faults names the Kinds to draw from; empty means all but ThinLink and HungDisk.
 	Faults []string
 	// Quiet is the mean time between the end of a fault and the next one, Hold the mean duration of a fault.
 	Quiet, Hold time.Duration
@@ -33,8 +33,6 @@ type Options struct {
 	LinkRate int
 	// Attack is a command that calls noisy.Run. Without one, Hostile faults are skipped.
 	Attack []string
-	// Proxies carry the connections of the clients. Set them if, and only if, Faults names LoseMessage.
-	Proxies *testbed.LossyProxies
 }
 
 // DefaultLinkRate is 2 Mbit/s.
@@ -121,7 +119,6 @@ type Nemesis struct {
 	observer Observer
 	seed     uint64
 	attacker []string
-	proxies  *testbed.LossyProxies
 	linkRate int
 	breaks   schedule
 	asks     schedule
@@ -136,7 +133,7 @@ type Nemesis struct {
 
 // New returns a nemesis for the cluster.
 func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observer) *Nemesis {
-	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack, proxies: o.Proxies}
+	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack}
 	n.linkRate = cmp.Or(o.LinkRate, DefaultLinkRate)
 	n.breaks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 1)), quiet: o.Quiet, hold: o.Hold}
 	n.asks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 2)), quiet: askEvery * o.Quiet, hold: o.Hold}
@@ -161,7 +158,7 @@ const askEvery = 3
 func (o *Options) Wants(kind string) bool {
 	if len(o.Faults) == 0 {
 		// One more kind in the default would change the schedule of every seed.
-		return kind != ThinLink && kind != HungDisk && kind != LoseMessage
+		return kind != ThinLink && kind != HungDisk
 	}
 	return slices.Contains(o.Faults, kind)
 }
@@ -213,10 +210,6 @@ func (n *Nemesis) Run(ctx context.Context) (events []Event, err error) {
 	}
 	n.observer.Changed(true, "nothing")
 	var background sync.WaitGroup
-	if n.proxies != nil {
-		background.Go(func() { n.loseMessages(ctx, testbed.PubAck, rand.New(rand.NewPCG(n.seed, 3))) })
-		background.Go(func() { n.loseMessages(ctx, testbed.Ack, rand.New(rand.NewPCG(n.seed, 4))) })
-	}
 	background.Go(func() {
 		for n.asks.weight > 0 {
 			k, f := n.asks.draw()

@@ -1,0 +1,129 @@
+//go:build unix
+
+package apptest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+
+	"weir/sim/internal/testcluster"
+)
+
+// replay runs the faults of a file. It repeats the faults, but not the order of threads or the random numbers of the program. So it runs
+// several copies, and fails if one of them does.
+func (r *runner) replay(ctx context.Context) (code int, err error) {
+	names := []string{testName}
+	for _, service := range r.services {
+		names = append(names, service.name)
+	}
+	saved, err := readFaults(r.Replay, names)
+	if err != nil {
+		return NoVerdict, fmt.Errorf("--replay: %w", err)
+	}
+	if _, err := r.runPlain(ctx, 0); err != nil {
+		return NoVerdict, err
+	}
+	for _, f := range saved {
+		if r.Timeout == 0 {
+			r.limit += f.duration()
+		}
+	}
+
+	r.say("replaying %s: %v", r.Replay, saved)
+	results, cases, err := r.probe(ctx, saved, 0)
+	if err == nil && !results[len(results)-1].failed() {
+		var copies []faults
+		for i := len(results); i < r.Times; i++ {
+			copies = append(copies, cases[i%len(cases)])
+		}
+		var more []result
+		more, err = r.repeat(ctx, copies, (*result).failedByFault)
+		results = append(results, more...)
+	}
+	if err != nil {
+		return NoVerdict, err
+	}
+	return r.concludeReplay(results)
+}
+
+// probe runs a case once, and returns the cases that are worth repeating. A fix often changes the headers of a write, and so its name. If a
+// fault from the index firstChange on misses its message for that reason, probe tries each present form of the write. It stops at a failure.
+func (r *runner) probe(ctx context.Context, c faults, firstChange int) (results []result, cases []faults, err error) {
+	res := r.run(ctx, c)
+	if res.err != nil {
+		return nil, nil, res.err
+	}
+	results, missed := []result{res}, res.FaultsMet
+	if res.failed() || missed == len(c) || missed < firstChange {
+		return results, []faults{c}, nil
+	}
+
+	for _, operation := range presentForms(c[missed], res.Messages, missed) {
+		r.say("the test no longer has %q, so the fault aims at %q", c[missed].Operation, operation)
+		changed := slices.Clone(c)
+		changed[missed].Operation = operation
+		more, found, err := r.probe(ctx, changed, missed+1)
+		if results, cases = append(results, more...), append(cases, found...); err != nil || results[len(results)-1].failed() {
+			return results, cases, err
+		}
+	}
+	if len(cases) == 0 {
+		cases = []faults{c}
+	}
+	return results, cases, nil
+}
+
+// presentForms returns the operations after some faults that differ from that of f only in their headers. It returns none if the operation of
+// f occurs itself.
+func presentForms(f fault, messages []testcluster.Recorded, afterFaults int) (operations []string) {
+	at := strings.LastIndex(f.Operation, " with") // also finds "without"
+	if at < 0 {
+		return nil
+	}
+	bare := f.Operation[:at]
+	for _, m := range messages {
+		if m.Process != f.Process || m.Faults < afterFaults || !m.Operation.Fits(bare) {
+			continue
+		}
+		if m.Operation.Fits(f.Operation) {
+			return nil
+		}
+		if name := bare + strings.TrimPrefix(m.Operation.WithHeaders(), m.Operation.String()); !slices.Contains(operations, name) {
+			operations = append(operations, name)
+		}
+	}
+	return operations
+}
+
+func (r *runner) concludeReplay(results []result) (code int, err error) {
+	if last := &results[len(results)-1]; last.failedByFault() {
+		r.say("\nFAILED in run %d of the replay:\n  %v", len(results), last.struck())
+		r.show(last)
+		r.saveTimeline(last)
+		return Failed, nil
+	}
+
+	met, furthest := 0, &results[0]
+	for i := range results {
+		switch res := &results[i]; {
+		case res.failed():
+			r.show(res)
+			return NoVerdict, r.unsteady()
+		case res.FaultsMet == len(res.faults):
+			met++
+		case res.FaultsMet > furthest.FaultsMet:
+			furthest = res
+		}
+	}
+	if met == 0 {
+		missed := furthest.faults[furthest.FaultsMet].words(furthest.FaultsMet > 0)
+		return NoVerdict, noVerdict(fmt.Sprintf("The replay has never met the message of this fault: %s.\n"+
+			"If the program no longer has that message, delete %s, and run weir test without --replay.", missed, r.Replay))
+	}
+	r.say("\nPASSED: %s with the faults of %s.", english.Plural(met, "run", ""), r.Replay)
+	return Passed, nil
+}
