@@ -45,7 +45,7 @@ func TestSavedFailuresReplayTheSameCase(t *testing.T) {
 
 func replayWithCheck(t *testing.T) (replayed string) {
 	faultgen.Check(t, 3, during, rapid.IntRange(1, 20), func(_ faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, input int) {
-		seed := reflect.ValueOf(c).Elem().FieldByName("options").FieldByName("seed").Uint()
+		seed := reflect.ValueOf(c).Elem().FieldByName("options").FieldByName("Seed").Uint()
 		replayed = fmt.Sprintf("%d %#v %#v", input, faults, seed)
 		c.PowerCut() // A property without any fault would fail.
 	})
