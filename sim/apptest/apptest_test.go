@@ -114,6 +114,13 @@ func TestAReplayFollowsAFixThatChangesTheHeaders(t *testing.T) {
 	expect(t, replayOf(t, file, "orders bug"), Failed, `the fault aims at "publish orders.* without headers"`)
 }
 
+func TestAReplayKeepsItsAimIfOneCopyLacksTheWrite(t *testing.T) {
+	o := replayOf(t, writeFile(t, `[{"do": "lose", "message": "answer", "operation": "publish orders.* without headers", "process": "test", "nth": 1}]`), "")
+	// The third run is the second copy, and only that one reaches the write without an ID.
+	o.Test = []string{"sh", "-c", `case $WEIR_TEST_RUN in *_3) "$0" orders bug ;; *) "$0" orders ;; esac`, os.Args[0]}
+	expect(t, o, Failed, "FAILED in run 2 of the replay")
+}
+
 func TestATestThatGivesUpLearnsOfServices(t *testing.T) {
 	expect(t, optionsFor(t, "orders give-up"), Failed, "given up at its first error", "--service")
 

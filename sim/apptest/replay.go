@@ -34,47 +34,45 @@ func (r *runner) replay(ctx context.Context) (code int, err error) {
 	}
 
 	r.say("replaying %s: %v", r.Replay, saved)
-	results, cases, err := r.probe(ctx, saved, 0)
-	if err == nil && !results[len(results)-1].failed() {
-		var copies []faults
-		for i := len(results); i < r.Times; i++ {
-			copies = append(copies, cases[i%len(cases)])
-		}
-		var more []result
-		more, err = r.repeat(ctx, copies, (*result).failedByFault)
-		results = append(results, more...)
-	}
+	results, err := r.replayCase(ctx, saved, 0)
 	if err != nil {
 		return NoVerdict, err
 	}
 	return r.concludeReplay(results)
 }
 
-// probe runs a case once, and returns the cases that are worth repeating. A fix often changes the headers of a write, and so its name. If a
-// fault from the index firstChange on misses its message for that reason, probe tries each present form of the write. It stops at a failure.
-func (r *runner) probe(ctx context.Context, c faults, firstChange int) (results []result, cases []faults, err error) {
-	res := r.run(ctx, c)
-	if res.err != nil {
-		return nil, nil, res.err
-	}
-	results, missed := []result{res}, res.FaultsMet
-	if res.failed() || missed == len(c) || missed < firstChange {
-		return results, []faults{c}, nil
+// replayCase runs the copies of a case, and stops at a failure.
+//
+// A fix often changes the headers of a write, and so its name. If a fault from the index firstChange on misses its message for that reason,
+// each present form of the write takes its place. All copies must have missed it, because a random workload can lack a write by chance, and
+// the faults would then pass on another write.
+func (r *runner) replayCase(ctx context.Context, c faults, firstChange int) (results []result, err error) {
+	// Most bugs fail in the first copy, which spares the others.
+	for _, copies := range []int{1, r.Times - 1} {
+		more, err := r.repeat(ctx, slices.Repeat([]faults{c}, copies), (*result).failedByFault)
+		if results = append(results, more...); err != nil || results[len(results)-1].failedByFault() {
+			return results, err
+		}
 	}
 
-	for _, operation := range presentForms(c[missed], res.Messages, missed) {
+	missed := slices.MaxFunc(results, func(a, b result) int { return a.FaultsMet - b.FaultsMet }).FaultsMet
+	if missed == len(c) || missed < firstChange {
+		return results, nil
+	}
+	var messages []testcluster.Recorded
+	for i := range results {
+		messages = append(messages, results[i].Messages...)
+	}
+	for _, operation := range presentForms(c[missed], messages, missed) {
 		r.say("the test no longer has %q, so the fault aims at %q", c[missed].Operation, operation)
 		changed := slices.Clone(c)
 		changed[missed].Operation = operation
-		more, found, err := r.probe(ctx, changed, missed+1)
-		if results, cases = append(results, more...), append(cases, found...); err != nil || results[len(results)-1].failed() {
-			return results, cases, err
+		more, err := r.replayCase(ctx, changed, missed+1)
+		if results = append(results, more...); err != nil || results[len(results)-1].failedByFault() {
+			return results, err
 		}
 	}
-	if len(cases) == 0 {
-		cases = []faults{c}
-	}
-	return results, cases, nil
+	return results, nil
 }
 
 // presentForms returns the operations after some faults that differ from that of f only in their headers. It returns none if the operation of

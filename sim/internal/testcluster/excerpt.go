@@ -54,13 +54,18 @@ func (l snapshot) excerpt() string {
 		e.pick(i, earlier, 2, ofVictim)
 		e.pick(i, later, 2, ofVictim)
 	}
+	// withSequel shows some lines after the first fault, each with what its client does next.
+	withSequel := func(count, sequel int, wanted func(note) bool) {
+		for _, i := range e.pick(faults[0], later, count, wanted) {
+			e.pick(i, later, sequel, func(n note) bool { return n.client == l.notes[i].client })
+		}
+	}
+	withSequel(2, 3, func(n note) bool { return n.redelivery })
 	for _, i := range faults {
 		subject := l.notes[i].operation.Subject
 		e.pick(i, later, 4, func(n note) bool { return n.operation.Writes() && n.operation.Subject == subject })
 	}
-	for _, i := range e.pick(faults[0], later, 3, func(n note) bool { return n.relevance > 0 && n.victim == "" }) {
-		e.pick(i, later, 2, func(n note) bool { return n.client == l.notes[i].client })
-	}
+	withSequel(3, 2, func(n note) bool { return n.relevance > 0 && n.victim == "" })
 	e.pick(faults[0], earlier, 4, func(note) bool { return true })
 
 	// A test often polls for its result, so a read that has the same answer as before is left out.

@@ -110,7 +110,7 @@ func (c *Cluster) noteReceived(l *conn, m natsMessage) {
 	if !isAnswer {
 		switch words, again := (wording{c.secrets}).deliveryWords(m); {
 		case again:
-			c.add(&c.timeline, &note{client: l.label, text: words, relevance: unusual})
+			c.add(&c.timeline, &note{client: l.label, text: words, relevance: unusual, redelivery: true})
 		case words != "":
 			c.add(&c.timeline, &note{client: l.label, text: words})
 		}

@@ -42,8 +42,9 @@ type note struct {
 	relevance int     // 0, unusual or likelyCause
 
 	// These fields serve excerpts. The line of an aimed fault has the operation of its message, and the label of the client that it has hit.
-	operation Operation
-	victim    string
+	operation  Operation
+	victim     string
+	redelivery bool
 }
 
 const noAnswer = "no answer"
