@@ -28,8 +28,9 @@ no gap. Mirrors, sealed streams, MQTT sessions and streams under another name sk
 
 With --as, if the original stream exists, the new stream listens only on the subject that equals its name, and its messages do not expire.
 It gets no mirror, sources, republish, schedules or max_bytes, and no consumers that push or send dead letters. If the original does not
-exist, only max_age and TTLs are turned off, and only if they would remove restored messages at once. The names KV_NAME_SINCE and
-OBJ_NAME_SINCE are reserved for undoing a purge.
+exist, only max_age and TTLs are turned off, and only if they would remove restored messages at once.
+
+` + restoreMissingHelp + `
 
 --replace-lost reads the backup of a lost stream twice, because it first checks that the restore can succeed. When the command compares a
 working stream with the restore point, the server may log the harmless warning "Backup of stream ... failed: no interest".
@@ -39,6 +40,7 @@ The exit code is 1 if a stream is NOT RESTORED or has LOST data. Other warnings 
 func restoreCommand() *cobra.Command {
 	var server connect.Settings
 	var r backup.Restore
+	var missing missingFlags
 	var skip uint64
 	var c *cobra.Command
 	const short = "Restore streams from a backup, without overwriting any"
@@ -60,6 +62,10 @@ func restoreCommand() *cobra.Command {
 		}
 		r.ServerFlags, r.Flags = repeatableFlags(c.Flags())
 
+		if err := missing.check(&r.Selection); err != nil {
+			return err
+		}
+
 		nc, err := server.OrEnvironment().Connect("weir restore")
 		if err != nil {
 			return err
@@ -67,6 +73,9 @@ func restoreCommand() *cobra.Command {
 		defer nc.Close()
 
 		r.Server = importer.NewClient(nc)
+		if missing.enabled {
+			return missing.run(ctx, &r.Selection, r.Server)
+		}
 		return r.Run(ctx)
 	})
 
@@ -79,6 +88,7 @@ func restoreCommand() *cobra.Command {
 	c.Flags().Uint64Var(&skip, "skip", 0, "leave out `N` sequences before the first new message of each stream (default: an estimate of the lost ones)")
 	c.Flags().BoolVar(&r.ReplaceLost, "replace-lost", false, "also restore the streams whose only replica is lost, and leave working streams alone")
 	c.Flags().BoolVar(&r.Partial, "partial", false, "restore what is intact of a corrupt stream, and list the missing sequences")
+	missing.addFlags(c)
 	return c
 }
 

@@ -31,6 +31,7 @@ func storedMetadata(metadata map[string]string, level int) map[string]string {
 	delete(stored, MetadataServerVersion)
 	delete(stored, MetadataServerLevel)
 	delete(stored, metadataRestoring)
+	delete(stored, metadataHeld)
 	stored[MetadataRequiredLevel] = strconv.Itoa(level)
 	return stored
 }
@@ -56,8 +57,8 @@ func comparedMetadata(metadata map[string]string) map[string]string {
 
 // ForResponse returns a shallow copy for API responses, with the server's version and API level added to the metadata.
 func (c *StreamConfig) ForResponse() StreamConfig {
-	shown := *c
-	shown.Metadata = responseMetadata(c.Metadata)
+	shown := *c.Released()
+	shown.Metadata = responseMetadata(shown.Metadata)
 	return shown
 }
 

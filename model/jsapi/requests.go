@@ -41,6 +41,8 @@ type RestoreRequest struct {
 	Stage *StageRequest `json:"weir_stage,omitempty"`
 	// ReplaceLost lets the restore take the name of a stream whose only replica is lost. That stream can still return with its volume.
 	ReplaceLost bool `json:"weir_replace_lost,omitempty"`
+	// Exchange is set if the restored stream is to take the place of one that works.
+	Exchange *ExchangeRequest `json:"weir_exchange,omitempty"`
 }
 
 // PurgeRequest is the body of STREAM.PURGE. Sequence removes messages below it, Keep leaves the last messages.

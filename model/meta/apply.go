@@ -17,11 +17,15 @@ import (
 func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group ident.Group, created bool, refused *jsapi.Error) {
 	p := m.proposalOf(c.Proposal)
 	id := key{c.Account, c.Name}
+	if p.Config.IsSuccessor() && m.rules.Has(rules.StreamsExchanged) {
+		group, refused = m.beginExchange(id, p, out)
+		return group, refused == nil, refused
+	}
 	if refused := m.CheckOrigin(id.account, p.Config, false); refused != nil {
 		return 0, false, refused
 	}
 	if existing := m.byName[id]; existing != nil {
-		if existing.Config.Equal(p.Config) {
+		if existing.Config.Released().Equal(p.Config) {
 			return existing.Group, false, nil
 		}
 		return 0, false, jsapi.CodeStreamNameExist.Err()
@@ -52,6 +56,13 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	old := m.Stream(c.Account, c.Name)
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
+	}
+	if old.Config.Held() && m.byName[successorKey(old)] != nil {
+		// The successor has the configuration already. An application that declares its stream at each start changes nothing.
+		if !old.Config.Released().Equal(p.Config) {
+			return 0, jsapi.StreamHeld()
+		}
+		return old.Group, nil
 	}
 	replicasChanged := p.KeepsReplicas && p.Config.Replicas != old.Config.Replicas
 	if replicasChanged || p.Keeps && !p.Config.StillKeeps(p.Kept, old.Config) {
@@ -110,6 +121,7 @@ func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group id
 	if m.rules.Has(rules.LostDataQuarantined) && m.Stranded(stream) {
 		m.abandon(stream)
 	}
+	m.dropSuccessor(stream, out)
 	m.remove(stream)
 	out.Add(effect.GroupDeleted).Group = stream.Group
 	return stream.Group, nil

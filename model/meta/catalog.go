@@ -67,12 +67,13 @@ func (m *Machine) Reserved(account string) (memory, store uint64) {
 }
 
 func compareStreams(a, b *Stream) int {
-	return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
+	// A successor follows its held stream, which is older.
+	return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Group, b.Group))
 }
 
 func (m *Machine) insert(s *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, s, compareStreams)
-	assert.True(!found && m.byGroup[s.Group] == nil, "stream is new in the catalog", uint64(s.Group))
+	assert.True(!found && m.byGroup[s.Group] == nil && m.byName[s.key()] == nil, "stream is new in the catalog", uint64(s.Group))
 	m.order = slices.Insert(m.order, at, s)
 	m.track(s)
 	m.changeClaims(s, (*claims).add)
@@ -83,7 +84,7 @@ func (m *Machine) remove(s *Stream) {
 	assert.True(found && m.order[at] == s, "stream is in the catalog", uint64(s.Group))
 	m.unpin(s.Group)
 	m.order = slices.Delete(m.order, at, at+1)
-	delete(m.byName, key{s.Account, s.Name})
+	delete(m.byName, s.key())
 	delete(m.byGroup, s.Group)
 	m.untrack(s)
 	m.changeClaims(s, (*claims).drop)
@@ -104,7 +105,7 @@ func (m *Machine) replace(old, next *Stream) {
 
 func (m *Machine) track(s *Stream) {
 	assert.True(distinct(s), "the replicas of a stream are on distinct servers", uint64(s.Group))
-	m.byName[key{s.Account, s.Name}] = s
+	m.byName[s.key()] = s
 	m.byGroup[s.Group] = s
 	if s.Config.Restoring() {
 		m.restoring++
@@ -118,7 +119,7 @@ func (m *Machine) track(s *Stream) {
 	m.sum += hashStream(s)
 	m.quotas.count(s, 1)
 	m.planner.count(s, 1)
-	m.copiers.add(s, s.Config.Origins())
+	m.copiers.add(s, s.origins())
 	m.directMirrors.add(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))
 }
@@ -136,7 +137,7 @@ func (m *Machine) untrack(s *Stream) {
 	m.sum -= hashStream(s)
 	m.quotas.count(s, -1)
 	m.planner.count(s, -1)
-	m.copiers.remove(s, s.Config.Origins())
+	m.copiers.remove(s, s.origins())
 	m.directMirrors.remove(s, s.directOrigins())
 	m.markDirty(uint64(s.Group))
 }

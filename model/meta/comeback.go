@@ -49,6 +49,7 @@ func (m *Machine) Deleted(group ident.Group, server ident.Server) bool {
 }
 
 func (m *Machine) shelve(s *Stream, forRestore bool, out *effect.List) {
+	s = m.cancelExchange(s, out) // or it would return sealed
 	holder := *m.Server(s.Former[0].Server)
 	holder.Shelved = append(slices.Clip(holder.Shelved), Shelved{s.Group, appendStream(nil, s), forRestore})
 	m.putServer(&holder)

@@ -89,7 +89,7 @@ type claimChange struct {
 // changeClaims queues a change for each subject of a stream. Every comparison in Apply empties the queue, so it holds at most two elements
 // for each stream.
 func (m *Machine) changeClaims(s *Stream, change func(c *claims, pattern string, group ident.Group)) {
-	m.claiming = append(m.claiming, claimChange{s.Account, s.Group, s.Config.Subjects, change})
+	m.claiming = append(m.claiming, claimChange{s.Account, s.Group, s.claimed(), change})
 	if len(m.claiming) == 1 && subject.Cost(s.Config.Subjects...) < sliceUnits {
 		m.updateClaims(sliceUnits)
 	}

@@ -54,16 +54,14 @@ func (m *Machine) endRestore(c command.EndRestoreArgs, out *effect.List) (group 
 	if old == nil || !old.Config.Restoring() {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
+	if old.Config.IsSuccessor() {
+		m.endExchange(old, c.Complete, out)
+		return old.Group, nil
+	}
 	if !c.Complete {
 		m.remove(old)
 		out.Add(effect.GroupDeleted).Group = old.Group
 		return old.Group, nil
 	}
-	stream := *old
-	stream.Config = old.Config.Restored()
-	stream.JSON = stream.Config.AppendJSON(nil)
-	stream.Version = m.nextVersion(old)
-	m.replace(old, &stream)
-	out.Add(effect.GroupUpdated).Group = stream.Group
-	return stream.Group, nil
+	return m.reconfigure(old, old.Config.Restored(), out).Group, nil
 }

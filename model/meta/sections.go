@@ -189,11 +189,11 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 		return fmt.Errorf("stream of group %d: %w", id, err)
 	}
 	s.Group = ident.Group(id)
-	if m.byGroup[ident.Group(id)] != nil || m.byName[key{s.Account, s.Name}] != nil {
+	if m.byGroup[ident.Group(id)] != nil || m.byName[s.key()] != nil {
 		return fmt.Errorf("%w: group %d is there twice", ErrSection, id)
 	}
 	m.updateClaims(math.MaxInt)
-	if m.claimsOf(s.Account).overlaps(Want(s.Config.Subjects), s.Group) { // the streams were admitted in another order, or without a bound
+	if m.claimsOf(s.Account).overlaps(Want(s.claimed()), s.Group) { // the streams were admitted in another order, or without a bound
 		return fmt.Errorf("%w: group %d captures subjects of another stream", ErrSection, id)
 	}
 	m.insert(s)

@@ -108,8 +108,15 @@ func (r *registry) setCatalogGroup(g *Group) {
 // addStream registers the group of a stream.
 func (r *registry) addStream(g *Group) {
 	r.byID[g.ID] = g
-	r.byName[streamKey{g.Entry.Account, g.Entry.Name}] = g
-	r.last = nameLookup{}
+	r.nameStream(g)
+}
+
+// nameStream lets Named find a stream. A successor gets its name only with the exchange, because acks belong to the held stream until then.
+func (r *registry) nameStream(g *Group) {
+	if !g.Entry.Config.IsSuccessor() {
+		r.byName[streamKey{g.Entry.Account, g.Entry.Name}] = g
+		r.last = nameLookup{}
+	}
 }
 
 // removeStream forgets the group of a deleted stream.

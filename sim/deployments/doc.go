@@ -21,7 +21,8 @@
 // request before them has ended. A publish and a fault go on in the background, so the link above stalls after the first of 12 messages.
 //
 // The verbs of operators are "backup SITE", "restore STREAM", "unpurge STREAM", "rebuild SITE", "relogin SITE", "failover hub" and
-// "finalize SITE". A site with the option image=OTHER is installed from a copy of that site's disk.
+// "finalize SITE". A site with the option image=OTHER is installed from a copy of that site's disk. With kill=N, the command that
+// undoes a purge is killed after N steps, and run again.
 //
 // The files, in the order in which a case passes through them:
 //

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
+
+	"weir/sim/internal/runbook"
 )
 
 // This file draws what MQTT clients and operators do.
@@ -159,7 +162,10 @@ func (d *drawer) runbook() {
 			d.add("purge", stream.name)
 		}
 		traffic()
-		d.add(verb, stream.name)
+		options := d.add(verb, stream.name)
+		if verb == "unpurge" { // a draw of its own would change all later cases
+			options["kill"] = strconv.Itoa(len(d.story) % (runbook.UndoSteps + 1))
+		}
 	}
 	traffic()
 }

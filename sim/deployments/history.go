@@ -23,6 +23,8 @@ type history struct {
 	// restoring is the restore point from which the stream will come back next, or nil. restored is set once that has happened.
 	restoring *restorePoint
 	restored  bool
+	// undoing is set while a purge is undone.
+	undoing bool
 }
 
 // entry is one message in one stream.
@@ -92,6 +94,9 @@ func (h *history) loadDuring(p period, counts func(*entry) bool) (peak load) {
 func (h *history) store(e *entry) {
 	if former := h.live[e.seq]; former != nil && former.message == e.message && former.subject == e.subject {
 		return // a restore or a restart has stored it again
+	}
+	if h.undoing && h.storeAgain(e) {
+		return
 	}
 	if n := len(h.entries); n > 0 && h.entries[n-1].seq >= e.seq && (!h.restored || h.live[e.seq] != nil) {
 		h.remove(func(seq uint64) bool { return seq >= e.seq }) // the stream has gone back, and uses sequences again

@@ -170,20 +170,6 @@ func (r *run) restoreStream(s step) {
 	})
 }
 
-// undoPurge follows "Undoing a purge" in restore.md, for a stream whose configuration needs no extra work.
-func (r *run) undoPurge(s step) {
-	purged := r.stream(s.name)
-	needsExtraWork := purged == nil || purged.ever("from", "sealed", "allow_msg_schedules", "discard", "allow_msg_counter", "deny_purge", "republish")
-	if needsExtraWork || purged.account() != "A" || len(r.copiesOf(purged)) > 0 {
-		return
-	}
-	r.goBack(purged.site, purged, func(point uint64) {
-		r.command(s, purged.site, func(ctx context.Context, nc *nats.Conn) error {
-			return r.backupOf(purged.site).UndoPurge(ctx, nc, point, purged.name)
-		})
-	})
-}
-
 // hasOtherData reports whether a site has data that the rules could not follow through its loss.
 func (l *ledger) hasOtherData(site string) bool {
 	ofGuest := slices.ContainsFunc(l.streams, func(s *stream) bool { return s.site == site && s.account() != "A" })
@@ -273,10 +259,7 @@ func (h *history) rewind(point *restorePoint) {
 		switch {
 		case e.undone || e.life.to.Before(point.taken.from):
 		case e.life.from.Before(point.taken.from) && e.life.to.After(point.taken.to):
-			if e.life.to != forever {
-				e.gaps = append(e.gaps, period{e.life.to, time.Now()})
-			}
-			e.life.to, h.live[e.seq] = forever, e
+			h.revive(e)
 		default:
 			e.undone, e.life.to = true, earliest(e.life.to, time.Now())
 			if h.live[e.seq] == e {

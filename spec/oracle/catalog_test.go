@@ -47,7 +47,7 @@ func TestCatalogAgreesWithOracle(t *testing.T) {
 				r.register()
 			default:
 				pick(d, r.create, r.create, r.update, r.update, r.update, r.manage, r.manage, r.manage, r.manage, r.register, r.administer, r.restart,
-					r.redistribute, r.redistribute)()
+					r.redistribute, r.redistribute, r.exchange)()
 			}
 		}
 	})
@@ -137,13 +137,28 @@ func (r *catalogRun) update() {
 		return
 	}
 	s := pick(r, r.oracle.Streams...)
-	c := s.Config.Restored().Clone()
-	for range 1 + r.IntN(2) {
+	c := s.Config.Restored().Released().Clone()
+	for range r.IntN(3) {
 		r.change(c)
 	}
 	if limits := r.normalize(c); limits != nil {
 		r.apply(r.view.Update(s.Account, c, limits), r.oracle.Update(s.Account, c, limits, &r.view))
 	}
+}
+
+// exchange ends an exchange, or begins one.
+func (r *catalogRun) exchange() {
+	if len(r.oracle.Streams) == 0 {
+		return
+	}
+	s := pick(r, pick(r, r.oracle.Streams...), r.oracle.Streams[len(r.oracle.Streams)-1])
+	if s.Config.IsSuccessor() {
+		complete := pick(r, true, false)
+		r.apply(meta.EndRestore(s.Group, complete), r.oracle.EndRestore(s, complete))
+		return
+	}
+	config := s.Config.Restored().Released().ForSuccession(s.Group, "a:label")
+	r.apply(r.view.Create(s.Account, config, &r.limits), r.oracle.BeginExchange(s, config))
 }
 
 // manage changes a stream other than by its configuration.
@@ -152,6 +167,9 @@ func (r *catalogRun) manage() {
 		return
 	}
 	s := pick(r, r.oracle.Streams...)
+	if s.Config.IsSuccessor() { // requests name streams, and so cannot reach it
+		s = r.oracle.Stream(s.Account, s.Name)
+	}
 	replica := pick(r, slices.Concat(s.Replicas, s.Replicas, s.Former, []meta.Replica{{ID: 999, Server: r.drawServer()}})...)
 	switch r.IntN(12) {
 	case 0:
@@ -265,7 +283,10 @@ func (r *catalogRun) apply(c command.Command, want jsapi.Code) {
 		has := func(kind effect.Kind) bool {
 			return slices.ContainsFunc(out.Effects, func(e effect.Effect) bool { return e.Kind == kind && e.Group == old.Group })
 		}
-		s := r.oracle.Stream(old.Account, old.Name)
+		var s *meta.Stream
+		if at := slices.IndexFunc(r.oracle.Streams, func(s *meta.Stream) bool { return s.Group == old.Group }); at >= 0 {
+			s = r.oracle.Streams[at]
+		}
 		r.equal("effects: deleted, updated, placed", []bool{has(effect.GroupDeleted), has(effect.GroupUpdated), has(effect.GroupPlaced)},
 			[]bool{s == nil, s != nil && s.Version != old.Version, s != nil && s.Placement != old.Placement})
 	}
@@ -276,7 +297,7 @@ func describeStreams(streams []*meta.Stream) (lines []string) {
 		c := s.Config
 		lines = append(lines, fmt.Sprintln(s.Account, s.Name, s.Group, s.Version, s.Replicas, s.Former, s.Placement, s.Converged, s.Moving,
 			s.Undo != nil, s.Undo != nil && s.Undo.Reason == jsapi.MoveForRebalance, c.Subjects, c.Replicas, c.MaxBytes, c.Placement,
-			s.Arrival))
+			s.Arrival, c.Sealed))
 	}
 	return lines
 }

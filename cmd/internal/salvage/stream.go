@@ -255,6 +255,7 @@ func (s *Stream) finish() {
 	} else if s.State.LastSeq > 0 {
 		s.State.FirstSeq = s.State.LastSeq + 1
 	}
+	s.Config = s.Config.Released()
 	if s.Config.Restoring() {
 		s.Config = s.Config.Restored()
 		s.Notes = append(s.Notes, "the stream was being restored, and may never have been complete")

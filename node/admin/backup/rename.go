@@ -72,9 +72,6 @@ func (r *Restore) stopExpiry(ctx context.Context, s *stored, config map[string]j
 // bucketPrefixes maps the start of the name of a bucket's stream to that of its subjects.
 var bucketPrefixes = map[string]string{"KV": "$KV.", "OBJ": "$O."}
 
-// appendSuffix marks a copy that is to be appended to its original, and so must keep the subjects of its messages.
-const appendSuffix = "_SINCE"
-
 // renameBucket moves the subjects of a bucket or object store, which hold its name. It reports whether both names are such.
 func (r *Restore) renameBucket(s *stored, config map[string]json.RawMessage) bool {
 	kind, oldName, _ := strings.Cut(s.Name, "_")
@@ -82,10 +79,6 @@ func (r *Restore) renameBucket(s *stored, config map[string]json.RawMessage) boo
 	prefix := bucketPrefixes[kind]
 	if prefix == "" || !sameKind || config["mirror"] != nil {
 		return false
-	}
-	if s.isCopy && r.As == s.Name+appendSuffix {
-		r.Out.say("%s: is no bucket: its messages keep their subjects, to be appended to %s", r.As, s.Name)
-		return true
 	}
 
 	// The messages of a mirror may have the name of its origin.

@@ -206,7 +206,7 @@ func (r *Restore) withRemedy(err error) error {
 const keepAlive = time.Second
 
 // upload sends the archive, which it reads meanwhile.
-func (r *Restore) upload(ctx context.Context, s *stored, to *importer.Upload) error {
+func (s *Selection) upload(ctx context.Context, from *stored, to *importer.Upload) error {
 	type piece struct {
 		frames   []byte
 		messages uint64
@@ -222,7 +222,7 @@ func (r *Restore) upload(ctx context.Context, s *stored, to *importer.Upload) er
 	var readErr error
 	go func() {
 		defer close(pieces)
-		readErr = r.Repository.Archive(ctx, s.Stream, s.head, func(frames []byte, messages uint64) error {
+		readErr = s.Repository.Archive(ctx, from.Stream, from.head, func(frames []byte, messages uint64) error {
 			pieces <- piece{bytes.Clone(frames), messages}
 			return ctx.Err()
 		})
@@ -240,7 +240,7 @@ func (r *Restore) upload(ctx context.Context, s *stored, to *importer.Upload) er
 				return to.Confirm(ctx)
 			}
 			frames = next.frames
-			r.Out.progress(s.Name, next.messages, s.Messages)
+			s.Out.progress(from.Name, next.messages, from.head.State.Msgs)
 		}
 
 		if err := to.Send(ctx, frames); err != nil {

@@ -4,6 +4,7 @@
 // which, and save.go copies each. schedule.go repeats that, deletes old points and exports the age of the last, and repair.go replaces an
 // index that the deletion could not read.
 // restore.go brings streams back, with the changes of rename.go and settings.go, and offline.go has what needs no server.
+// missing.go undoes a purge.
 package backup
 
 import (

@@ -18,6 +18,8 @@ type Head struct {
 	Edit func(*archive.Message)
 	// Skip is passed on to Intact.
 	Skip func(Gap)
+	// Addition, unless it is nil, has further messages for Archive.
+	Addition *Addition
 }
 
 // Gap is a range of sequences whose messages are lost.
@@ -123,7 +125,7 @@ func (r *Repository) Archive(ctx context.Context, s *Stream, head *Head, write f
 		return write(piece, count)
 	}
 
-	err := r.Intact(ctx, s, func(m *archive.Message) error {
+	err := r.withAddition(ctx, s, head, func(m *archive.Message) error {
 		count++
 		if head.Edit != nil {
 			head.Edit(m)
@@ -133,7 +135,7 @@ func (r *Repository) Archive(ctx context.Context, s *Stream, head *Head, write f
 			return nil
 		}
 		return flush()
-	}, head.Skip)
+	})
 	if err != nil {
 		return err
 	}

@@ -178,18 +178,39 @@ func TestUndoPurge(t *testing.T) {
 		c.publish("log", "cd")
 		c.want("LOG", "bcd")
 
-		if err := b.UndoPurge(ctx, c.Conn(), point.Number, "COPY"); !errors.Is(err, runbook.ErrNeedsJudgement) {
-			t.Errorf("for a mirror the result is %v", err)
+		for step := 1; step < runbook.UndoSteps; step++ {
+			if printed, err := b.UndoPurge(ctx, hub.Connect(), point.Number, "LOG", step); err == nil {
+				t.Errorf("the command has survived its kill at step %d:\n%s", step, printed)
+			}
+			c.want("LOG", "bcd")
 		}
-		check(b.UndoPurge(ctx, c.Conn(), point.Number, "LOG", "COPY"))
+		must(b.UndoPurge(ctx, c.Conn(), point.Number, "LOG", 0))
 		c.publish("log", "e")
-		for stream, letters := range map[string]string{"LOG": "abcde", "COPY": "abcde", "COPY_OLD": "abcd", "LOG_SINCE": "missing"} {
+		for stream, letters := range map[string]string{"LOG": "abcde", "COPY": "abcde"} {
 			c.want(stream, letters)
 		}
 		if subjects := must(log.Info(ctx, jetstream.WithSubjectFilter(">"))).State.Subjects; subjects["stored.log"] != 5 {
 			t.Errorf("the transform was not applied once to each message: %v", subjects)
 		}
 	})
+}
+
+func TestPinnedClusterUndoesAPurgeOnlyAfterItsUpgrade(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, hub *weirtest.Cluster) {
+		c, b := connect(t, hub), runbook.Backup(t.TempDir())
+		c.create("LOG", 3, "ab")
+		point := must(b.Save(t.Context(), c.Conn()))
+		check(must(c.Stream(t.Context(), "LOG")).Purge(t.Context()))
+
+		if _, err := b.UndoPurge(t.Context(), c.Conn(), point.Number, "LOG", 0); err == nil || !strings.Contains(err.Error(), "version 18") {
+			t.Errorf("while the cluster is pinned, the result is %v", err)
+		}
+		c.publish("LOG", "c")
+		runbook.Finalize(hub)
+		time.Sleep(settling)
+		must(b.UndoPurge(t.Context(), c.Conn(), point.Number, "LOG", 0))
+		c.want("LOG", "abc")
+	}, weirtest.Servers(3), runbook.With(runbook.Pinned))
 }
 
 func TestACloneHasTheMessagesAndThenGoesItsOwnWay(t *testing.T) {

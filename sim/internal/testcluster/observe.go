@@ -3,6 +3,7 @@ package testcluster
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"math"
 	"slices"
 
@@ -48,6 +49,8 @@ type observedGroup struct {
 	index   uint64
 	newest  storeMark
 	dropped map[string]uint64
+	// hidden has what a successor has stored, until it takes the place of its stream. It is nil for any other stream.
+	hidden map[uint64]effect.Effect
 }
 
 // observedLife is the state of a server from its start to its end.
@@ -130,7 +133,11 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 	if g == nil || g.created != m.Created() {
 		g = &observedGroup{stream: evidence.Stream{Site: c.siteName(), Account: m.Account(), Name: m.Name()}, created: m.Created()}
 		o.groups[key], g.dropped = g, map[string]uint64{}
-		o.Created(g.stream)
+		if m.Config().IsSuccessor() {
+			g.hidden = map[uint64]effect.Effect{}
+		} else {
+			o.Created(g.stream)
+		}
 	}
 	// A single server can use an index again, for a stream that it does not sync. Removals that it merely repeats do no harm.
 	if entry.index <= g.index && len(c.servers) > 1 {
@@ -144,8 +151,15 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 	for _, f := range entry.effects {
 		if mark := (storeMark{f.Time, f.Seq}); f.Kind == effect.Store && (f.Seq > g.newest.seq || mark.after(g.newest) || len(c.servers) > 1) {
 			g.newest = mark
-			o.Stored(g.stream, f.Seq, string(f.Subject), f.Header, f.Payload)
+			if g.hidden != nil {
+				g.hidden[f.Seq] = f
+			} else {
+				o.Stored(g.stream, f.Seq, string(f.Subject), f.Header, f.Payload)
+			}
 		}
+	}
+	if g.hidden != nil && !m.Config().Restoring() {
+		o.reportExchange(g)
 	}
 	for _, f := range entry.effects {
 		if queue := f.Name + string(f.Payload); f.Kind == effect.MQTTDropped && f.Seq > g.dropped[queue] {
@@ -162,6 +176,21 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 			o.Removed(g.stream, 0, math.MaxUint64, f.Seqs)
 		}
 	}
+}
+
+// reportExchange tells the witness that a stream has what its successor has stored, and nothing else.
+func (o *observer) reportExchange(g *observedGroup) {
+	var last uint64
+	for _, seq := range slices.Sorted(maps.Keys(g.hidden)) {
+		if seq > last+1 {
+			o.Removed(g.stream, last+1, seq-1, nil)
+		}
+		f := g.hidden[seq]
+		o.Stored(g.stream, seq, string(f.Subject), f.Header, f.Payload)
+		last = seq
+	}
+	o.Removed(g.stream, last+1, math.MaxUint64, nil)
+	g.hidden = nil
 }
 
 // queuesOf returns the queues in the stream of the MQTT sessions.

@@ -28,7 +28,7 @@ type Catalog struct {
 	maxMoves         int
 }
 
-// Stream returns a stream, even if it is being restored, or nil.
+// Stream returns a stream, even if it is being restored, or nil. It never returns a successor, because the held stream is older.
 func (c *Catalog) Stream(account, name string) *meta.Stream {
 	return find(c.Streams, func(s *meta.Stream) bool { return s.Account == account && s.Name == name })
 }
@@ -40,7 +40,7 @@ func (c *Catalog) Create(account string, config *jsapi.StreamConfig, limits *jsa
 	switch old := c.Stream(account, config.Name); {
 	case c.mirrorsItself(s):
 		return jsapi.CodeStreamInvalidConfig
-	case old != nil && old.Config.Equal(config):
+	case old != nil && old.Config.Released().Equal(config):
 		return 0
 	case old != nil:
 		return jsapi.CodeStreamNameExist
@@ -65,6 +65,9 @@ func (c *Catalog) Update(account string, config *jsapi.StreamConfig, limits *jsa
 	old := c.Stream(account, config.Name)
 	if old == nil || old.Config.Restoring() {
 		return jsapi.CodeStreamNotFound
+	}
+	if old.Config.Held() {
+		return c.updateHeld(old, config)
 	}
 	s, was := *old, old.Config
 	s.Config, s.Version = config, c.nextVersion(old)
@@ -105,7 +108,7 @@ func (c *Catalog) Delete(s *meta.Stream) jsapi.Code {
 			holder.Shelved = append(holder.Shelved, meta.Shelved{Group: s.Group})
 		}
 	}
-	c.Streams = without(c.Streams, s)
+	c.Streams = without(c.Streams, s, c.successor(s))
 	return 0
 }
 
@@ -123,6 +126,10 @@ func (c *Catalog) isLost(s *meta.Stream) bool {
 func (c *Catalog) EndRestore(s *meta.Stream, complete bool) jsapi.Code {
 	if !s.Config.Restoring() {
 		return jsapi.CodeStreamNotFound
+	}
+	if s.Config.IsSuccessor() {
+		c.endExchange(s, complete)
+		return 0
 	}
 	if s.Config, s.Version = s.Config.Restored(), c.nextVersion(s); !complete {
 		c.Streams = without(c.Streams, s)

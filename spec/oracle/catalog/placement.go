@@ -14,7 +14,7 @@ import (
 // Sorted returns the streams by account and name, the order in which they are repaired.
 func (c *Catalog) Sorted() []*meta.Stream {
 	return slices.SortedFunc(slices.Values(c.Streams), func(a, b *meta.Stream) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Group, b.Group))
 	})
 }
 

@@ -21,6 +21,9 @@ func (c *call) consumerPause(body []byte) {
 			c.refuse(err)
 			return
 		}
+		if c.refusedWhileHeld(entry) {
+			return
+		}
 		var config jsapi.ConsumerConfig
 		if request.PauseUntil != 0 {
 			config.PauseUntil = &request.PauseUntil

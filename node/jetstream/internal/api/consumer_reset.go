@@ -49,6 +49,10 @@ func (c *call) reset(r *Request) Outcome {
 		c.refuseReset(refused)
 		return Handled
 	}
+	if entry.Config.Held() && !disposable(state.Config()) {
+		c.refuseReset(jsapi.StreamHeld())
+		return Handled
+	}
 	asked := header.Has(r.Header, header.StreamIdentity)
 	back := command.Command{Kind: command.Reset, Consumer: state.ID(), StreamSeq: request.Seq}
 	c.backend.Propose(entry.Group, &back, func(result *effect.Effect) {

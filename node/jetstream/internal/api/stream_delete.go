@@ -28,7 +28,7 @@ const unconfirmedMax = 1024
 
 // streamDelete answers STREAM.DELETE.
 func (c *call) streamDelete(body []byte) {
-	if !c.requireEmpty(body) {
+	if c.answeredTicketRequest(body) || !c.requireEmpty(body) {
 		return
 	}
 	c.missing = c.deletedBefore

@@ -63,7 +63,7 @@ func (d *Dispatcher) selectsAny(filters []string, batch []byte) bool {
 // waits reports whether the consumer has sent everything, and would send a new message at once. Priority groups are left out, because they
 // choose a request by the backlog.
 func (c *activeConsumer) waits(state consumer.Ahead) bool {
-	if c.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
+	if c.out.len() > 0 || !nothingLeft(state) || c.paused(state.State) || state.AtMaxAckPending() {
 		return false
 	}
 	if c.push != nil {

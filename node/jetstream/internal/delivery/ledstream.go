@@ -13,6 +13,8 @@ type ledStream struct {
 	// busy has at least the consumers that are underWay. A timeout concerns only those, and a stream may have thousands of others.
 	busy  []*activeConsumer
 	added uint64
+	// held is the argument of the last Hold.
+	held bool
 }
 
 // membership is what a consumer knows about its place in a ledStream.

@@ -64,7 +64,7 @@ func (p *puller) mayPark(w ownWrite) bool {
 		return false
 	}
 	state := p.consumer.state()
-	if state == nil || state.Paused() {
+	if state == nil || p.consumer.paused(state) {
 		return false
 	}
 	if len(p.parked) >= parkedMax {
