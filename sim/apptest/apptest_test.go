@@ -162,6 +162,25 @@ func TestAccountsWebSocketsAndMQTT(t *testing.T) {
 	}
 }
 
+func TestALoginStaysAsItWasTypedAndIsNotShown(t *testing.T) {
+	t.Setenv("NATS_URL", "till:k7!sesame@localhost:1")
+	o := optionsFor(t, "")
+	o.Config = writeFile(t, `authorization { user: till, password: "k7!sesame" }`)
+	o.Test = []string{"sh", "-c", `echo "connecting to $NATS_URL"; "$0" orders; exit 1`, os.Args[0]}
+	expect(t, o, NoVerdict, "fails without any fault", "connecting to nats://till:[REDACTED]@127.0.0.1:")
+}
+
+func TestARareFailureIsBlamedOnItsFaultOnlyIfTheTestIsSteady(t *testing.T) {
+	// The fourth run has the fault, and the next four repeat it.
+	failingIn := func(runs string) Options {
+		o := optionsFor(t, "")
+		o.Runs, o.Test = 1, []string{"sh", "-c", `"$0" orders; case $WEIR_TEST_RUN in ` + runs + `) exit 1 ;; esac`, os.Args[0]}
+		return o
+	}
+	expect(t, failingIn("*_4|*_5"), Failed, "1 of 4 repeats")
+	expect(t, failingIn("*_4|*_5|*_10"), NoVerdict, "sometimes fails without any fault")
+}
+
 func TestWhatIsNotTestedHasNoVerdict(t *testing.T) {
 	const loseFourth = `"do": "lose", "message": "answer", "operation": "publish orders.*", "process": "test", "nth": 4`
 	shell := func(script string) []string { return []string{"sh", "-c", script, os.Args[0]} }

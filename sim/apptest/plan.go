@@ -125,13 +125,7 @@ func newPlan(o *Options, plain []result) *plan {
 const occurrencesMax = 10_000
 
 // holdTimeOf returns a time that outlasts the timeouts of a client, and the ack waits and leases of a run.
-func holdTimeOf(r result) time.Duration {
-	longest := max(clientTimeout, r.Expiry)
-	if r.AckWait <= testcluster.WaitMax {
-		longest = max(longest, r.AckWait)
-	}
-	return longest + 2*time.Second
-}
+func holdTimeOf(r result) time.Duration { return max(clientTimeout, r.Expiry) + 2*time.Second }
 
 // firstOfSubject returns the number of the message with which the nth different subject first occurs, or 0. Subjects with IDs do not count.
 func firstOfSubject(messages []testcluster.Recorded, n int) int {

@@ -66,13 +66,20 @@ func TestTheSimplestCasesComeFirstAndChecksAreSpared(t *testing.T) {
 	}
 }
 
+func TestAReplayTakesNoSubjectForHeaders(t *testing.T) {
+	messages := runOf("publish deposits").Messages
+	if forms := presentForms(fault{Process: testName, Operation: "publish withdrawals"}, messages, 0); forms != nil {
+		t.Errorf("the fault would aim at %q", forms)
+	}
+}
+
 func TestAHoldOutlastsTheAckWaitAndIsNotRepeatedInVain(t *testing.T) {
 	for _, c := range []struct {
 		overtaken []int
 		left      int
 	}{{overtaken: nil, left: 0}, {overtaken: []int{0}, left: 2}} {
 		run := runOf("put A.b")
-		run.AckWait = 30 * time.Second
+		run.Expiry = 30 * time.Second
 		p := newPlan(&Options{Faults: []string{hold}}, []result{run})
 		survived := result{faults: p.next()}
 		survived.FaultsMet, survived.Overtaken = 1, c.overtaken

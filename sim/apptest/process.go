@@ -6,12 +6,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
-	"net/url"
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -57,13 +54,14 @@ func servicesOf(commands []string) (services []program) {
 func addressVariables(ports testcluster.Ports) []string {
 	const host = "127.0.0.1"
 	address := func(variable, scheme string, port int, path string) string {
-		u := url.URL{Scheme: scheme, Host: net.JoinHostPort(host, strconv.Itoa(port)), Path: path}
-		// Many programs take their login from the URL.
-		first, _, _ := strings.Cut(os.Getenv(variable), ",")
-		if given, err := url.Parse(first); err == nil {
-			u.User = given.User
+		// Many programs take their login from the URL. It stays as it was typed, because libraries differ in whether they need a scheme, and
+		// in whether they decode percent signs.
+		given, _, _ := strings.Cut(os.Getenv(variable), ",")
+		if _, rest, hasScheme := strings.Cut(given, "://"); hasScheme {
+			given = rest
 		}
-		return variable + "=" + u.String()
+		login := given[:strings.LastIndex(given, "@")+1]
+		return fmt.Sprintf("%s=%s://%s%s:%d%s", variable, scheme, login, host, port, path)
 	}
 	return []string{
 		address("NATS_URL", "nats", ports.NATS, ""), address("NATS_WEBSOCKET_URL", "ws", ports.WebSocket, ""),

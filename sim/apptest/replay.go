@@ -78,11 +78,10 @@ func (r *runner) replayCase(ctx context.Context, c faults, firstChange int) (res
 // presentForms returns the operations after some faults that differ from that of f only in their headers. It returns none if the operation of
 // f occurs itself.
 func presentForms(f fault, messages []testcluster.Recorded, afterFaults int) (operations []string) {
-	at := strings.LastIndex(f.Operation, " with") // also finds "without"
-	if at < 0 {
+	bare, headers := testcluster.CutHeaders(f.Operation)
+	if headers == "" {
 		return nil
 	}
-	bare := f.Operation[:at]
 	for _, m := range messages {
 		if m.Process != f.Process || m.Faults < afterFaults || !m.Operation.Fits(bare) {
 			continue

@@ -177,7 +177,8 @@ func (r *runner) run(ctx context.Context, c faults) (res result) {
 		res.failure, res.hung, res.explanation = err.Error(), limited.Err() != nil, cluster.Explain()
 	}
 	for _, p := range processes {
-		res.processes = append(res.processes, processResult{p.name, p.label, isClosed(p.connected), isClosed(p.exited), p.output()})
+		output := cluster.HideSecrets(p.output()) // programs often print their URL, and a report ends up in the log of a build
+		res.processes = append(res.processes, processResult{p.name, p.label, isClosed(p.connected), isClosed(p.exited), output})
 	}
 	return res
 }

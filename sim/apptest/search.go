@@ -20,6 +20,8 @@ const (
 	// patience is how many more cases a search tries after a failure that is not reliable. Its fault has helped a race by chance, and a fault
 	// that forces the race is often near.
 	patience = 20
+	// controlRuns is the number of further runs without faults that must pass before a failure counts that is not reliable.
+	controlRuns = 20
 	// progressEvery is the time between two lines of progress.
 	progressEvery = 10 * time.Second
 )
@@ -52,7 +54,7 @@ type search struct {
 	findings []finding
 	// gaveUp is the first run in which the test has only given up at a write. It is reported if the search finds nothing better.
 	gaveUp *finding
-	// unprovoked is the first run that has failed before its fault.
+	// unprovoked is the first run that has failed before its fault, or without one.
 	unprovoked *result
 }
 
@@ -79,6 +81,9 @@ func (r *runner) search(ctx context.Context) (code int, err error) {
 
 	if err = s.tryCases(ctx); err == nil && s.gaveUp != nil && !s.foundBug() {
 		err = s.confirm(ctx, *s.gaveUp)
+	}
+	if err == nil && s.foundBug() && s.findings[0].again < reliableRepeats {
+		err = s.ruleOutChance(ctx)
 	}
 	if err != nil && !s.foundBug() {
 		s.say("%s", s.tally())
@@ -212,6 +217,17 @@ func (s *search) confirm(ctx context.Context, f finding) error {
 		s.budget = min(s.budget, s.judged+patience)
 	}
 	return nil
+}
+
+// ruleOutChance looks whether the test also fails without faults. A flaky test fails in its final check, and so after any fault. In a long
+// search, some of those failures repeat by chance.
+func (s *search) ruleOutChance(ctx context.Context) error {
+	s.say("no failure is reliable, so the test runs up to %d more times without faults", controlRuns)
+	results, err := s.repeat(ctx, make([]faults, controlRuns), (*result).failed)
+	if err == nil && results[len(results)-1].failed() {
+		s.unprovoked = &results[len(results)-1]
+	}
+	return err
 }
 
 // foundBug reports whether a fault has made the test fail more often than chance explains.

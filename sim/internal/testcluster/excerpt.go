@@ -24,6 +24,9 @@ func (c *Cluster) Note(format string, args ...any) {
 	c.add(&c.timeline, &note{text: fmt.Sprintf(format, args...), relevance: unusual})
 }
 
+// HideSecrets returns a text without the passwords and tokens of the configuration and of the clients' logins. It is safe for concurrent use.
+func (c *Cluster) HideSecrets(text string) string { return c.secrets.hide(text) }
+
 // excerptLines is the length of an excerpt.
 const excerptLines = 24
 

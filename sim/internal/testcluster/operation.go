@@ -49,11 +49,25 @@ func (o Operation) Fits(pattern string) bool {
 	if verb, _, hasSubject := strings.Cut(pattern, " "); verb != o.Verb || !hasSubject {
 		return verb == o.Verb
 	}
-	wanted := Token.FindAllString(pattern, -1)
-	fits := func(name string) bool {
-		return slices.EqualFunc(wanted, Token.FindAllString(name, -1), func(want, token string) bool { return want == "*" || want == token })
+	tokens := Token.FindAllString(o.String(), -1)
+	fits := func(wanted string) bool {
+		return slices.EqualFunc(Token.FindAllString(wanted, -1), tokens, func(want, token string) bool { return want == "*" || want == token })
 	}
-	return fits(o.String()) || fits(o.WithHeaders())
+	if fits(pattern) { // an MQTT topic may have blanks, and so look as if it named headers
+		return true
+	}
+	bare, headers := CutHeaders(pattern)
+	return o.WithHeaders() == o.String()+headers && fits(bare)
+}
+
+// headerSuffix matches what WithHeaders adds to String.
+var headerSuffix = regexp.MustCompile(` (with \S+|without headers)$`)
+
+// CutHeaders splits a value of Aim.Operation into the verb with its subject, and the words that name headers. Those begin with a blank, or
+// are "".
+func CutHeaders(pattern string) (bare, headers string) {
+	headers = headerSuffix.FindString(pattern)
+	return strings.TrimSuffix(pattern, headers), headers
 }
 
 // isInbox reports whether a subject is one that a client library or a service import has made up for replies.

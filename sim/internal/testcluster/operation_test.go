@@ -34,6 +34,7 @@ func TestPatternsSelectOperations(t *testing.T) {
 	for pattern, want := range map[string]bool{ // order-free: independent cases
 		"publish": true, "publish orders.*": true, "publish *.7 with A+B": true,
 		"put": false, "publish *": false, "publish orders.8": false, "publish orders.* with A": false, "publish orders.* without headers": false,
+		"publish orders.*.*.*": false, // the words about the headers are no tokens of the subject
 	} {
 		if op.Fits(pattern) != want {
 			t.Errorf("%q fits: %t", pattern, !want)

@@ -16,7 +16,8 @@ type Recording struct {
 	Truncated bool
 	// AckWait is the longest time for which a consumer can wait before it delivers a message again.
 	AckWait time.Duration
-	// Expiry is the longest age limit of a stream, a bucket or a message, as far as it is at most WaitMax. Such a limit may be a lease.
+	// Expiry is the longest ack wait, or age limit of a stream, a bucket or a message, among those that are at most waitMax. An age limit may
+	// be a lease.
 	Expiry time.Duration
 	// FaultsMet counts the aimed faults that have met their messages, and SinceFault is how long ago the last of them did.
 	FaultsMet  int
@@ -40,8 +41,8 @@ type Recorded struct {
 	Faults int
 }
 
-// WaitMax is the longest timer of a server that a test is expected to wait for.
-const WaitMax = 90 * time.Second
+// waitMax is the longest timer of a server that a test is expected to wait for.
+const waitMax = 90 * time.Second
 
 // Recording returns what the attached processes have done so far.
 func (c *Cluster) Recording() (r Recording) {
@@ -77,7 +78,10 @@ func (r *Recording) learnFromAnswer(payload []byte) {
 	config := answer.Config
 	if config.AckPolicy != "none" {
 		// Two faults can use up two attempts.
-		r.AckWait = slices.Max(append([]time.Duration{r.AckWait, config.AckWait}, config.Backoff[:min(len(config.Backoff), 2)]...))
+		for _, wait := range append([]time.Duration{config.AckWait}, config.Backoff[:min(len(config.Backoff), 2)]...) {
+			r.AckWait = max(r.AckWait, wait)
+			r.learnExpiry(wait)
+		}
 	}
 	r.learnExpiry(config.MaxAge)
 }
@@ -94,7 +98,7 @@ func (r *Recording) learnFromWrite(m natsMessage) {
 }
 
 func (r *Recording) learnExpiry(limit time.Duration) {
-	if limit <= WaitMax {
+	if limit <= waitMax {
 		r.Expiry = max(r.Expiry, limit)
 	}
 }
