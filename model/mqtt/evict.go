@@ -90,7 +90,11 @@ type planner struct {
 	steps int
 }
 
+// add makes a queue a candidate, unless it is exempt from evictions.
 func (p *planner) add(c *candidate) {
+	if c.box.isBoundedBySenders() {
+		return
+	}
 	p.queues = append(p.queues, c)
 	p.total += c.bytes()
 }

@@ -16,6 +16,7 @@ import "weir/model/rules"
 //
 // Storage is different. If a queue wants a message for which there is no storage, the publish is refused, so the publisher still has it.
 // If the queues take more than their share of storage or memory, the leader evicts their oldest messages (PlanLeafEviction).
+// That spares the messages that are parked for a stream of this account (leafparked.go).
 
 // LeafQueueMax bounds the messages that wait in a leaf queue. Beyond it, the oldest are dropped.
 const LeafQueueMax = 1 << 20

@@ -20,7 +20,7 @@ import (
 //	the name                       a new container          it has the same domain, and no connection holds the queue
 //	the domain of an unnamed site  an edited configuration  no connection holds the queue
 //	the user                       new credentials          it has a name and the same domain, it is no clone, and the new user may read the whole queue
-//	the data directory             a restore on a new disk  its sessions come from a backup, and no connection holds the queue
+//	the data directory             a restore on a new disk  its streams come from a backup, and no connection holds the queue
 //
 // findSite has these rules, and those for users whom an auth callout has not named, and for queues from before sites had identities.
 //
@@ -37,7 +37,7 @@ type LeafIdentity struct {
 	Directory uint64
 	// Domain is its JetStream domain.
 	Domain string
-	// Named is set if LeafLogin.Name has been configured, and Restored if the sessions of the far end come from a backup.
+	// Named is set if LeafLogin.Name has been configured, and Restored if a stream of the far end comes from a backup.
 	Named, Restored bool
 	// Continuity tells a site with a new user from a clone of its disk.
 	Continuity Continuity
@@ -180,8 +180,8 @@ func findFormerUser(queues []*leafQueue, login *LeafLogin) *leafQueue {
 }
 
 // findFormerDirectory returns the queue that a site has had with another data directory, or nil. Only a site that has been restored
-// gets that queue. A site on an empty disk has no sessions, and would discard the messages. A site that has gone back to a release without
-// queues finds the queue too, but only so that an IdleLeaf can stop it from filling.
+// gets that queue. A site on an empty disk has neither sessions nor streams, and would discard the messages.
+// A site that has gone back to a release without queues finds the queue too, but only so that an IdleLeaf can stop it from filling.
 func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	id := &login.Identity
 	keepsNoQueues := !id.hasDirectory() && id.Named

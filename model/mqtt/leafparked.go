@@ -48,6 +48,29 @@ const OfAccount = " of account "
 // OfImporter reports whether a LeafLogin.Stream names a stream of an importing account.
 func OfImporter(stream string) bool { return strings.Contains(stream, OfAccount) }
 
+// InboxPrefix begins the reply subjects under which a gateway awaits the answers of streams.
+const InboxPrefix = "$MQTT.inbox."
+
+// isBoundedBySenders reports whether a mailbox is a parked queue whose overflow stays at the far ends. Such a queue stops growing well
+// within its share of storage and memory, so it is never the cause of a shortage, and no eviction takes its messages.
+func (box *mailbox) isBoundedBySenders() bool {
+	if box.session == nil || box.session.leaf == nil {
+		return false
+	}
+	stream := box.session.leaf.login.Stream
+	return stream != "" && !OfImporter(stream) && box.table.has(rules.MQTTSendersKeepOverflow)
+}
+
+// UnevictableBytes returns the size of the messages in the queues that are bounded by their senders. Replicas may differ in it.
+func (t *Table) UnevictableBytes() (bytes int64) {
+	for _, q := range t.leafs.parked {
+		if q.isBoundedBySenders() {
+			bytes += q.queue.Bytes() + q.window.Usage().Bytes
+		}
+	}
+	return bytes
+}
+
 // park applies a Park, which adds a message to the parked queue of a stream. op.Conn has the queue of the link that the message came over.
 func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	t := set.table

@@ -198,3 +198,19 @@ func TestRepeatedCrossSaysWhatImportersMayLackFromVersion18(t *testing.T) {
 		expect(t, fmt.Sprint("the tokens at version ", version), tokens, want)
 	}
 }
+
+func TestEvictionsSpareTheQueueOfAnOwnStreamFromVersion18(t *testing.T) {
+	for _, test := range []struct {
+		version rules.Version
+		stream  string
+		evicted bool
+	}{{17, "S", true}, {18, "S", false}, {18, "S" + OfAccount + "B", true}} {
+		f := fixtureAt(test.version)
+		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
+		f.do(openOp(shopConn), park, park)
+		for i, plan := range []Eviction{f.PlanLeafEviction(1, 0, false), f.PlanLeafEviction(1, 0, true), f.PlanEviction(1, 0), f.PlanShortening(1, 0)} {
+			expect(t, fmt.Sprint("whether plan ", i, " evicts in ", test), plan.Control != nil, test.evicted)
+		}
+		expect(t, fmt.Sprint("whether bytes are unevictable in ", test), f.UnevictableBytes() > 0, !test.evicted)
+	}
+}

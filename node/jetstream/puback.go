@@ -9,6 +9,7 @@ import (
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/batch"
+	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
 	"weir/node/replica"
 )
@@ -42,7 +43,7 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 	}
 
 	reply := batch.Reply(result.Cmd)
-	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
+	if g.Stream == nil || !forward.Answers(g.Stream.Config(), reply) {
 		return
 	}
 	if result.Err != nil {
@@ -73,7 +74,7 @@ func (in *ingest) sendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck)
 
 // sendPubAckError tells a publisher why its message is not stored, unless the publisher expects no answer.
 func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsapi.Error) {
-	if len(reply) == 0 || g.Entry.Config.NoAck {
+	if !forward.Answers(g.Entry.Config, reply) {
 		return
 	}
 	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
@@ -100,7 +101,7 @@ func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refu
 		return
 	}
 
-	if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
+	if forward.Answers(g.Entry.Config, m.Reply) {
 		in.sendPubAck(g, m.Reply, jsapi.PubAck{Seq: original, Duplicate: true})
 	}
 }

@@ -75,6 +75,15 @@ var tamperings = map[string]tampering{
 	"pinned-site-restores-without-skip":    {"delivered", func(l *ledger) { l.restores[0].withoutSkip = false }},
 	"restore-brings-message-back":          {"delivered", eachEntry(func(e *entry) { e.gaps = nil })},
 
+	"restored-callout-site-misses-its-queue": {"stored", forgetWaiting},
+	"qos-0-passes-queue-at-full-stream": {"stored-in-order", func(l *ledger) {
+		queued := l.sessionsAt("hub").copies
+		for _, m := range l.messages {
+			if m.previous != nil && len(queued[m.id]) == 0 {
+				queued[m.id] = queued[m.previous.id] // as if the queue had taken it too
+			}
+		}
+	}},
 	"link-drops-what-it-is-denied": {"dropped-for-cause", func(l *ledger) {
 		rights := l.rights["shop"]
 		rights[len(rights)-1].step = step{"reload", "shop", map[string]string{"link.subscribe.deny": "[b.>]"}}

@@ -88,6 +88,9 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 	if v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site)) {
 		return true
 	}
+	if v.except(calloutsStrand, v.rebuiltOnTheWay(m, site) && v.stranded(m, site)) {
+		return true
+	}
 	for _, d := range v.drops {
 		leadsThere := d.site != site && (d.leadsTo(site) || (d.site != "hub" && d.leadsTo("hub")))
 		if slices.Contains(passed, d.site) && !d.at.Before(m.sent) && (leadsThere || (d.site == site && own(d))) && v.spend(destination, d, d.count) {
@@ -95,6 +98,15 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 		}
 	}
 	return false
+}
+
+// stranded reports whether the hub ends with a message for a leaf node that has got a new data directory and a new user at once, because
+// the callout of the stories names no user.
+func (v *verdict) stranded(m *message, site string) bool {
+	rebuilt := func(r restore) bool { return r.site == site && r.stream == nil }
+	kept := func(e *entry) bool { return e.life.to == forever }
+	return v.site("hub").has("callout") && site != "hub" && site != m.site && slices.ContainsFunc(v.restores, rebuilt) &&
+		v.wantedBeyond(m, site) && slices.ContainsFunc(v.sessionsAt("hub").copies[m.id], kept)
 }
 
 // droppedBehind reports whether a site on the way of a message to another has reported any drop since the message was sent.
@@ -236,7 +248,8 @@ func (v *verdict) judgeLeftovers(site string) {
 	for _, e := range v.sessionsAt(site).entries {
 		if m := e.message; m != nil && !m.has("retain") && !e.undone && v.now.Sub(e.life.from) > recovery {
 			v.concernMessage(m, site, nil)
-			v.demand("drained", e.life.to != forever, "%s still keeps %v", site, m)
+			stranded := site == "hub" && slices.ContainsFunc(v.sites(), func(leaf string) bool { return v.stranded(m, leaf) })
+			v.demand("drained", e.life.to != forever || v.except(calloutsStrand, stranded), "%s still keeps %v", site, m)
 		}
 	}
 }

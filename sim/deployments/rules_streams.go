@@ -119,8 +119,9 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	// A work queue makes room in a subject by itself. Under the policy limits, the subject can be full for ever.
 	underLimits := slices.ContainsFunc(v.configsDuring(s, waiting), func(c step) bool { return !c.removesOnAck() })
 	refuses := v.neverTakes(s, m, waiting) || (m.site != s.site && underLimits && v.subjectFull(s, m, waiting))
-	// No ack covers a will, a stream with no_ack or that of another account, so nothing waits for room there.
-	unrefusable := m.has("will") || s.ever("no_ack") || s.account() != m.account()
+	// No ack covers a will or the stream of another account, so nothing waits for room there. Only a link waits for a stream with no_ack.
+	unanswered := s.ever("no_ack") && (m.site == s.site || v.site(s.site).has("pinned"))
+	unrefusable := m.has("will") || unanswered || s.account() != m.account()
 	heldBack, arriving := m.site != s.site && v.heldBack(m, s.site, way), soonAfter(m.underWay())
 	if heldBack {
 		arriving = waiting
@@ -452,8 +453,19 @@ func (v *verdict) judgeCopies(s *stream, m *message) {
 	}
 	inOrder := slices.Index(s.entries, s.copies[m.previous.id][0]) < slices.Index(s.entries, copies[0])
 	reconnected := !m.acknowledged() && slices.ContainsFunc(m.connection.down, period{m.previous.sent, m.sent}.overlaps)
-	v.demand("stored-in-order", inOrder || reconnected || v.wentBackUpstream(s, m.previous),
+	v.demand("stored-in-order", inOrder || reconnected || v.wentBackUpstream(s, m.previous) || v.except(qos0Passes, v.passedQueued(s, m)),
 		"%s has stored %v before the one that was sent first", s.name, m)
+}
+
+// passedQueued reports whether a message at QoS 0 has crossed a link outside its queue, while the one before it was in that queue, and a
+// stream at the other end has had no room for that one. The stream is s or one of its origins.
+func (v *verdict) passedQueued(s *stream, m *message) bool {
+	queued := v.sessionsAt(m.site).copies
+	return m.fromMQTT() && m.number("qos") == 0 && len(queued[m.id]) == 0 && len(queued[m.previous.id]) > 0 &&
+		slices.ContainsFunc(v.upstream(s), func(u *stream) bool {
+			waiting := soonAfter(m.previous.underWay())
+			return u.site != m.site && len(v.ways(u, m)) > 0 && (v.lacksRoom(u, m.previous, waiting) || v.mayWait(m.previous, u.site, waiting))
+		})
 }
 
 // wentBackUpstream reports whether a restart or a restore has set back a stream or a queue on the way of a message, which then comes again.

@@ -131,6 +131,9 @@ func (q *QueueLink) mayWaitForQueue(m *subs.Message) bool {
 	if q.mode != KeepsAll || !isUnqueuedLive || !bytes.HasPrefix(m.Header, []byte(header.MQTTStart)) {
 		return false
 	}
+	if m.ComesFromStream() {
+		return false // the deliveries of a consumer must all take the same way, whoever has published them, or they get out of order
+	}
 	// Each server of a leaf cluster gets the live message over a link of its own, and only one of those links has the queue.
 	l := q.leaf
 	toLeafCluster := !l.link.Up && l.remote.cluster != "" && l.remote.cluster != l.remote.name

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/api"
@@ -89,13 +90,19 @@ func (fw *Forwarder) refuseRequest(a *multiraft.Account, m *Message) {
 	}
 }
 
+// Answers reports whether a stream answers a publish with a reply subject. The option no_ack leaves the answer to the subscribers of the
+// message. But a message from the queue of a link goes to the stream alone, and its sender may delete it only when it has been stored.
+func Answers(config *jsapi.StreamConfig, reply []byte) bool {
+	return len(reply) > 0 && (!config.NoAck || bytes.HasPrefix(ClientReply(reply), []byte(mqtt.InboxPrefix)))
+}
+
 // refusePublish sends a PubAck with an error. A server without JetStream does not know the name of the stream.
 func (fw *Forwarder) refusePublish(a *multiraft.Account, id ident.Group, reply []byte, err *jsapi.Error) {
-	name, noAck := "", false
+	name, answers := "", len(reply) > 0
 	if g := fw.Groups.Get(id); g != nil && g.Entry != nil {
-		name, noAck = g.Entry.Name, g.Entry.Config.NoAck
+		name, answers = g.Entry.Name, Answers(g.Entry.Config, reply)
 	}
-	if len(reply) > 0 && !noAck {
+	if answers {
 		a.Send(reply, nil, jsapi.AppendPubAckError(nil, name, err))
 	}
 }

@@ -77,7 +77,7 @@ type Hello struct {
 	IsPrimary bool
 	// JetStreamElsewhere is set by a server without JetStream if another server of its cluster has JetStream.
 	JetStreamElsewhere bool
-	// Restored says that the session stream comes from a backup. Weir 0.14.0 sends neither this field nor the later ones.
+	// Restored says that a stream of the account comes from a backup. Weir 0.14.0 sends neither this field nor the later ones.
 	Restored bool
 	// KeepsOverflow says that the end can be asked to keep the messages for a slow stream in its queue, by a filter with mqtt.WantedLater.
 	KeepsOverflow bool

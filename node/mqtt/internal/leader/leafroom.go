@@ -113,9 +113,12 @@ func (ls *ledStream) leafRoom() int64 {
 
 // leafStorageExcess returns how many bytes of storage the leaf queues should give up, and how many they may keep in any case.
 func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int64) {
-	queued, room := ls.group.Stream.MQTT().QueueStorage(), ls.leafRoom()
+	// Parked messages have a bound of their own (parked.go). They take from the room as they will once their stream has stored them.
+	table := ls.group.Stream.MQTT()
+	parked := table.UnevictableBytes()
+	queued, room := table.QueueStorage()-parked, max(ls.leafRoom()-parked, 0)
 	bound := room / leafRoomShare
-	if queued == 0 || queued+incomingBytes <= bound {
+	if queued <= 0 || queued+incomingBytes <= bound {
 		return 0, 0
 	}
 	margin := bound / leafSparedShare

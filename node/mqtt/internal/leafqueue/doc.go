@@ -58,7 +58,7 @@
 //
 // These destinations can miss a message without a report:
 //
-//   - A stream with no_ack never answers, so a message counts as committed once it has been sent there (streamPipeline.storeBatch).
+//   - Before rules.MQTTSendersKeepOverflow, a message for a stream with no_ack counts as committed once it is sent (streamPipeline.storeBatch).
 //   - A parked message is deleted if no stream captures its subject any more (parkedReader.moveMessages).
 //   - The ack waits only two seconds for the table of an importer (acks.go). If that table cannot commit for longer, and the server then
 //     fails, the importer's MQTT clients and links miss the message. The streams of an importer have the full guarantee.

@@ -22,7 +22,8 @@ import (
 //	receiving  delayed   confirmed by the session table (delay)  liveOrder.delayed  the sessions of the link's account
 //
 // A deferred message follows the earlier ones as a frame without a position, which is never acknowledged or repeated. The order is not
-// promised: the receiving end lets a message go on at once if it has no room to keep it.
+// promised: the receiving end lets a message go on at once if it has no room to keep it. Nor does the message wait for a stream that refuses
+// earlier ones. It cannot be parked without a position, and to drop it would cost the messages of other publishers that the stream can take.
 //
 // NATS subscribers get the messages of every QoS live, so they need none of this. receiver.go explains the inbox, and doc.go the terms.
 

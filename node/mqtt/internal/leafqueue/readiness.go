@@ -5,12 +5,14 @@ import (
 	"strings"
 	"time"
 
+	"weir/model/meta"
 	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/spec/splitmix"
 )
@@ -38,8 +40,8 @@ type assessment struct {
 	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream was found deleted.
 	// Both are 0 while the stream exists.
 	creationAskedAt, foundDeletedAt int64
-	// restored says whether the session stream has come from a backup. It is a cache, which is valid for the Raft group restoredOf.
-	restored   bool
+	// restored is nil or caches comesFromBackup. It is valid while the session stream has the Raft group restoredOf, which is 0 for none.
+	restored   *bool
 	restoredOf ident.Group
 }
 
@@ -86,6 +88,7 @@ func (a *Account) mayTrustCatalog() bool {
 func (a *Account) assessStreams() {
 	stream, hadStream := a.sessionStream(), a.hello.HasSessionStream
 	a.hello.Readiness, a.hello.Reason, a.hello.HasSessionStream = crossing.Able, "", stream != nil
+	a.hello.Restored = a.comesFromBackup(stream)
 	if stream == nil {
 		if hadStream {
 			a.foundDeletedAt = a.ends.Step.Mono
@@ -97,11 +100,21 @@ func (a *Account) assessStreams() {
 	}
 
 	a.creationAskedAt, a.foundDeletedAt = 0, 0
-	if stream.ID != a.restoredOf { // WasRestored parses JSON, which is too slow for each review
-		a.restoredOf, a.restored = stream.ID, stream.Entry.WasRestored()
-	}
-	a.hello.Restored = a.restored
 	a.updateCatalogFilters()
+}
+
+// comesFromBackup reports whether any stream of the account has been restored. That need not be the session stream, which may be nil,
+// because a backup can be older than that stream.
+func (a *Account) comesFromBackup(sessions *multiraft.Group) bool {
+	var id ident.Group
+	if sessions != nil {
+		id = sessions.ID
+	}
+	// WasRestored parses JSON, which is too slow for each review. The answer matters only until a queue begins, and that takes sessions.
+	if a.restored == nil || id != a.restoredOf {
+		a.restoredOf, a.restored = id, new(slices.ContainsFunc(a.ends.Groups.Catalog().Streams(a.name), (*meta.Stream).WasRestored))
+	}
+	return *a.restored
 }
 
 // setUnable makes the greeting say that the account cannot have queues. Of its other fields, only the system stays.

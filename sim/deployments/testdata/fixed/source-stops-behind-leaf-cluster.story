@@ -1,4 +1,4 @@
-# A source at the hub stops for good in the middle of a stream of a leaf cluster, after its link has stalled.
+# A leaf cluster delivers a stored MQTT message at QoS 0 by another link than the next message, so a source at the hub stops at it for good.
 breaks copied
 needs fault name=stall-link
 needs site name=shop|depot|plant servers

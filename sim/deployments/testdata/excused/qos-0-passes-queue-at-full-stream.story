@@ -1,7 +1,4 @@
-# A full site cannot store a retained message at QoS 0, and sends it past the earlier ones that wait in the queue of its link.
-breaks stored-in-order
-needs site|account max_file_store|jetstream.max_file
-about send across retain storage-full qos=0
+# A full hub cannot queue a retained message at QoS 0. It crosses live, and a stream takes it while a larger, queued one waits for room.
 
 site hub scale=13 servers=3
 site depot scale=13
