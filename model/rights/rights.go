@@ -2,6 +2,8 @@
 //
 // Permissions and exports name only subjects. But a field can make a stream remove, write or read other subjects, and an ack can pull.
 // The tables in this package turn such a message into needs. Package node/broker/exports decides whether a sender meets them.
+//
+// The table of fields also says whether each field is kept, stripped or refused on each Way that a message can take.
 package rights
 
 import (
@@ -195,15 +197,6 @@ func (n *Need) grant(call string) string {
 }
 
 func quote(s string) string { return strconv.Quote(s[:min(len(s), 128)]) }
-
-// WithoutNeeds returns a header without the fields that can need a right from a stream.
-func WithoutNeeds(hdr []byte) []byte {
-	names := []string{header.ScheduleNext} // a stream refuses it without header.Scheduler
-	for _, f := range streamFields {
-		names = append(names, f.trigger)
-	}
-	return header.Without(hdr, names...)
-}
 
 var everything = []byte(Everything)
 

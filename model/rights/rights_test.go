@@ -12,18 +12,26 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/model/readrules"
 )
 
-func TestEveryHeaderFieldHasOneRow(t *testing.T) {
+func TestEveryHeaderFieldHasOneFullRow(t *testing.T) {
 	rows := map[string]int{}
-	for _, name := range slices.Concat(otherFields[:]...) {
-		rows[name]++
-	}
-	for _, f := range streamFields {
-		for _, e := range f.effects {
-			rows[e.name]++
+	for _, row := range fields {
+		for _, name := range row.names {
+			rows[name]++
+		}
+		if slices.Contains(row.fates[:], 0) {
+			t.Errorf("table.go must say what happens to %v on each way, but has only %v", row.names, row.fates)
 		}
 	}
+	for _, family := range families {
+		if slices.Contains(family.fates[:], 0) {
+			t.Errorf("table.go must say what happens to %s* on each way, but has only %v", family.prefix, family.fates)
+		}
+	}
+	delete(rows, readrules.Field)
+	delete(rows, readrules.SubscriberField)
 
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "../header/names.go", nil, 0)
@@ -38,7 +46,7 @@ func TestEveryHeaderFieldHasOneRow(t *testing.T) {
 	for _, id := range names.Scope().Names() {
 		name := constant.StringVal(names.Scope().Lookup(id).(*types.Const).Val())
 		if isField.MatchString(name) && rows[name] != 1 {
-			t.Errorf("table.go must say once which right header.%s needs, but has %d rows for it", id, rows[name])
+			t.Errorf("table.go must say once what header.%s needs and what happens to it, but has %d rows for it", id, rows[name])
 		}
 		delete(rows, name)
 	}
@@ -82,8 +90,10 @@ func TestNeeds(t *testing.T) {
 		if strings.Join(got, " ") != c.want || allocations > 0 {
 			t.Errorf("%+v: needs %q, with %v allocations", c, got, allocations)
 		}
-		if left := AppendNeeds(nil, to, nil, WithoutNeeds(hdr), nil); left != nil {
-			t.Errorf("%+v: WithoutNeeds leaves %v", c, left)
+		for _, way := range []Way{StreamImport, Response} {
+			if left := AppendNeeds(nil, to, nil, way.WithoutNeeds(hdr), nil); left != nil {
+				t.Errorf("%+v: WithoutNeeds leaves %v on way %d", c, left, way)
+			}
 		}
 	}
 }

@@ -4,15 +4,17 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/marks"
+	"weir/model/rights"
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
 	"weir/node/multiraft"
 )
 
-// A stream can capture the output of another: the messages that the other stream republishes, or that its consumers deliver. Such a message
-// still has the header fields that its publisher meant for the first stream. If the second stream obeyed them too, it would refuse the
-// message, and there is no publisher to tell. So those fields are removed here, from the stream's own copy of the message. What depends on
-// the second stream's configuration or contents is left to its state machine, which recognizes the message by a mark in the header.
+// A stream can capture the output of another: the messages that the other stream republishes or returns for a direct get, or that its
+// consumers deliver. Such a message still has the header fields that its publisher meant for the first stream. If the second stream obeyed
+// them too, it would refuse the message, and there is no publisher to tell, or it would act on them without a check of anybody's rights. So
+// those fields are removed here, from the stream's own copy of the message. What depends on the second stream's configuration or contents is
+// left to its state machine, which recognizes the message by a mark in the header.
 
 // isStreamOutput reports whether a stream has sent a message, and not a client.
 func isStreamOutput(m *bridge.Message) bool {
@@ -20,22 +22,20 @@ func isStreamOutput(m *bridge.Message) bool {
 		return true
 	}
 
-	// A leaf connection does not say who has sent a message, and an import can hide that the message has crossed one. So the form has to
-	// tell. A client that waits for a PubAck has a reply subject of its own, whichever fields it has copied from another message.
+	// A leaf connection does not say who has sent a message, and an import can hide that the message has crossed one. The response to a
+	// direct get does not name its stream's group either. So the form has to tell. A client that waits for a PubAck has a reply subject of
+	// its own, whichever fields it has copied from another message.
 	fromElsewhere := len(m.Origin) > 0 || m.Imported || m.Exported
-	if !fromElsewhere {
+	fromServer := !m.FromClient() && !m.Logged
+	if !fromElsewhere && !fromServer {
 		return false
 	}
-	republished := len(m.Reply) == 0 && header.Has(m.Header, header.Stream) && header.Has(m.Header, header.LastSequence)
-	return republished || jsapi.IsAck(m.Reply)
+	return len(m.Reply) == 0 && namesStoredMessage(m.Header) || fromElsewhere && jsapi.IsAck(m.Reply)
 }
 
-// withoutSpentFields removes the fields that only the first stream of a message may carry out, and those that this stream has added.
-func withoutSpentFields(hdr []byte) []byte {
-	hdr = header.DeletePrefix(hdr, header.ExpectedPrefix)
-	hdr = header.DeletePrefix(hdr, header.BatchPrefix)
-	hdr = header.DeletePrefix(hdr, header.Schedule) // this is a prefix of Nats-Scheduler too
-	return header.Delete(header.Delete(hdr, header.Once), header.StreamSource)
+// namesStoredMessage reports whether a header has the fields of a republished message, or of the response to a direct get.
+func namesStoredMessage(hdr []byte) bool {
+	return header.Has(hdr, header.Stream) && (header.Has(hdr, header.Sequence) || header.Has(hdr, header.LastSequence))
 }
 
 // markIfOutput returns the message to store. Its header is marked if, and only if, it is the output of a stream.
@@ -45,7 +45,7 @@ func markIfOutput(m *bridge.Message) *bridge.Message {
 	case m.Rerouted:
 		return m // it has been here before
 	case isStreamOutput(m):
-		hdr = header.MarkCaptured(withoutSpentFields(m.Header), uint64(m.Stream))
+		hdr = header.MarkCaptured(rights.Republish.Strip(m.Header), uint64(m.Stream))
 	case header.IsCaptured(m.Header):
 		hdr = header.Delete(header.Delete(m.Header, header.Captured), header.Crossing)
 	case marks.HasOffer(m.Header) && !m.Numbered: // it could make the stream skip the messages of a leaf node

@@ -11,6 +11,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rights"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
@@ -222,7 +223,7 @@ func (r *response) admitResponseTopic(hdr []byte, ofConsumer bool) []byte {
 	if isStored := ofConsumer || header.Has(hdr, header.Stream); isStored && !r.ofMQTT {
 		return hdr
 	}
-	return header.Delete(hdr, header.MQTTResponse)
+	return rights.Response.WithoutAnswer(hdr, header.MQTTResponse)
 }
 
 // Deliver implements subs.Receiver. It forwards a response to the requester.
@@ -252,8 +253,8 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		back.Subject = r.reply // a consumer's delivery keeps the subject of the stored message
 	}
 	back.Header = r.admitResponseTopic(back.Header, ofConsumer)
-	if !ofConsumer && header.Has(back.Header, header.Once) && r.to.Captured(r.reply) {
-		back.Header = r.from.ClaimInputs(back.Header)
+	if !ofConsumer { // a stream that captures a delivery treats it as rights.Republish says
+		back.Header = r.to.AdmitResponseHeader(r.from, m.From, r.reply, back.Header)
 	}
 	var next *response
 	switch {

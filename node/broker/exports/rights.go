@@ -18,7 +18,7 @@ import (
 //   - The session of a user with permissions asks before it routes a message, for every account that service imports lead to. Later would
 //     be too late for MQTT, whose messages can be routed when the client has gone.
 //   - The first service import asks for its account as a whole. That covers users without permissions, and what streams and consumers send.
-//   - A stream import asks before it gives a message to a stream of the importer.
+//   - A stream import, and the return path of a response, ask before they give a message to a stream of the importer.
 
 const localAPI = "$JS.API."
 
@@ -28,12 +28,15 @@ func (s *Services) Unmet(account *subs.Table, claim subs.Claim) *rights.Need {
 	return search.run(reach{services: s, account: account, sender: claim.Sender}, claim.To)
 }
 
-// UnmetByExporter is Unmet for a message that a stream import gives to a stream of the importer.
+// UnmetByExporter is Unmet for a message that a stream import or a response gives to a stream of the importer, here or beyond a link.
 func (s *Services) UnmetByExporter(importer, exporter *subs.Table, claim subs.Claim) *rights.Need {
 	r := reach{services: s, via: []*subs.Table{exporter}, account: importer, sender: claim.Sender}
 	stream := importer.Guard.Capturer(claim.To)
 	for _, n := range rights.AppendNeeds(nil, claim.Shown, nil, claim.Header, nil) {
 		if stream != nil && n.Concerns(stream) && !r.meets(&n, &target{name: stream.Name, subjects: stream.Subjects}) {
+			return &n
+		}
+		if far := bucketOf(claim.To); stream == nil && importer.HasStreamBeyondLink(claim.To) && !r.meets(&n, &far) {
 			return &n
 		}
 	}

@@ -5,7 +5,6 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/jsapi/advisory"
 	"weir/model/readrules"
 	"weir/model/rights"
 	"weir/model/subject"
@@ -93,28 +92,6 @@ func (t *Table) AdmitReply(reply []byte) []byte {
 	}
 	t.Guard.Withheld(violations.ReplyIsRequest, reply)
 	return nil
-}
-
-// AdmitHeader returns the header with which a stream of the account captures a message of a stream import. The message is not refused,
-// because its publisher may have meant the fields for a stream of its own account, and need not know of the importer.
-func (t *Table) AdmitHeader(exporter *Table, m *Message) []byte {
-	if !rights.MayNeed(m.Subject, nil, m.Header, nil) {
-		return m.Header
-	}
-	if t.Guard.UnmetByExporter(exporter, m.From, Claim{To: m.To, Shown: m.Subject, Header: m.Header}) == nil {
-		return exporter.ClaimInputs(m.Header)
-	}
-	t.Guard.Withheld(violations.FieldsExceedImport, m.To)
-	return rights.WithoutNeeds(m.Header)
-}
-
-// ClaimInputs returns the header with which a message of this account reaches a stream of another account. If the message names inputs,
-// the result names this account as a service import would, because a stream keeps the inputs of each account apart.
-func (t *Table) ClaimInputs(hdr []byte) []byte {
-	if !header.Has(hdr, header.Once) {
-		return hdr
-	}
-	return header.Set(hdr, header.RequestInfo, string(jsapi.AppendJSON(nil, &advisory.ClientInfo{Account: t.Guard.Account()})))
 }
 
 // MayLeave reports whether a message on the subject to may be sent over a route or a leaf connection. This server never executes what it

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rights"
 	"weir/model/subject"
 	"weir/node/internal/violations"
 )
@@ -55,11 +56,11 @@ func (t *Table) AdmitImportedReply(exporter *Table, reply []byte) []byte {
 }
 
 // AdmitResponseTopic returns the header of a message from another account, without a response topic that AdmitImportedReply would remove.
-func (t *Table) AdmitResponseTopic(from *Table, hdr []byte) []byte {
+func (t *Table) AdmitResponseTopic(way rights.Way, from *Table, hdr []byte) []byte {
 	if response := header.Get(hdr, header.MQTTResponse); len(response) == 0 || t.AdmitImportedReply(from, response) != nil {
 		return hdr
 	}
-	return header.Delete(hdr, header.MQTTResponse)
+	return way.WithoutAnswer(hdr, header.MQTTResponse)
 }
 
 // MayBeNamedBy reports whether the clients of an account may have a response published on a subject of this table. Those of another account

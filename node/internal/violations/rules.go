@@ -15,7 +15,7 @@ const (
 		"to the subject in it; let the publisher use another name for its field"
 	LoginIsSecret Rule = "a login that is not encrypted reaches no stream and passes no export, because it shows credentials; " +
 		"set xkey for the authorization callout, or narrow the subjects of the stream or export"
-	FieldsExceedImport Rule = "the rollup or schedule of an imported message would affect subjects that its publisher may not use, " +
+	FieldsExceedImport Rule = "the rollup or schedule of a message from another account would affect subjects that its publisher may not use, " +
 		"so the stream gets the message without those header fields; capture the import in a stream of its own, " +
 		"or let the publisher leave these header fields out"
 	AckExceedsImport Rule = "the ack +NXT does not pass an import unless its sender may pull from the exporter's consumer; " +
