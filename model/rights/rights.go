@@ -16,7 +16,7 @@ import (
 	"weir/model/subject"
 )
 
-//go:generate go tool stringer -type=Right -output=enum_string.go
+//go:generate go tool stringer -type=Right,Way,fate -output=enum_string.go
 
 // Right is something that a sender may be allowed to do.
 type Right uint8

@@ -92,7 +92,7 @@ func TestNeeds(t *testing.T) {
 		}
 		for _, way := range []Way{StreamImport, Response} {
 			if left := AppendNeeds(nil, to, nil, way.WithoutNeeds(hdr), nil); left != nil {
-				t.Errorf("%+v: WithoutNeeds leaves %v on way %d", c, left, way)
+				t.Errorf("%+v: WithoutNeeds leaves %v on way %v", c, left, way)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func TestNoWayKeepsAFieldThatAffectsOtherMessages(t *testing.T) {
 		for way := range wayCount {
 			confinedByTheStream := f.trigger == header.Rollup && way == Republish
 			if row[way] == keep && !confinedByTheStream {
-				t.Errorf("%s gets past the sender's permissions on way %d", f.trigger, way)
+				t.Errorf("%s gets past the sender's permissions on way %v", f.trigger, way)
 			}
 		}
 		for _, e := range f.effects {
@@ -44,10 +44,10 @@ func TestWaysTreatEachFieldAsItsRowSays(t *testing.T) {
 				strips, refuses := row.fates[way] == strip, row.fates[way] == refuse
 				left := way.Strip(hdr)
 				if header.Has(left, name) == strips || !header.Has(left, "Own") || way.Strips([]byte(name)) != strips {
-					t.Errorf("way %d leaves %q of %q", way, left, hdr)
+					t.Errorf("way %v leaves %q of %q", way, left, hdr)
 				}
 				if got := way.Refused(hdr); (string(got) == name) != refuses {
-					t.Errorf("way %d refuses %q in %q", way, got, hdr)
+					t.Errorf("way %v refuses %q in %q", way, got, hdr)
 				}
 			}
 		}
@@ -75,7 +75,7 @@ func TestAnOrdinaryHeaderCostsNoAllocation(t *testing.T) {
 	allocations := testing.AllocsPerRun(5, func() {
 		for way := range wayCount {
 			if len(way.Strip(hdr)) != len(hdr) || way.Refused(hdr) != nil || way.Strips(hdr[:4]) {
-				t.Errorf("way %d does not keep %q", way, hdr)
+				t.Errorf("way %v does not keep %q", way, hdr)
 			}
 		}
 		if len(ServiceImport.StripForClients(hdr)) != len(hdr) || NamesInputs(hdr) {
