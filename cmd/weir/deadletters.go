@@ -40,8 +40,11 @@ the command is connected through nats-server. In these cases, run an interrupted
 256 messages can be published twice.
 
 A dead letter is kept if its retry would push out or replace another message, or would not reach a consumer under its original subject.
-The command then says why, and ends with the exit code 1. If other consumers would get the messages too, the command names them and asks
-first. It cannot know of all copies in other accounts and domains, or of the subscribers that get a published retry.`
+The command then says why, and ends with the exit code 1.
+
+The command asks first if a stream still has an original, because the stream would then have that message twice. A work queue never has
+it. In a log of events, process the dead letters with a second consumer instead. The command also asks if other consumers would get the
+messages too, and names them. It cannot know of all copies in other accounts and domains, or of the subscribers that get a published retry.`
 
 // deadLetterFlags are the flags of the subcommands of dead-letters.
 type deadLetterFlags struct {
@@ -65,7 +68,7 @@ func deadLettersCommand() *cobra.Command {
 	retry := f.command("retry STREAM [SEQUENCE...]", "Store the messages of dead letters again, and remove the dead letters", cobra.MinimumNArgs(1), f.retry)
 	retry.Long = retryHelp
 	retry.Flags().BoolVar(&f.all, "all", false, "retry all dead letters of the stream")
-	retry.Flags().BoolVar(&f.yes, "yes", false, "do not ask if other consumers would get the messages too")
+	retry.Flags().BoolVar(&f.yes, "yes", false, "do not ask if an original is still stored, or if other consumers would get the messages too")
 	c.AddCommand(list, retry)
 	return c
 }
@@ -212,10 +215,16 @@ func (f *deadLetterFlags) selectForRetry(c *deadletters.Client, stream string, s
 	return c.Get(stream, seqs)
 }
 
-// confirmRetry asks the user whether others may get the retried messages too.
-func confirmRetry(others []string) error {
-	fmt.Fprintln(terminal.Stderr, "A retry is a new message, so these readers would get the messages again too:")
-	for _, other := range others {
+// confirmRetry asks the user whether the side effects of the retries are wanted.
+func confirmRetry(effects deadletters.SideEffects) error {
+	for _, stream := range effects.Twice {
+		fmt.Fprintf(terminal.Stderr, "%s still has the original of a dead letter. A retry is a new message, so the stream would have that "+
+			"event twice, and whoever replays the stream would count it twice.\n", textCell(stream))
+	}
+	if len(effects.Readers) > 0 {
+		fmt.Fprintln(terminal.Stderr, "A retry is a new message, so these readers would get the messages again too:")
+	}
+	for _, other := range effects.Readers {
 		fmt.Fprintln(terminal.Stderr, " ", terminal.Line(other))
 	}
 	fmt.Fprint(terminal.Stderr, "Type yes to go on: ")

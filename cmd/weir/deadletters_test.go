@@ -45,9 +45,10 @@ func TestDeadLetterCommands(t *testing.T) {
 		{args: "retry JOBS jobs.a", code: 1, want: `is not a sequence`},
 		{args: "retry JOBS 2 3", code: 1, want: `no dead letter with the sequence 3`},
 		{args: "retry JOBS --all", code: 1, want: `(?s)the consumer audit of JOBS.*nothing was changed`},
-		{args: "retry JOBS 2", want: `^Retried 1 dead letter of JOBS.\n$`},
+		{args: "retry JOBS 2", code: 1, want: `(?s)^JOBS still has the original.*event twice.*nothing was changed`},
+		{args: "retry JOBS 2 --yes", want: `^Retried 1 dead letter of JOBS.\n$`},
 		{args: "retry JOBS --subject jobs.b --yes --json", want: `^\{"retried":1,"gone":0,"kept":\[\]\}\n$`},
-		{args: "retry JOBS --all", want: `Retried 1 `},
+		{args: "retry JOBS --all --yes", want: `Retried 1 `},
 		{args: "list JOBS --json", want: `^\[\]\n$`},
 	} {
 		out, code := command(t, strings.Fields("dead-letters "+c.args+" -s "+s.url)...)

@@ -156,7 +156,7 @@ func (w *world) client(nc *nats.Conn) *Client {
 	return c
 }
 
-func retryAll(c *Client, stream string, wanted Selection, confirm func([]string) error) (Result, error) {
+func retryAll(c *Client, stream string, wanted Selection, confirm func(SideEffects) error) (Result, error) {
 	letters, err := c.Find(stream, wanted)
 	if err != nil {
 		return Result{}, err
@@ -196,7 +196,7 @@ func retryPassesTheDuplicateWindow(t *testing.T, w *world) {
 		if len(letters) != 1 || letters[0].MsgID != "0" || letters[0].TermReason != "broken" || letters[0].Attempts != 1 {
 			t.Fatalf("attempt %d: the dead letters are %+v", attempt, letters)
 		}
-		result, err := c.Retry("JOBS", letters, func([]string) error { return errors.New("a work queue has no bystanders") })
+		result, err := c.Retry("JOBS", letters, func(SideEffects) error { return errors.New("a work queue has no bystanders") })
 		if got := w.contents(); err != nil || result.Retried != 1 || !maps.Equal(got, map[string]int{"jobs.a 0": 1}) {
 			t.Fatalf("attempt %d: %+v, %v, and the stream has %v", attempt, result, err, got)
 		}
@@ -415,7 +415,7 @@ func TestRetryAsksIfOthersWouldGetTheMessage(t *testing.T) {
 
 	var asked []string
 	declined := errors.New("declined")
-	decline := func(others []string) error { asked = others; return declined }
+	decline := func(effects SideEffects) error { asked = effects.Readers; return declined }
 	before := w.contents()
 	_, err := retryAll(w.client(w.nc), "JOBS", Selection{}, decline)
 	want := []string{"the consumer audit of JOBS", "the consumers of COPY, which copies JOBS", "the subscribers of seen, to which JOBS republishes"}
@@ -423,8 +423,46 @@ func TestRetryAsksIfOthersWouldGetTheMessage(t *testing.T) {
 		t.Errorf("asked about %q, then %v, and the stream has %v", asked, err, w.contents())
 	}
 
-	if result, err := retryAll(w.client(w.nc), "JOBS", Selection{Subject: "jobs.b"}, decline); err != nil || result.Retried != 1 {
-		t.Errorf("nobody else reads jobs.b: %+v, %v", result, err)
+	if _, _ = retryAll(w.client(w.nc), "JOBS", Selection{Subject: "jobs.b"}, decline); len(asked) > 0 {
+		t.Errorf("nobody else reads jobs.b, but it asked about %q", asked)
+	}
+}
+
+func TestRetryAsksIfTheOriginalIsStillStored(t *testing.T) {
+	for name, test := range map[string]struct {
+		prepare func(w *world)
+		want    []string
+	}{
+		"a log of events": {want: []string{"JOBS"}, prepare: func(w *world) {
+			w.createJobs(`"subjects":["jobs.*","dead"]`)
+			w.fail("jobs.a")
+		}},
+		"a log that has lost the original": {prepare: func(w *world) {
+			w.createJobs(`"subjects":["jobs.*","dead"]`)
+			w.fail("jobs.a")
+			_, err := w.nc.Request("$JS.API.STREAM.PURGE.JOBS", []byte(`{"filter":"jobs.a"}`), patience)
+			w.check(err)
+		}},
+		"a work queue": {prepare: func(w *world) {
+			w.createJobs(workQueue)
+			w.fail("jobs.a")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			test.prepare(w)
+			var twice []string
+			before := w.contents()
+			result, err := retryAll(w.client(w.nc), "JOBS", Selection{}, func(effects SideEffects) error {
+				twice = effects.Twice
+				return errors.New("declined")
+			})
+
+			asks := test.want != nil
+			if !slices.Equal(twice, test.want) || (err != nil) != asks || maps.Equal(w.contents(), before) != asks {
+				t.Errorf("asked about %q, then %+v, %v, and the stream has %v", twice, result, err, w.contents())
+			}
+		})
 	}
 }
 
@@ -441,7 +479,7 @@ func TestRetryAsksIfAStreamCopiesTheWorkQueue(t *testing.T) {
 
 	var asked []string
 	declined := errors.New("declined")
-	decline := func(others []string) error { asked = others; return declined }
+	decline := func(effects SideEffects) error { asked = effects.Readers; return declined }
 	_, err = retryAll(w.client(w.nc), "JOBS", Selection{}, decline)
 	if !errors.Is(err, declined) || !slices.Contains(asked, "the consumers of ARCHIVE, which copies JOBS") {
 		t.Errorf("asked about %q, then %v", asked, err)

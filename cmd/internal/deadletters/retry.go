@@ -36,6 +36,14 @@ type Kept struct {
 	Why     string `json:"why"`
 }
 
+// SideEffects is what retries do besides reaching the consumers at which their messages failed. Both lists are sorted.
+type SideEffects struct {
+	// Readers describes the others who would get the messages again.
+	Readers []string
+	// Twice names the streams that still have an original, and so would have that message twice.
+	Twice []string
+}
+
 // retry is one call of Client.Retry.
 type retry struct {
 	*Client
@@ -48,16 +56,16 @@ type retry struct {
 // Retry stores the messages of dead letters of one stream again under their original subjects, in their order. Where the stream cannot do
 // that by itself, Retry publishes a message, and removes the dead letter only after a stream has confirmed it. So it may be killed at any time.
 //
-// If others than the consumers at which the messages failed would get them too, Retry first passes their descriptions to confirm, and
-// changes nothing if that returns an error. confirm may be nil. The result is also valid beside an error.
-func (c *Client) Retry(name string, letters []Letter, confirm func(others []string) error) (Result, error) {
+// If the retries have any SideEffects, Retry first passes those to confirm, and changes nothing if that returns an error. confirm may be nil.
+// The result is also valid beside an error.
+func (c *Client) Retry(name string, letters []Letter, confirm func(SideEffects) error) (Result, error) {
 	r := &retry{Client: c, result: Result{Kept: []Kept{}}}
 	err := r.run(name, letters, confirm)
 	slices.SortFunc(r.result.Kept, func(a, b Kept) int { return cmp.Compare(a.Seq, b.Seq) })
 	return r.result, err
 }
 
-func (r *retry) run(name string, letters []Letter, confirm func([]string) error) (err error) {
+func (r *retry) run(name string, letters []Letter, confirm func(SideEffects) error) (err error) {
 	if r.home, err = r.stream(name); err != nil {
 		return err
 	}
@@ -90,8 +98,9 @@ func (r *retry) run(name string, letters []Letter, confirm func([]string) error)
 const inPlace = ""
 
 // plan groups the dead letters by the names of the streams that will take their retries, and has the user confirm.
-func (r *retry) plan(letters []Letter, confirm func([]string) error) (map[string][]*Letter, error) {
+func (r *retry) plan(letters []Letter, confirm func(SideEffects) error) (map[string][]*Letter, error) {
 	byTarget, bystanders := map[string][]*Letter{}, map[string]bool{}
+	stored := originals{}
 	for i := range letters {
 		l := &letters[i]
 		stays, err := r.retriesInPlace(l)
@@ -120,13 +129,15 @@ func (r *retry) plan(letters []Letter, confirm func([]string) error) (map[string
 			for _, other := range others {
 				bystanders[other] = true
 			}
+			stored.add(way, l)
 		}
 	}
 
-	if len(bystanders) > 0 {
-		return byTarget, confirm(slices.Sorted(maps.Keys(bystanders)))
+	twice, err := r.streamsWith(stored)
+	if err == nil && len(bystanders)+len(twice) > 0 {
+		err = confirm(SideEffects{Readers: slices.Sorted(maps.Keys(bystanders)), Twice: twice})
 	}
-	return byTarget, nil
+	return byTarget, err
 }
 
 func (r *retry) keep(l *Letter, why string) {
