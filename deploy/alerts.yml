@@ -234,7 +234,7 @@ groups:
         expr: weir_problems{kind="consumer_stuck"} > 0
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "A consumer gets no acknowledgements; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A consumer, or one of its subjects, gets no acknowledgements; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemConsumerUnread
         expr: weir_problems{kind="consumer_unread"} > 0
         for: 15m

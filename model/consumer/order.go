@@ -72,6 +72,36 @@ func (s *State) HoldsBack(seq uint64) bool {
 	return s.pending.chains != nil && s.pending.chains.links[seq].next != 0
 }
 
+// Blocker is a message whose deliveries fail, while later messages of its subject wait for it.
+type Blocker struct {
+	Subject string
+	// Seq is its sequence, and Attempts counts its deliveries as max_deliver does.
+	Seq, Attempts uint64
+	// WaitingSince is the timestamp of the next message of the subject, in Unix nanoseconds.
+	WaitingSince int64
+}
+
+// OldestBlocker returns the oldest Blocker with at least the given attempts, which must be more than one, and the number of such messages.
+// It costs O(pending) if the consumer orders per subject and has redelivered a message.
+func (s *State) OldestBlocker(attempts uint64) (oldest Blocker, count int) {
+	p := &s.pending
+	if p.chains == nil || p.redelivered == 0 {
+		return Blocker{}, 0
+	}
+	for i := p.head; i < len(p.entries); i++ {
+		e := &p.entries[i]
+		if e.phase > queued || e.attempts() < attempts || !s.HoldsBack(e.seq) {
+			continue
+		}
+		if count++; count == 1 {
+			l := p.chains.links[e.seq]
+			next, _ := s.log.Meta(l.next)
+			oldest = Blocker{Subject: l.subject, Seq: e.seq, Attempts: e.attempts(), WaitingSince: next.Time}
+		}
+	}
+	return oldest, count
+}
+
 // blocked reports whether a pending message has to wait for an older one of its subject.
 func (p *pendingSet) blocked(seq uint64) bool {
 	return p.chains != nil && p.chains.links[seq].prev != 0

@@ -3,6 +3,7 @@ package integration
 import (
 	"fmt"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -155,6 +156,40 @@ func TestAPauseDoesNotCountAsTimeWithoutProgress(t *testing.T) {
 			c.expectProblems(test.want + " $G > S > C")
 		})
 	}
+}
+
+func TestSubjectBehindAFailingMessageIsAProblem(t *testing.T) {
+	c := newCluster(t, 3)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"num_replicas":3}`, `"created"`)
+	c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+		`"ack_wait":3000000000,"metadata":{"weir.order_per_subject":"true"}}}`, `"created"`)
+	c.expect(0, "s.ann", "fails", `"seq":1`)
+	c.expect(0, "s.ann", "waits", `"seq":2`)
+
+	// In each round the first message fails again, and one on another subject succeeds.
+	work := func(rounds int, fails string) {
+		for range rounds {
+			c.expect(0, "s.bob", "succeeds", `"seq"`)
+			for range 2 {
+				got := c.request(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", "1")
+				if ack := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(got); !strings.Contains(got, fails) {
+					c.request(0, ack, "+ACK")
+				}
+			}
+			c.runFor(4 * time.Second)
+		}
+	}
+	work(4, "fails")
+	c.expectProblems()
+
+	work(1, "fails")
+	const want = `the subject "s.ann" is stuck behind message 1, which has been delivered 5 times`
+	if problems := c.expectProblems("consumer_stuck $G > S > C"); len(problems) == 1 && !strings.Contains(problems[0].What, want) {
+		t.Errorf("the problem is %q", problems[0].What)
+	}
+
+	work(1, "nothing fails")
+	c.expectProblems()
 }
 
 func TestProblemsOfRefusalsEnd(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -18,6 +19,8 @@ import (
 const (
 	// A consumer is stuck when a delivery has failed and no worker has made progress for another ack wait, but at least stuckAfter.
 	stuckAfter = 10 * time.Second
+	// A subject is stuck when its oldest message has had stuckAttempts deliveries, and the next one has waited for stuckAfter.
+	stuckAttempts = 5
 	// lateAckWithin is how long a worker has to answer for a message that was evicted while it had it.
 	lateAckWithin = 10 * time.Second
 	// unreadAfter is how long a consumer or an MQTT session with a backlog may be without a client.
@@ -144,7 +147,11 @@ func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem 
 	due := c.NumPending() + uint64(c.NumQueued())
 	idle := d.age(max(c.Delivered().Last, c.AckFloor().Last, c.Created(), o.Resumed)).Round(time.Second)
 
+	blocker, stuckSubjects := c.OldestBlocker(stuckAttempts)
+
 	switch {
+	case stuckSubjects > 0 && d.age(max(blocker.WaitingSince, o.Resumed)) >= stuckAfter:
+		return stuckSubject(g, blocker, stuckSubjects-1)
 	case failing && c.AtMaxAckPending():
 		return &monitor.Problem{
 			Kind: monitor.ProblemConsumerStuck,
@@ -169,6 +176,20 @@ func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem 
 		}
 	}
 	return nil
+}
+
+// stuckSubject describes a subject that order per subject holds up. The consumer may be making progress on all other subjects.
+func stuckSubject(g *Group, b consumer.Blocker, others int) *monitor.Problem {
+	what := fmt.Sprintf("the subject %.256q is stuck behind message %d, which has been delivered %d times without an ack", b.Subject, b.Seq, b.Attempts)
+	if others > 0 {
+		what += fmt.Sprintf(", and %s stuck too", english.Plural(others, "more subject is", "more subjects are"))
+	}
+	return &monitor.Problem{
+		Kind: monitor.ProblemConsumerStuck, What: what,
+		Remedy: "Check why the workers fail on that message. The later messages of its subject wait until a worker acknowledges or " +
+			"terminates it, because the consumer has weir.order_per_subject. See weir help consumers.",
+		Command: monitor.ShellCommand("nats stream get", g.Entry.Name, strconv.FormatUint(b.Seq, 10)),
+	}
 }
 
 func (d *diagnosis) hasClient(g *Group, c *consumer.State) bool {
