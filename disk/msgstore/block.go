@@ -21,7 +21,7 @@ type block struct {
 	stable bool // it is sealed in a durable checkpoint, so its file is complete
 
 	erased     int    // messages of it that were erased: overwritten or, if it is packed, still there
-	tainted    bool   // it may hold an erased message: this replica has skipped the entry, or the disk has failed the erase
+	tainted    bool   // it may hold an erased message: see taint.go, and the verdict agreesTainted
 	failures   int    // of rewrites
 	measuredIn uint64 // Index.epoch of its last measurement
 }

@@ -2,6 +2,8 @@ package msgstore
 
 import (
 	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 
 	"weir/spec/assert"
@@ -36,6 +38,39 @@ func (f *Files) Unpin(ids []BlockID) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// Hold is Pin for a backup. Until Unhold, Erase leaves the messages of the blocks as they are.
+func (f *Files) Hold(ids []BlockID) {
+	if f.held == nil {
+		f.held = map[BlockID]int{}
+	}
+	for _, id := range ids {
+		f.held[id]++
+	}
+	f.Pin(ids)
+}
+
+// Unhold undoes a Hold, like Unpin.
+func (f *Files) Unhold(ids []BlockID) error {
+	for _, id := range ids {
+		if f.held[id]--; f.held[id] == 0 {
+			delete(f.held, id)
+		}
+	}
+	return f.Unpin(ids)
+}
+
+// SyncRemovals makes the removals of blocks durable. It reports whether a pin has kept any block from being removed.
+func (f *Files) SyncRemovals() (spared bool, err error) {
+	if err = f.fs.SyncDir(f.dir); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err != nil {
+		f.failed = fmt.Errorf("sync directory %s: %w", f.dir, err)
+		return false, f.failed
+	}
+	return len(f.spared) > 0, nil
 }
 
 // spare reports whether a block is pinned, and remembers that nothing else needs it.

@@ -6,7 +6,7 @@ import (
 	"weir/spec/assert"
 )
 
-// View is an immutable snapshot of a stream's messages. For a file stream, its blocks must be pinned (Files.Pin) while it is read.
+// View is an immutable snapshot of a stream's messages. For a file stream, its blocks must be held (Files.Hold) while it is read.
 type View struct {
 	volatile bool
 	blocks   []viewBlock

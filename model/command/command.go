@@ -152,6 +152,8 @@ const (
 	RestoreInputs Kind = 79
 	// SkipSequences sets the lowest sequence that a new message of a restored stream may get: SkipSequencesArgs.
 	SkipSequences Kind = 83
+	// EraseRemoved erases what is left of all messages that the stream has removed: no fields. Its result has the index of its entry in Seq.
+	EraseRemoved Kind = 86
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -337,7 +339,7 @@ func appendBody(b []byte, c *Command) []byte {
 			return appendUvarints(b, c.Count, c.Span)
 		}
 		return appendOptional(b, c.Count)
-	case FormCatalog, BeginEpoch:
+	case EraseRemoved, FormCatalog, BeginEpoch:
 		return b
 	case Reset, AckCopied:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)

@@ -12,7 +12,7 @@ var kindNames = map[Kind]string{
 	CreateStream: "create stream", UpdateStream: "update stream", DeleteStream: "delete stream",
 	RegisterServer: "register server", RemoveServer: "remove server", Converge: "settle placement", PlaceStream: "place stream",
 	FormCatalog: "form catalog", EndRestore: "end restore", RestoreConsumer: "restore consumer", TickToFailure: "tick to failure",
-	PutLineage: "put lineage", ConfirmDeparture: "confirm departure",
+	PutLineage: "put lineage", ConfirmDeparture: "confirm departure", EraseRemoved: "erase removed messages",
 	RaiseVersion: "raise version", BeginEpoch: "begin epoch", Redistribute: "redistribute replicas", MQTT: "mqtt", MQTTControl: "control mqtt",
 	SetClockBack: "set clock back", SeekConsumer: "seek consumer", Sent: "sent", Expedite: "expedite", Forwarded: "forwarded",
 	SetOutlets: "set outlets", RetryDeadLetter: "retry dead letter", RestoreInputs: "restore inputs",

@@ -109,7 +109,7 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, TickToFailure:
 		c.Count, c.Span, c.Due = readOptional(f), readOptional(f), int64(readOptional(f))
-	case FormCatalog, BeginEpoch:
+	case EraseRemoved, FormCatalog, BeginEpoch:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
 	case Copy, CopySource, Fire, RetryDeadLetter:
@@ -159,7 +159,7 @@ func Parse(data []byte) (Command, error) {
 	return c, nil
 }
 
-// Erases reports whether a batch has a deletion that overwrites its message. An empty or malformed batch has none.
+// Erases reports whether a batch erases messages. An empty or malformed batch erases none.
 func Erases(batch []byte) bool {
 	if len(batch) == 0 {
 		return false
@@ -168,7 +168,7 @@ func Erases(batch []byte) bool {
 	r, err := Read(batch)
 	var c Command
 	for err == nil && r.Next(&c) {
-		if args, ok := c.Args.(DeleteMsgArgs); ok && !args.NoErase {
+		if args, ok := c.Args.(DeleteMsgArgs); ok && !args.NoErase || c.Kind == EraseRemoved {
 			return true
 		}
 	}

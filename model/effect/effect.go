@@ -26,6 +26,7 @@ const (
 	//	Purge                      Count; or, if the chunks of an object were spared, Seq (of its metadata), Changed (the purge is
 	//	                           postponed) and LastSeq (of the metadata whose postponed purge was forgotten to make room, or 0)
 	//	DeleteMsg                  Count
+	//	EraseRemoved               Seq (the index of the entry)
 	//	PutStream                  ConfigVersion
 	//	PutConsumer                Consumer, Changed (only if it was created)
 	//	Ack, Nak, Progress, Term   Consumer, Confirm
@@ -70,6 +71,8 @@ const (
 	Republish Kind = 23
 	// ForgetSet deletes many scattered messages: Seqs.
 	ForgetSet Kind = 24
+	// EraseRemoved erases the bytes of all messages that were deleted before it. It has no fields.
+	EraseRemoved Kind = 28
 	// GroupCreated starts the Raft group of a new stream: Group.
 	GroupCreated Kind = 32
 	// GroupUpdated makes a stream adopt the catalog's new configuration: Group.
@@ -106,6 +109,7 @@ var kindNames = map[Kind]string{
 	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
 	GroupConverged: "GroupConverged", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
 	VersionRaised: "VersionRaised", MQTTProgress: "MQTTProgress", MQTTWake: "MQTTWake", MQTTWill: "MQTTWill", MQTTDropped: "MQTTDropped",
+	EraseRemoved: "EraseRemoved",
 }
 
 // String implements fmt.Stringer.

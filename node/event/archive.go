@@ -17,12 +17,8 @@ type Packing struct {
 	// Locs locate the messages of a file stream; Messages holds those of a memory stream.
 	Locs     []msgstore.Loc
 	Messages []msgstore.Msg
-	// Genuine lists those of Locs that may look erased, and are not.
-	Genuine []uint64
 	// Now is the time of the archive in unix nanoseconds.
 	Now int64
-	// Erased is a result: the number of Locs whose messages were left out, because they have been erased since the archive began.
-	Erased int
 }
 
 // Unpacking holds the arguments of an Unpack operation, which reads one piece of an archive. Storage owns it until the completion.

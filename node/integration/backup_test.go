@@ -131,8 +131,8 @@ func TestBackupOutlastsAPurgeOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestBackupTellsASubjectOfZerosFromAnErasedMessage has a subject that looks as if it had been overwritten.
-func TestBackupTellsASubjectOfZerosFromAnErasedMessage(t *testing.T) {
+// TestBackupKeepsASubjectOfZeros has a subject that looks as if it had been overwritten.
+func TestBackupKeepsASubjectOfZeros(t *testing.T) {
 	r := backupRig(t, "file")
 	r.api("STREAM.CREATE.Z", `{"name":"Z","subjects":["\u0000"]}`)
 	r.pub(1, "\x00", "", "kept")
@@ -363,32 +363,6 @@ func TestBackupWithDeepScheduleTargetRestores(t *testing.T) {
 		t.Fatalf("the schedule has not fired: %v", state)
 	}
 	r.expectRestorable(config)
-}
-
-func TestBackupReportsAMessageThatIsErasedMeanwhile(t *testing.T) {
-	for _, erases := range []bool{true, false} {
-		r := newRig(t, func(config *engine.Config) { config.JetStream.BlockBytes = 256 << 10 })
-		var log strings.Builder
-		r.logged = func(line event.LogLine) { fmt.Fprintln(&log, line.Text) }
-		r.open(1, `"headers":true`)
-		r.send(1, "SUB answer 1\r\nSUB chunks 2\r\n")
-		r.api("STREAM.CREATE.S", `{"name":"S"}`)
-		const messages = 256 // more than a backup reads ahead
-		noise, body := rand.NewChaCha8([32]byte{}), make([]byte, 16<<10)
-		for range messages {
-			_, _ = noise.Read(body)
-			r.pub(1, "S", "", string(body))
-		}
-
-		data, _ := r.backup("S", func() {
-			r.pub(1, "$JS.API.STREAM.MSG.DELETE.S", "", fmt.Sprintf(`{"seq":%d,"no_erase":%t}`, messages-1, !erases))
-		})
-		text, _ := subjects(t, data)
-		leftOut, reported := strings.Count(text, ";") < messages, strings.Contains(log.String(), "erased while it ran: 1\n")
-		if leftOut != erases || reported != erases {
-			t.Errorf("erased: %t; left out: %t; the log says %q", erases, leftOut, log.String())
-		}
-	}
 }
 
 func TestRestoredConsumerWaitsForTheSequenceOfItsReset(t *testing.T) {

@@ -346,7 +346,13 @@ func (r *rig) burst(n, size int, subjects ...string) (stored int) {
 // backup takes an archive of a stream in chunks of 1 KiB. meanwhile is called after the first chunk.
 func (r *rig) backup(stream string, meanwhile func()) ([]byte, string) {
 	r.t.Helper()
-	r.pub(1, "$JS.API.STREAM.SNAPSHOT."+stream, "answer", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024}`)
+	return r.backupAs(stream, "", meanwhile)
+}
+
+// backupAs is backup with further fields of the request, each of which begins with a comma.
+func (r *rig) backupAs(stream, fields string, meanwhile func()) ([]byte, string) {
+	r.t.Helper()
+	r.pub(1, "$JS.API.STREAM.SNAPSHOT."+stream, "answer", `{"deliver_subject":"chunks","chunk_size":1024,"window_size":1024`+fields+"}")
 	var data []byte
 	for range 10_000 {
 		for _, m := range r.messages(1) {

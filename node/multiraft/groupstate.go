@@ -18,7 +18,7 @@ import "weir/node/event"
 // A deleted stream leaves the registry in whichever state it has. The catalog's own group is only absent or running, because its replica
 // is replaced together with its Group; catalogphase.go says how far the streams can rely on it.
 
-//go:generate go tool stringer -type=groupState,groupEvent,catalogPhase,catalogEvent,remains -output=enum_string.go
+//go:generate go tool stringer -type=groupState,groupEvent,catalogPhase,catalogEvent,remains,erasurePhase -output=enum_string.go
 
 // groupState is what this server has of a group.
 type groupState uint8

@@ -13,7 +13,7 @@ func (s *shard) hold(op *event.Op) (event.PinID, error) {
 	if g.half {
 		return 0, event.ErrHalfInstalled
 	}
-	g.blocks.Pin(op.Save.Blocks)
+	g.blocks.Hold(op.Save.Blocks)
 	s.newestPin++
 	s.pins[s.newestPin] = &pin{group: op.Group, files: g.blocks, blocks: op.Save.Blocks}
 	return s.newestPin, nil
@@ -29,9 +29,7 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 	for i := range order.Consumers {
 		plain = archive.AppendConsumer(plain, &order.Consumers[i], order.Now)
 	}
-	added := 0
 	add := func(m msgstore.Msg) {
-		added++
 		plain = archive.AppendMessage(plain, &archive.Message{
 			Seq: m.Seq, Time: m.Time, Subject: m.Subject, Header: m.Header, Payload: m.Payload,
 		})
@@ -44,11 +42,10 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 		if p == nil || p.group != op.Group {
 			return nil, event.ErrUnpinned
 		}
-		if err := p.files.ReadAll(order.Locs, add, order.Genuine...); err != nil {
+		if err := p.files.ReadAll(order.Locs, add); err != nil {
 			return nil, err
 		}
 	}
-	order.Erased = len(order.Messages) + len(order.Locs) - added
 	if s.plain = plain; order.Last {
 		plain, s.plain = archive.AppendEnd(plain), nil
 	}

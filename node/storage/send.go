@@ -120,9 +120,11 @@ func (s *shard) unpin(id event.PinID) {
 		return
 	}
 	delete(s.pins, id)
-	if p.state != nil {
-		_ = p.state.Release()
+	if p.state == nil {
+		_ = p.files.Unhold(p.blocks)
+		return
 	}
+	_ = p.state.Release()
 	_ = p.files.Unpin(p.blocks)
 }
 

@@ -310,7 +310,11 @@ func (r *machineRun) bulk() {
 
 func (r *machineRun) delete() {
 	seq := r.drawSeq("delete")
-	r.do(command.DeleteMsgArgs{Seq: seq}.Command(), fmt.Sprint("delete ", seq), text(r.oracle.Erase(seq), ""))
+	refusal := r.oracle.Erase(seq)
+	r.do(command.DeleteMsgArgs{Seq: seq}.Command(), fmt.Sprint("delete ", seq), text(refusal, ""))
+	if refusal != nil { // the message may have left already, or the stream is sealed
+		r.do(command.Command{Kind: command.EraseRemoved}, "erase removed", text(r.oracle.EraseRemoved(), ""))
+	}
 }
 
 func (r *machineRun) purge() {

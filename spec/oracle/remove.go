@@ -93,6 +93,22 @@ func (s *Stream) Erase(seq uint64) *jsapi.Error {
 	return err
 }
 
+// EraseRemoved does to all messages that have left the stream what Erase does to one.
+func (s *Stream) EraseRemoved() *jsapi.Error {
+	if !s.Version.Has(rules.RemovedCanBeErased) {
+		return jsapi.CodeBadRequest.Err()
+	}
+	for _, seen := range s.seen {
+		if s.at(seen.seq) == nil {
+			s.erasePayload(seen.seq)
+		}
+	}
+	if s.at(s.Last) == nil {
+		s.shownID = ""
+	}
+	return nil
+}
+
 // Purge removes what the filter selects ("" selects all): everything, or what lies below seq, or all but the last keep.
 // Only one of seq and keep may be given; 0 stands for none. A purge below a sequence that is not reached yet lets the
 // stream go on there.

@@ -166,10 +166,15 @@ func (t *Table) Forget() {
 // Erase drops the results that may tell something of an erased message: its counter total, or its ID in the refusal of another publish. It
 // reports whether the Table has changed.
 func (t *Table) Erase(seq uint64) (changed bool) {
+	return t.EraseAll(func(other uint64) bool { return other == seq })
+}
+
+// EraseAll is Erase for all messages for whose sequences erased returns true.
+func (t *Table) EraseAll(erased func(seq uint64) bool) (changed bool) {
 	for i := range t.senders {
 		s := &t.senders[i]
 		for position, r := range slices.Backward(s.results()) {
-			hasTotal := r.Seq == seq && r.Total != ""
+			hasTotal := r.Total != "" && erased(r.Seq)
 			quotesID := r.Err != nil && r.Err.ErrCode == jsapi.CodeStreamWrongLastMsgID
 			if hasTotal || quotesID {
 				s.forget(position + 1)

@@ -30,17 +30,16 @@ func _() {
 	// Re-run the stringer command to generate them again.
 	var x [1]struct{}
 	_ = x[noDeviation-0]
-	_ = x[erased-1]
-	_ = x[deleted-2]
-	_ = x[late-3]
+	_ = x[deleted-1]
+	_ = x[late-2]
 }
 
-const _deviation_name = "noDeviationeraseddeletedlate"
+const _deviation_name = "noDeviationdeletedlate"
 
-var _deviation_index = [...]uint8{0, 11, 17, 24, 28}
+var _deviation_index = [...]uint8{0, 11, 18, 22}
 
 func (i deviation) String() string {
-	if i < 0 || i > 3 {
+	if i < 0 || i > 2 {
 		return "deviation(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 0

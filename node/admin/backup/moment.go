@@ -32,7 +32,7 @@ const (
 var errMomentLost = fmt.Errorf("%w in keeping their common moment, in two points in a row; both points are kept, and the logs of the servers "+
 	"show whether leaders have changed or room was short", ErrIncomplete)
 
-// errRemovedMeanwhile is the outcome of a point that has lost its moment only because clients have deleted streams or erased messages.
+// errRemovedMeanwhile is the outcome of a point that has lost its moment only because clients have deleted streams.
 var errRemovedMeanwhile = errors.New("clients have removed data before it was saved")
 
 //go:generate go tool stringer -type=momentState,deviation -output=enum_string.go
@@ -43,8 +43,6 @@ type deviation uint8
 const (
 	// noDeviation: the stream is saved as it was at the moment, or has a problem of its own.
 	noDeviation deviation = iota
-	// erased: the stream is saved as it was at the moment, but without messages that were erased since.
-	erased
 	// deleted: the stream was deleted before it could be saved, or it is saved late because it copies from such a stream.
 	deleted
 	// late: the stream is saved late for any other reason.
@@ -283,10 +281,9 @@ func (r *run) whyApart() string {
 
 // causes explain the deviations of a stream to the user.
 var causes = [...]string{
-	erased:  "a client has erased messages of it",
 	deleted: "a client has deleted it or its origin",
 	late:    "it or its origin got a new leader, was recreated, lacked room on its server, or had to be downloaded again",
 }
 
-// onlyRemovals reports whether the point would be of one moment if no client had deleted a stream or erased a message.
+// onlyRemovals reports whether the point would be of one moment if no client had deleted a stream.
 func (r *run) onlyRemovals() bool { return r.moment.state == momentBegun && gravest(r.tasks) < late }

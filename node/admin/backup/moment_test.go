@@ -144,11 +144,24 @@ func TestRunSucceedsAtAServerWithoutMoments(t *testing.T) {
 	}
 }
 
+func TestPointKeepsItsMomentDuringAnErasure(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.createTwo(3)
+		check(runAndCollect(s.ctx, r, beforeSecondStream(s, store, func(uint64) {
+			check(s.call("STREAM.MSG.DELETE.B", `{"seq":1}`))
+			time.Sleep(time.Second)
+		})))
+		if apart := must(r.Point(s.ctx, 1)).Apart; apart != "" {
+			t.Errorf("the point is not of one moment: %s", apart)
+		}
+		check(s.restorer(r, 1, "").Verify(s.ctx))
+	}, weirtest.Servers(3))
+}
+
 func TestPointThatLosesItsMomentSaysSoAndAnotherFollows(t *testing.T) {
 	for name, spoil := range map[string]func(*site){
 		"new leader": func(s *site) { check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`)) },
 		"deletion":   func(s *site) { check(s.call("STREAM.DELETE.B", `{}`)) },
-		"erasure":    func(s *site) { check(s.call("STREAM.MSG.DELETE.B", `{"seq":1}`)); time.Sleep(time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
@@ -160,7 +173,7 @@ func TestPointThatLosesItsMomentSaysSoAndAnotherFollows(t *testing.T) {
 				})
 				options.Keep = 0
 				check(runAndCollect(s.ctx, r, options))
-				cause := map[string]string{"new leader": "got a new leader", "deletion": "has deleted it", "erasure": "has erased"}[name]
+				cause := map[string]string{"new leader": "got a new leader", "deletion": "has deleted it"}[name]
 				s.expect(t, "point 1 is not of one moment: B is not saved", cause, "point 2 of")
 
 				if apart := must(r.Point(s.ctx, 2)).Apart; apart != "" {
@@ -199,11 +212,6 @@ func TestRemovalsDuringEveryPointFailNoRun(t *testing.T) {
 		want   error
 	}{
 		"deletion of an origin": {remove: deleteStream},
-		"erasure": {remove: func(s *site, point uint64) {
-			check(s.call("STREAM.MSG.DELETE.B", `{"seq":%d}`, point))
-			s.publish("B", "for the next point")
-			time.Sleep(time.Second)
-		}},
 		"deletion and a new leader": {want: errMomentLost, remove: func(s *site, point uint64) {
 			deleteStream(s, point)
 			check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`))

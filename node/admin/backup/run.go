@@ -129,7 +129,7 @@ func makePoint(ctx context.Context, repository *points.Repository, o *Options) (
 	second, err := makeOnePoint(ctx, repository, &again)
 	o.suspects = again.suspects
 
-	// Some accounts delete streams or erase messages all the time, and no server can keep those for a backup. If that failed their runs,
+	// Some accounts delete streams all the time, and no server can keep those for a backup. If that failed their runs,
 	// their operators could do nothing about it, and would overlook the real failures.
 	if errors.Is(err, errRemovedMeanwhile) && !errors.Is(err, ErrIncomplete) {
 		return first, nil

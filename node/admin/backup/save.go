@@ -176,7 +176,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 
 	if announced := from.State.Msgs; kept+received < announced {
 		r.Out.say("%s: %d of its %d messages were removed during the backup, and are left out", t.name, announced-kept-received, announced)
-		t.deviation = max(t.deviation, erased) // an erasure reaches even what the server keeps for a backup
+		t.deviation = max(t.deviation, deleted) // of the servers with moments, only Weir 0.14.0 leaves out erased messages
 	}
 
 	to.Below = end.trim(from.State, from.Consumers)

@@ -105,6 +105,11 @@ func (t *NATSTap) noteRequest(op *wire.Op, sentAt int64) {
 	if r.kind == command.DeleteMsg && len(jsapi.ParseRetry(op.Payload)) > 0 {
 		r.kind = command.RetryDeadLetter
 	}
+	if erasure := jsapi.ParseErase(op.Payload); r.kind == command.DeleteMsg && erasure != nil {
+		if r.kind = command.EraseRemoved; *erasure != (jsapi.Erasure{}) {
+			return // it only asks
+		}
+	}
 	if r.kind == 0 || r.kind == command.Purge && purgesNothing(op.Payload) {
 		return
 	}

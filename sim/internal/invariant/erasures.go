@@ -32,6 +32,8 @@ type erasures struct {
 	erased map[string]erasure // by canary
 	// ordered has the messages whose erasure some server has applied, with or without canaries.
 	ordered map[namedMessage]bool
+	// wholly has the entries that have erased all removed messages of their stream.
+	wholly map[applied]bool
 	// written has the entries with a canary that were submitted to any log, whether or not they were committed.
 	written []writtenEntry
 	// droppedIn is the incarnation in which a server first removed its replica of a stream.
@@ -70,7 +72,7 @@ type writtenEntry struct {
 func newErasures() erasures {
 	return erasures{
 		stored: map[messageKey][]markedPart{}, erased: map[string]erasure{},
-		ordered: map[namedMessage]bool{}, droppedIn: map[ledgerKey]uint32{},
+		ordered: map[namedMessage]bool{}, wholly: map[applied]bool{}, droppedIn: map[ledgerKey]uint32{},
 	}
 }
 
@@ -98,6 +100,8 @@ func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 			if m.checker.OnStored != nil {
 				m.checker.OnStored(at.group, f)
 			}
+		case f.Kind == effect.EraseRemoved:
+			m.noteRemovedErased(at, effects[i+1:])
 		case f.Kind == effect.Handoff && m.checker.OnHandoff != nil:
 			m.checker.OnHandoff(at.group, f)
 		case f.Kind == effect.Forget || f.Kind == effect.ForgetSet:
@@ -136,6 +140,34 @@ func (m *Monitor) noteErased(at applied, seq uint64) {
 	if s := m.stream(at.group); s != nil {
 		e.ordered[namedMessage{s.Config().Name, seq}] = true
 	}
+	m.noteCanariesErased(at, key)
+}
+
+// noteRemovedErased records the erasure of all messages that have left a stream. later are the remaining effects of the entry.
+func (m *Monitor) noteRemovedErased(at applied, later []effect.Effect) {
+	s := m.stream(at.group)
+	if s == nil {
+		return // the server is replaying its log
+	}
+	m.checker.erasures.wholly[at] = true
+
+	last := s.State().LastSeq
+	for key := range m.checker.erasures.stored { // order-free: each message has canaries of its own
+		if key.group != at.group || key.seq > last {
+			continue
+		}
+		_, stays := s.Get(key.seq)
+		leavesLater := slices.ContainsFunc(later, func(f effect.Effect) bool {
+			return f.Kind == effect.Forget && f.Seq <= key.seq && key.seq <= f.LastSeq || f.Kind == effect.ForgetSet && f.Seqs.Contains(key.seq)
+		})
+		if !stays && !leavesLater {
+			m.noteCanariesErased(at, key)
+		}
+	}
+}
+
+func (m *Monitor) noteCanariesErased(at applied, key messageKey) {
+	e := &m.checker.erasures
 	for _, p := range e.stored[key] {
 		first, known := e.erased[p.canary]
 		if !known {

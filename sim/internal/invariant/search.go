@@ -17,6 +17,30 @@ import (
 // Unerased searches the files of all running servers, and describes a copy of an erased message that a server has yet to remove. It
 // returns "" if there is none.
 func (ch *Checker) Unerased() string {
+	return ch.search(func(*Monitor, erasure) bool { return true })
+}
+
+// ErasureCompleted checks the answer to a client that the removed messages of a stream are erased, as the entry at an index has ordered.
+// That answer promises more than the end of a run does: no replica may have them now.
+func (ch *Checker) ErasureCompleted(group ident.Group, index uint64) {
+	if !ch.erasures.wholly[applied{group, index}] {
+		return // every server that has applied the entry was replaying its log, so the checker does not know the messages
+	}
+	survivor := ch.search(func(m *Monitor, e erasure) bool {
+		if e.group != group || e.index > index || m.stream(group) == nil || m.Catalog() == nil {
+			return false
+		}
+		// A replica that was placed after the answer may be replaying the stream's history.
+		entry := m.Catalog().ByGroup(group)
+		return entry != nil && entry.Placement <= 1
+	})
+	if survivor != "" {
+		ch.Violate("erasure-incomplete", "the erasure at entry %d was reported as complete, but %s", index, survivor)
+	}
+}
+
+// search is Unerased for the messages that are due on each server.
+func (ch *Checker) search(due func(*Monitor, erasure) bool) string {
 	if len(ch.erasures.erased) == 0 || ch.waived {
 		return ""
 	}
@@ -30,14 +54,14 @@ func (ch *Checker) Unerased() string {
 			ch.trace.SwitchOff(excuse.ErasuresOnCorruptDisk)
 			continue
 		}
-		if text := m.unerased(); text != "" {
+		if text := m.unerased(due); text != "" {
 			return text
 		}
 	}
 	return ""
 }
 
-func (m *Monitor) unerased() string {
+func (m *Monitor) unerased(due func(*Monitor, erasure) bool) string {
 	// Reads of the disk itself would count as operations of the server, and could meet its faults.
 	image := m.Disk.CrashUnder([]string{Dir + "/"}, memfs.KeepAll, 0)
 	files, err := m.Decrypted(image)
@@ -54,7 +78,7 @@ func (m *Monitor) unerased() string {
 		for _, content := range contentsOf(name, data) {
 			for found := range canary.In(content) {
 				e, erased := m.checker.erasures.erased[string(found)]
-				if !erased {
+				if !erased || !due(m, e) {
 					continue
 				}
 				reason := m.whyHolds(name, string(found))

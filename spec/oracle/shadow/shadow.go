@@ -130,6 +130,8 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			remove = o.Delete
 		}
 		s.expected.result(effect.Effect{Count: 1, Err: remove(c.Seq)})
+	case command.EraseRemoved:
+		s.expected.result(effect.Effect{Seq: s.applied, Err: o.EraseRemoved()})
 	case command.PutStream:
 		return s.update(c.Args.(command.PutStreamArgs))
 	case command.Follow, command.Copy, command.FollowSource, command.CopySource:

@@ -144,9 +144,22 @@ func (w *Window) ErasePayload(seq uint64) {
 	w.dirty.Add(section.Dedup | w.firstChunk)
 
 	ordinal := w.first + uint64(sort.Search(int(w.Len()), func(i int) bool { return w.at(w.first+uint64(i)).seq >= seq }))
-	if ordinal == w.next || w.at(ordinal).seq != seq {
-		return
+	if ordinal < w.next && w.at(ordinal).seq == seq {
+		w.eraseChecksum(ordinal)
 	}
+}
+
+// ErasePayloads is ErasePayload for all messages for whose sequences erased returns true. It looks at every entry. The caller must rewrite
+// the first chunk, whose checkpoint may still have evicted entries.
+func (w *Window) ErasePayloads(erased func(seq uint64) bool) {
+	for ordinal := w.first; ordinal < w.next; ordinal++ {
+		if entry := w.at(ordinal); entry.content&knownFlag != 0 && erased(entry.seq) {
+			w.eraseChecksum(ordinal)
+		}
+	}
+}
+
+func (w *Window) eraseChecksum(ordinal uint64) {
 	entry := w.at(ordinal)
 	if entry.isCopy() && w.isIndexed(entry.slot(), ordinal) {
 		delete(w.index, entry.slot())

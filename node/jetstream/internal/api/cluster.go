@@ -34,6 +34,8 @@ type Cluster interface {
 	StepDown(group ident.Group, to string, done func(*jsapi.Error))
 	// AwaitDeleted calls done with true once the group's deletion, at the given catalog index, is durably known here, or with false on timeout.
 	AwaitDeleted(group ident.Group, index uint64, done func(known bool))
+	// ErasureState says how far this server has got with the erasure that the entry of a group at an index has ordered.
+	ErasureState(group ident.Group, index uint64) jsapi.ErasureState
 	// AwaitLeaseExpiry calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
 	AwaitLeaseExpiry(done func())
 	// BeginWait makes an orderly stop wait until end is called, which must happen once. QueryDeleted and AwaitLeaseExpiry do not delay a stop.
@@ -80,6 +82,8 @@ const (
 	QueryLimits = "limits"
 	// QueryDeleted asks whether a server knows, even after a restart, that a group was deleted; see encodeChange.
 	QueryDeleted = "ended"
+	// QueryErasure asks a server for its jsapi.ErasureState; see encodeChange.
+	QueryErasure = "erasure"
 	// QueryUsage asks for the usage of the streams of an account that the server leads.
 	QueryUsage = "usage"
 	// QueryQuorum asks the leader of a group whether a majority of it answers now.

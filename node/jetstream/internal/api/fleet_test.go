@@ -165,6 +165,9 @@ func (n *node) AddSpace(*meta.View) {}
 
 func (n *node) Stalled(ident.Server) (log, store bool) { return false, false }
 
+// ErasureState is that of a server without files.
+func (n *node) ErasureState(ident.Group, uint64) jsapi.ErasureState { return jsapi.ErasureComplete }
+
 func (n *node) Leaving(ident.Server) bool { return false }
 
 func (n *node) Servers() []ident.Server {

@@ -58,6 +58,8 @@ func (a *API) HandleQuery(q *Query, done func(answer []byte)) {
 			}
 			done([]byte("{}"))
 		})
+	case QueryErasure:
+		done(a.handleErasureQuery(q))
 	case QueryQuorum:
 		a.backend.ConfirmLeadership(q.Group, func(ok bool) {
 			if !ok {

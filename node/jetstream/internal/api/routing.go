@@ -59,7 +59,7 @@ type Routed struct {
 	Index uint64
 }
 
-// encodeChange encodes a group and the catalog index of a change to it: the body of QueryRouted and QueryDeleted.
+// encodeChange encodes a group and the log index of a change to it: the body of QueryRouted, QueryDeleted and QueryErasure.
 func encodeChange(group ident.Group, index uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(nil, uint64(group)), index)
 }

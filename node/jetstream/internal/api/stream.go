@@ -24,6 +24,8 @@ type Stream interface {
 	Version() rules.Version
 	// Applied is the index of the last applied entry of the stream's group.
 	Applied() uint64
+	// ErasedAt is the index of the latest entry that has erased the removed messages, or 0.
+	ErasedAt() uint64
 	// Deleted returns, ascending, up to limit sequences between the first and the last that have no message.
 	Deleted(limit int) []uint64
 	// Live returns a copy of the sequences that hold a message.

@@ -45,6 +45,7 @@ func (c *call) streamDelete(body []byte) {
 				c.refuse(r.Err)
 				return
 			}
+			c.logRemoval("was deleted")
 			for _, name := range consumers {
 				c.api.Advisories.ConsumerDeleted(c.account, c.stream, name)
 			}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"weir/disk/msgstore"
 	"weir/model/archive"
@@ -87,7 +86,6 @@ type sending struct {
 	packing, done bool   // an operation is under way; everything is packed
 	first         bool   // nothing is packed yet
 	sent, acked   int    // full chunks
-	erased        int    // messages that were left out
 	began         int64
 	patience      int64 // nanoseconds for an acknowledgement
 	heard         bool  // the client has subscribed, or its time to do so is up
@@ -232,7 +230,6 @@ func (s *sending) pack() {
 	}
 	taken, more := s.order.View.Take(pieceBytes)
 	order.Locs, order.Messages, order.Last = taken.Locs, taken.Messages, !more
-	order.Genuine = s.genuine(taken.Locs)
 	s.first, s.done, s.packing = false, !more, true
 	op := event.Op{Kind: event.Pack, Group: s.order.Group, Pack: order}
 	s.sessions.env.Submit(&op, func(c *event.Completion) {
@@ -243,20 +240,9 @@ func (s *sending) pack() {
 			s.fail("500 "+oneLine(c.Err.Error()), c.Err)
 		default:
 			s.ready = append(s.ready, c.Data...)
-			s.erased += order.Erased
 			s.pump()
 		}
 	})
-}
-
-// genuine returns the messages whose subject begins with NUL and that the stream still has. On disk, one of nothing but NUL bytes looks erased.
-func (s *sending) genuine(locs []msgstore.Loc) (seqs []uint64) {
-	for i := range locs {
-		if m, ok := s.order.Messages.Get(locs[i].Seq); ok && strings.HasPrefix(m.Subject, "\x00") {
-			seqs = append(seqs, m.Seq)
-		}
-	}
-	return seqs
 }
 
 // oneLine makes a text fit for the status of a header.
@@ -283,10 +269,6 @@ func (s *sending) acknowledged() {
 func (s *sending) finish() {
 	if len(s.ready) > 0 && !s.send(s.ready, "") {
 		return
-	}
-	if s.erased > 0 {
-		s.sessions.step.Log(event.Info, fmt.Sprintf("Backup of stream '%s > %s' leaves out the messages that were erased while it ran: %d",
-			s.order.Account, s.order.Stream, s.erased))
 	}
 	var header []byte
 	if s.sent > 0 {

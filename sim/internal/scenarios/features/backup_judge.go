@@ -48,6 +48,9 @@ func (b *backupRun) judgePoint(before []fate) string {
 	if progress == nil || progress.Delivered.Stream > p.state.LastSeq {
 		return fmt.Sprintf("has its consumer at %+v", progress)
 	}
+	if uint64(len(p.messages)) != p.state.Msgs {
+		return fmt.Sprintf("has %d of the %d messages that it announces", len(p.messages), p.state.Msgs)
+	}
 	if tail := p.progressOf("tail"); tail != nil && tail.Delivered.Stream > p.state.LastSeq {
 		return fmt.Sprint("has a consumer that was sent message ", tail.Delivered.Stream)
 	}
