@@ -27,21 +27,21 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, cluster Cluste
 		}
 	}
 
+	refusal = s.checkInboxes(config, old)
 	for _, source := range config.Copied() {
 		if !hasSource(old, source) {
 			refusal = cmp.Or(refusal, s.checkSource(source, cluster))
 		}
 	}
 
-	gainsInput := !hasInputs(old, config)
-	if transform := config.SubjectTransform; transform != nil && (gainsInput || !reflect.DeepEqual(transform, old.SubjectTransform)) {
+	if newlyTransforms(config, old) {
 		t := s.tracer(cluster)
 		t.traced[config.Name] = nil
-		refusal = cmp.Or(refusal, t.checkCopy(t.inputs(config), transform.Source))
+		refusal = cmp.Or(refusal, t.checkCopy(t.inputs(config), config.SubjectTransform.Source))
 	}
 
 	republish := config.Republish
-	if republish == nil || !gainsInput && reflect.DeepEqual(republish, old.Republish) {
+	if !newlyRepublishes(config, old) {
 		return refusal
 	}
 	if republish.NamesRequest() && (s.DeniesData() || !s.allowsAll) && !reflect.DeepEqual(republish, old.Republish) {
@@ -51,6 +51,16 @@ func (s *Subscriber) CheckConfig(config, old *jsapi.StreamConfig, cluster Cluste
 	t := s.tracer(cluster)
 	parts := t.stored(config)
 	return cmp.Or(refusal, t.checkCopy(parts, republish.Source), t.checkOverheard(parts, republish))
+}
+
+// newlyTransforms reports whether a stream has a subject transform that is new, or that gets new inputs.
+func newlyTransforms(config, old *jsapi.StreamConfig) bool {
+	return config.SubjectTransform != nil && !(hasInputs(old, config) && reflect.DeepEqual(config.SubjectTransform, old.SubjectTransform))
+}
+
+// newlyRepublishes is newlyTransforms for republish.
+func newlyRepublishes(config, old *jsapi.StreamConfig) bool {
+	return config.Republish != nil && !(hasInputs(old, config) && reflect.DeepEqual(config.Republish, old.Republish))
 }
 
 // checkOverheard returns why the user may not have an origin that is elsewhere republished to subjects that the user may subscribe to, or

@@ -2,7 +2,10 @@ package readrules
 
 import (
 	"bytes"
+	"encoding/hex"
 	"iter"
+	"slices"
+	"strings"
 
 	"weir/model/header"
 	"weir/model/subject"
@@ -26,6 +29,31 @@ const UsersMax = 64
 
 // wholeMark begins the value of a field that has the whole rules.
 const wholeMark = "="
+
+// A note is an entry that says more about the user. It has a kind, and patterns in hexadecimal. Earlier releases refuse an entry of a new
+// form, so a note looks to them like a merged entry of one token, which allows nothing and mentions no ordinary stream.
+const (
+	notePrefix = "?$WEIR:"
+	// clientNote marks the rules of a client, and has its entries for inboxes.
+	clientNote = "client"
+	// inboxesNote has the argument of LimitInboxes.
+	inboxesNote = "inboxes"
+)
+
+func note(kind string, patterns []string) string {
+	return notePrefix + kind + ":" + hex.EncodeToString([]byte(strings.Join(patterns, " ")))
+}
+
+func isNote(entry string) bool { return strings.HasPrefix(entry, notePrefix) }
+
+func parseNote(entry string) (kind string, patterns []string, valid bool) {
+	kind, encoded, _ := strings.Cut(entry[len(notePrefix):], ":")
+	list, err := hex.DecodeString(encoded)
+	if len(list) > 0 {
+		patterns = strings.Split(string(list), " ")
+	}
+	return kind, patterns, err == nil && !slices.ContainsFunc(patterns, func(pattern string) bool { return !subject.Valid(pattern) })
+}
 
 // AppendTo returns a copy of a header, which may be empty, with the user's fields at its end.
 func (s *Subscriber) AppendTo(hdr []byte) []byte {

@@ -1,5 +1,5 @@
 // Package readrules says which stored messages a user may read. The Rules of a checked user, who has the permission check_reads, apply to
-// every stream. The subscribe rules of any other user are a Subscriber, which yields Rules for the streams whose subjects it mentions.
+// every stream. The subscribe rules of any other user are a Subscriber, which yields Rules for each stream that it restricts.
 //
 // Only the user's own server knows the user, and only the leader of a stream can tell what a request would read. So the user's server adds
 // the rules to each API request, as a header field, and the leader enforces them. A request can have the rules of several users, and all of
@@ -34,6 +34,8 @@ type Rules struct {
 	// These are set only in the rules of a Scope. closed has the stream's subjects that are not covered, and coarse is that of the Subscriber.
 	explains, coarse bool
 	closed           patterns
+	// trial is set only by OnTrial. It is called with each subject and pattern that the rules are asked about.
+	trial func(pattern string)
 	// also has the rules of further users, or is nil; see Both.
 	also *Rules
 }
@@ -107,6 +109,9 @@ func (r *Rules) Cost(filters []string) (work cost.Work) {
 // Permits reports whether the rules allow a message with this subject to be read. Wildcards in the subject are ordinary tokens.
 func Permits[T subject.Text](r *Rules, stored T) bool {
 	for ; r != nil; r = r.also {
+		if r.trial != nil {
+			r.trial(string(stored))
+		}
 		if !matches(r.allow, stored) || matches(r.deny, stored) {
 			return false
 		}
@@ -132,6 +137,9 @@ func (r *Rules) Covers(pattern string) bool {
 
 // covers is Covers for the first user alone, with the denied patterns that count.
 func (r *Rules) covers(pattern string, deny patterns) bool {
+	if r.trial != nil {
+		r.trial(pattern)
+	}
 	return subject.Valid(pattern) && r.allow.contain(pattern) && !deny.overlap(pattern)
 }
 

@@ -27,6 +27,9 @@ type Scope struct {
 	// rules has the user's entries, and what follows from them for the subjects that transforms produce. hiding denies only what the
 	// generic entries deny, and allows the rest.
 	rules, hiding *Rules
+	// listed is the allow list of a client, and listedRules is what it allows here. listedRules is nil for any other user.
+	listed      Listed
+	listedRules *Rules
 	entries
 	verdicts
 	// captured has the stream's subjects if it stores nothing else and renames nothing. Otherwise it is nil.
@@ -60,6 +63,8 @@ func (s *Subscriber) Scope(config *jsapi.StreamConfig, cluster Cluster) *Scope {
 	t.allow = union(t.allow, s.granted(config.Name, parts))
 
 	c := t.scope(parts)
+	c.listed = s.ListedIn(config.Name)
+	c.listedRules = c.listed.rules(parts, s.coarse)
 	if isCaptured := func(p part, pattern string) bool { return p == part{pattern: pattern} }; slices.EqualFunc(parts, config.Subjects, isCaptured) {
 		c.captured = config.Subjects
 	}
@@ -72,7 +77,7 @@ func (s *Subscriber) granted(stream string, parts []part) patterns {
 	for _, grant := range s.grants {
 		// A rule for all keys of a bucket is how anybody is let into the bucket, so it leaves the keys to the subscribe rules.
 		namesLess := func(p part) bool { return singlesOut(grant.Pattern, p.pattern) }
-		if (grant.Stream == stream || grant.Stream == "*") && slices.ContainsFunc(parts, namesLess) {
+		if grant.isFor(stream) && slices.ContainsFunc(parts, namesLess) {
 			granted = append(granted, grant.Pattern)
 		}
 	}
@@ -99,6 +104,14 @@ func (c *Scope) Rules() *Rules {
 	return c.Hiding()
 }
 
+// Listed is Rules for the allow list of a client. Both results apply.
+func (c *Scope) Listed() *Rules {
+	if c.listedRules == nil || len(c.listedRules.closed) == 0 {
+		return nil
+	}
+	return c.listedRules
+}
+
 // Hiding returns the rules that deny only the keys which generic entries match, or nil if the stream can hold no such key.
 func (c *Scope) Hiding() *Rules {
 	if c.hides {
@@ -117,6 +130,9 @@ func (c *Scope) Denying() *Rules {
 
 // Equal reports whether two scopes of one Subscriber mean the same, so that a Survey of one holds for the other.
 func (c *Scope) Equal(other *Scope) bool {
+	if a, b := c.listedRules, other.listedRules; a != nil && !(a.allow.equal(b.allow) && a.closed.equal(b.closed)) {
+		return false
+	}
 	return c.verdicts == other.verdicts && slices.Equal(c.captured, other.captured) &&
 		c.rules.allow.equal(other.rules.allow) && c.rules.closed.equal(other.rules.closed) && c.hiding.deny.equal(other.hiding.deny) &&
 		c.closingDeny.equal(other.closingDeny) && c.mentioning.equal(other.mentioning) && c.genericAllow.equal(other.genericAllow)

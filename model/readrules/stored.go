@@ -27,6 +27,10 @@ type Survey struct {
 	// Each search looks for one stored subject: one that an entry denies, that an allowed entry mentions, that no entry allows, and a
 	// key that a generic entry hides.
 	denied, mentioned, unlisted, hidden search
+	// lacking looks for a stored subject for which the allow list of a client lacks an entry.
+	lacking search
+	// listed is the result of Listed.
+	listed *Rules
 }
 
 // Survey returns a survey that has yet to look at the stream.
@@ -43,8 +47,16 @@ func (c *Scope) Survey() *Survey {
 	v := &Survey{scope: c, denied: entries(c.closingDeny, c.genericDeny), mentioned: entries(c.mentioning, c.genericAllow)}
 	v.unlisted = search{wanted: func(text string) bool { return !matches(c.rules.allow, text) }, among: everything, skips: c.rules.allow}
 	v.hidden = search{wanted: func(text string) bool { return matches(c.hiding.deny, text) }, among: c.hiding.deny}
+	// The searches above cover a list that has entries only in buckets.
+	if c.listedRules != nil && c.listed.listing.ordinary {
+		v.lacking = search{wanted: func(text string) bool { return Lacks(c.listed, text) }, among: everything, skips: c.listedRules.allow}
+	}
 	return v
 }
+
+// Listed returns the rules to which the allow list of a client holds it, or nil, after a Step that was done. They apply in addition to the
+// result of that step.
+func (v *Survey) Listed() *Rules { return v.listed }
 
 // Scope returns the scope that the survey is about.
 func (v *Survey) Scope() *Scope { return v.scope }
@@ -56,10 +68,6 @@ func (v *Survey) Scope() *Scope { return v.scope }
 // All steps must read one stream, which has not used a sequence twice.
 func (v *Survey) Step(stored Stored, budget int) (rules *Rules, examined int, done bool) {
 	c := v.scope
-	if c.restricted {
-		return c.rules, 0, true
-	}
-
 	done = true
 	finds := func(s *search) bool {
 		if !done {
@@ -73,10 +81,14 @@ func (v *Survey) Step(stored Stored, budget int) (rules *Rules, examined int, do
 
 	// If the stream holds only what its configuration shows, the scope has seen everything that could restrict it.
 	asConfigured := c.captured != nil && stored.HoldsOnly(c.captured)
+	if v.listed = c.Listed(); v.listed == nil && !asConfigured && finds(&v.lacking) {
+		v.listed = c.listedRules.naming(v.lacking.witness)
+	}
+
 	// If the entries mention and allow all that the configuration shows, they are taken to allow the stream's former subjects too.
 	allowListMayBind := !c.allowsAll && (c.opaque || !c.mentioned)
 	switch {
-	case !asConfigured && finds(&v.denied):
+	case c.restricted, !asConfigured && finds(&v.denied):
 		rules = c.rules
 	case !asConfigured && allowListMayBind && (c.mentioned || finds(&v.mentioned)) && finds(&v.unlisted):
 		rules = c.rules

@@ -1,6 +1,7 @@
 package readrules
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -9,8 +10,8 @@ import (
 	"weir/model/subject"
 )
 
-// Subscriber has the subscribe rules of a user without check_reads. They bind the user only in the streams whose subjects they mention;
-// see Scope. A Subscriber is immutable.
+// Subscriber has the subscribe rules of a user without check_reads. They bind the user in the streams whose subjects they mention; see
+// Scope. The allow list of a client also binds by subject; see listing. A Subscriber is immutable.
 type Subscriber struct {
 	// Each entry is either named or generic; see isGeneric.
 	namedAllow, genericAllow patterns
@@ -25,6 +26,12 @@ type Subscriber struct {
 	// deniesData is set if a denied pattern concerns the messages of applications, and namesData if an entry of any kind does.
 	deniesData, namesData bool
 
+	// listing is nil unless these are the rules of a client, and its allow list binds in some space.
+	listing *listing
+	// limitsInboxes is set in the rules of LimitInboxes, whose argument is capturable.
+	limitsInboxes bool
+	capturable    []string
+
 	// summary and whole are the values of the header fields. whole is "" if the summary says everything.
 	summary, whole string
 }
@@ -32,6 +39,8 @@ type Subscriber struct {
 // Grant is a filter or a key that a publish rule names for reading one stream, as "$JS.API.DIRECT.GET.KV_cfg.$KV.cfg.shared.>" does. It
 // adds to the allowed entries for that stream, but mentions no stream and lifts no denied entry. Stream may be "*".
 type Grant struct{ Stream, Pattern string }
+
+func (g Grant) isFor(stream string) bool { return g.Stream == stream || g.Stream == "*" }
 
 // NewSubscriber returns the rules for valid patterns, or nil if they restrict no stream. An empty allow permits all that is not denied.
 func NewSubscriber(allow, deny []string, grants []Grant) *Subscriber {
@@ -76,8 +85,12 @@ func isGeneric(entry string) bool {
 }
 
 // isKey reports whether a subject or a pattern belongs to a key-value bucket or an object store.
-func isKey(pattern string) bool {
-	return strings.HasPrefix(pattern, "$KV.") || strings.HasPrefix(pattern, "$O.")
+func isKey[T subject.Text](pattern T) bool {
+	return hasPrefix(pattern, "$KV.") || hasPrefix(pattern, "$O.")
+}
+
+func hasPrefix[T subject.Text](s T, prefix string) bool {
+	return len(s) >= len(prefix) && string(s[:len(prefix)]) == prefix
 }
 
 // isData reports whether a pattern concerns the messages of applications, rather than inboxes or the subjects of servers.
@@ -91,6 +104,9 @@ func isData(pattern string) bool {
 // encodedAt returns a copy with the values of the header fields.
 func (s *Subscriber) encodedAt(scale consumer.Scale) *Subscriber {
 	exact := summary{allow: slices.Collect(s.allow().all()), deny: slices.Collect(s.deny().all())}
+	if s.listing != nil {
+		exact.note = note(clientNote, s.listing.inboxes)
+	}
 	short := exact.shortened(scale)
 
 	encoded := *s
@@ -111,6 +127,7 @@ var errNoSubscriber = errors.New("the rules are not a list of valid patterns")
 func ParseSubscriber(value string) (*Subscriber, error) {
 	var entries summary
 	var grants []Grant
+	notes := map[string][]string{}
 	list, isWhole := strings.CutPrefix(value, wholeMark)
 	for entry := range strings.SplitSeq(list, " ") {
 		switch {
@@ -118,6 +135,12 @@ func ParseSubscriber(value string) (*Subscriber, error) {
 			entries.coarse = true
 		case len(entry) < 2 || !subject.Valid(entry[1:]):
 			return nil, errNoSubscriber
+		case isNote(entry):
+			kind, patterns, valid := parseNote(entry)
+			if !valid {
+				return nil, errNoSubscriber
+			}
+			notes[kind] = patterns
 		case entry[0] == '+':
 			entries.allow = append(entries.allow, entry[1:])
 		case entry[0] == '?':
@@ -133,6 +156,10 @@ func ParseSubscriber(value string) (*Subscriber, error) {
 	}
 
 	s := compile(entries, grants)
+	if inboxes, isClient := notes[clientNote]; isClient {
+		s.listing = s.newListing(inboxes)
+	}
+	s.capturable, s.limitsInboxes = notes[inboxesNote]
 	s.summary = value
 	if isWhole {
 		s.summary, s.whole = closedSummary, value
@@ -142,6 +169,9 @@ func ParseSubscriber(value string) (*Subscriber, error) {
 
 func (s *Subscriber) allow() patterns { return union(s.namedAllow, s.genericAllow) }
 func (s *Subscriber) deny() patterns  { return union(s.namedDeny, s.genericDeny) }
+
+// String returns the entries as a header field has them.
+func (s *Subscriber) String() string { return cmp.Or(s.whole, s.summary) }
 
 // Len returns the number of entries.
 func (s *Subscriber) Len() int {

@@ -19,6 +19,8 @@ type summary struct {
 	merged []string
 	// coarse is set if any patterns, allowed or denied, were merged into wider ones.
 	coarse bool
+	// note is the clientNote, or "". It is never shortened.
+	note string
 }
 
 // closedSummary stands for any rules, since it allows nothing and mentions everything.
@@ -27,6 +29,9 @@ const closedSummary = "?> -> ~"
 // entries returns the entries of the header field.
 func (s *summary) entries() []string {
 	entries := slices.Concat(marked("+", s.allow), marked("?", s.merged), marked("-", s.deny))
+	if s.note != "" {
+		entries = append(entries, s.note)
+	}
 	if s.coarse {
 		entries = append(entries, "~")
 	}
@@ -35,8 +40,8 @@ func (s *summary) entries() []string {
 
 // shortened returns a summary that is within the bounds.
 func (s summary) shortened(scale consumer.Scale) summary {
-	// The shortest summary, "+> ?> -> ~", must fit at any scale.
-	entriesMax, bytesMax := max(scale.Of(EntriesMax), 4), max(scale.Of(BytesMax), 16)
+	// The shortest summary, "+> ?> -> ~", must fit at any scale. Rules with a note have no "+>".
+	entriesMax, bytesMax := max(scale.Of(EntriesMax), 4), max(scale.Of(BytesMax), 16+len(s.note))
 	fits := func() bool {
 		entries := s.entries()
 		return len(entries) <= entriesMax && len(strings.Join(entries, " ")) <= bytesMax

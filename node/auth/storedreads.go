@@ -11,8 +11,8 @@ import (
 
 // storedReads is what the permissions of a user without check_reads say about stored messages.
 type storedReads struct {
-	// subscriber is nil if the subscribe rules restrict no stream.
-	subscriber *readrules.Subscriber
+	// subscriber is nil if the subscribe rules restrict no stream. client has the same rules for a connection that is no leaf link.
+	subscriber, client *readrules.Subscriber
 	// consumers are those that the publish rules name.
 	consumers []namedConsumer
 	// grantsInboxes is set if an allowed entry spells out that the user may subscribe to the inboxes of all clients.
@@ -32,11 +32,12 @@ func (c namedConsumer) is(stream, name []byte) bool {
 
 // newStoredReads must get the configured rules only. The implied ones are not the operator's word about a stream.
 func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s storedReads) {
-	var allow, deny []string
+	var allow, deny, inboxes []string
 	for _, r := range subscribeAllow {
 		// Every reader needs an inbox, so that entry says nothing about what the user may read.
 		if strings.HasPrefix(r.pattern, "_INBOX") {
 			s.grantsInboxes = s.grantsInboxes || coversAllInboxes(r.pattern)
+			inboxes = append(inboxes, r.pattern)
 		} else {
 			allow = append(allow, r.pattern)
 		}
@@ -51,6 +52,7 @@ func newStoredReads(publishAllow, subscribeAllow, subscribeDeny []rule) (s store
 		return s
 	}
 
+	s.client = s.subscriber.OfClient(inboxes)
 	for _, r := range publishAllow {
 		s.consumers = append(s.consumers, consumersIn(r.pattern)...)
 	}
@@ -100,6 +102,14 @@ func (p *Permissions) Subscriber() *readrules.Subscriber {
 		return nil
 	}
 	return p.stored.subscriber
+}
+
+// ClientSubscriber is Subscriber for a connection that is no leaf link, whose allow list also binds by subject.
+func (p *Permissions) ClientSubscriber() *readrules.Subscriber {
+	if p.Subscriber() == nil {
+		return nil
+	}
+	return p.stored.client
 }
 
 // NamesConsumer reports whether a publish rule of a user with a Subscriber grants a consumer by its name.

@@ -47,17 +47,18 @@ func TestEachReadWaitsForTheSearchOfTheStoredSubjects(t *testing.T) {
 		}
 
 		want, _ := outcome(auth.PermissionsConfig{}, "s.z.z")
-		if got, refused := outcome(allowing("s.*.*"), "s.z.z"); refused || len(got) == 0 || !slices.Equal(got, want) {
+		if got, refused := outcome(allowing("s.*.*", "unrelated"), "s.z.z"); refused || len(got) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%s: with all subjects allowed, the user receives %v, and is refused: %t", read.name, got, refused)
 		}
-		if _, refused := outcome(allowing("s.*.*"), "s.z.z.z"); read.whole && !refused {
+		if _, refused := outcome(allowing("s.*.*", "unrelated"), "s.z.z.z"); read.whole && !refused {
 			t.Errorf("%s: the last subject is not allowed, and nothing is refused", read.name)
 		}
 	}
 }
 
 func TestAMirrorIsOpenWheneverAllItsSubjectsAreAllowed(t *testing.T) {
-	r := newReading(t, allowing("s.*.*"), "S", "s", `"s.>"`)
+	// The user is that of a link. A client would need an entry for s.late even while the stream holds no such message.
+	r := newReadingAt(t, 0, true, allowing("s.*.*"), "S", "s", `"s.>"`)
 	for i := range 5000 {
 		r.pub(1, fmt.Sprint("s.c.", i), "", "")
 	}

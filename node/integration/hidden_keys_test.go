@@ -86,7 +86,7 @@ func TestAListOfSubjectsLeavesOutHiddenKeys(t *testing.T) {
 }
 
 func TestAnAckThatPullsSearchesTheStreamInSlices(t *testing.T) {
-	r := newReadingAt(t, smallestScale, false, allowing("s.*.*"), "S", "s", `"s.>"`)
+	r := newReadingAt(t, smallestScale, false, allowing("s.*.*", "unrelated"), "S", "s", `"s.>"`)
 	for i := range 40 {
 		r.pub(1, fmt.Sprint("s.c.", i), "", "")
 	}

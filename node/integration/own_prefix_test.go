@@ -13,7 +13,7 @@ func TestOwnPrefixesLeadIntoNoStream(t *testing.T) {
 	permissions, err := auth.NewPermissions(auth.PermissionsConfig{
 		Publish: auth.Rules{Allow: []string{"$JS.API.CONSUMER.>", "$JS.API.STREAM.CREATE.*", "$JS.API.STREAM.SNAPSHOT.*"}, Deny: []string{"own.denied.x"}},
 		Subscribe: auth.Rules{
-			Allow: []string{"own.>", "$JS.>", "_R_.>", "*.*.*.*", "jobs workers", "s"}, Deny: []string{"own.hidden.x"},
+			Allow: []string{"own.>", "$JS.>", "_R_.>", "*.*.*.*", "jobs workers", "s", "n.*"}, Deny: []string{"own.hidden.x"},
 		},
 	})
 	if err != nil {

@@ -46,6 +46,8 @@ type reading struct {
 
 const clerkConn ident.Conn = 2
 
+const clerkSubscriptions = "SUB _INBOX.clerk.answer a\r\nSUB _INBOX.clerk.push p\r\nSUB _INBOX.clerk.archive s\r\nSUB _INBOX.clerk.copy.> c\r\n"
+
 func newReading(t *testing.T, permissions auth.PermissionsConfig, stream, root, captured string) *reading {
 	return newReadingAt(t, 0, false, permissions, stream, root, captured)
 }
@@ -68,7 +70,7 @@ func newReadingAt(t *testing.T, scale consumer.Scale, link bool, permissions aut
 		open = r.openLeaf
 	}
 	open(clerkConn, `"headers":true,"user":"clerk","pass":"p"`)
-	r.send(clerkConn, "SUB _INBOX.clerk.answer a\r\nSUB _INBOX.clerk.push p\r\nSUB _INBOX.clerk.archive s\r\nSUB _INBOX.clerk.copy.> c\r\n")
+	r.send(clerkConn, clerkSubscriptions)
 	return r
 }
 
@@ -268,7 +270,7 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 	if len(allow) > 0 {
 		rules.Allow = append([]string{"_INBOX.clerk.>"}, allow...)
 	}
-	// Neither entries about other subjects nor the scale or the protocol may change an answer.
+	// Neither entries about other subjects nor the scale may change an answer.
 	if len(allow) > 0 && rapid.Bool().Draw(draws, "long list") {
 		rules.Allow = append(rules.Allow, manyDevices()...)
 	}
@@ -282,7 +284,8 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 	some := func(entries []string, relation func(a, b string) bool, to string) bool {
 		return slices.ContainsFunc(entries, func(entry string) bool { return relation(to, entry) })
 	}
-	mentioned, allowedWhole := false, true
+	// Outside of buckets, a client's list binds by any entry that is not for a bucket.
+	mentioned, allowedWhole := !link && stream == "S" && len(allow) > 0, true
 	for _, own := range captured {
 		denied := some(deny, subject.Overlaps, own)
 		mentioned = mentioned || denied || some(allow, subject.Overlaps, own)
@@ -290,7 +293,9 @@ func checkStoredRead(t *testing.T, draws *rapid.T, read storedRead) {
 	}
 	// A transform or an update can reach beyond the stream's subjects, and the rules may mention what it reaches.
 	reachesBeyond := captured[0] != root+".>" && (read.name == "republish" || read.name == "renaming source")
-	if refused && (!mentioned || allowedWhole) && !read.overhears && !reachesBeyond {
+	// No list has the new names.
+	lacksNewNames := !link && len(allow) > 0 && strings.HasSuffix(read.name, "renaming source")
+	if refused && (!mentioned || allowedWhole) && !read.overhears && !reachesBeyond && !lacksNewNames {
 		draws.Fatalf("the rules do not restrict the stream, but the read is refused")
 	}
 
@@ -380,7 +385,7 @@ func TestARunningConsumerFollowsTheAllowList(t *testing.T) {
 		want        []string
 	}{
 		{allowing("s.a.>"), r.subjects[:2]}, {allowing("s.b.y"), r.subjects[3:]}, {allowing("s.>"), r.subjects},
-		{allowing("events.>"), r.subjects}, {allowing(), r.subjects}, {named, r.subjects},
+		{allowing("events.>"), nil}, {allowing(), r.subjects}, {named, r.subjects},
 	} {
 		r.reload(usersWith(t, step.permissions))
 		r.fill()
@@ -457,7 +462,7 @@ func TestADeniedSubjectStaysDeniedWhenItsStreamNoLongerCapturesIt(t *testing.T) 
 }
 
 func TestAMirrorOfADeletedStreamIsJudgedByItsMessages(t *testing.T) {
-	for allowed, want := range map[string]int{"s.>": 4, "s.*.*": 4, "events.>": 4, "s.a.>": 0, "s.b.y": 0} {
+	for allowed, want := range map[string]int{"s.>": 4, "s.*.*": 4, "events.>": 0, "s.a.>": 0, "s.b.y": 0} {
 		r := newReading(t, auth.PermissionsConfig{Subscribe: auth.Rules{Allow: []string{"_INBOX.>", allowed}}}, "S", "s", `"s.>"`)
 		r.mustAPI("STREAM.CREATE.COPY", `{"name":"COPY","mirror":{"name":"S"}}`)
 		r.pass(2)

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
@@ -40,6 +41,9 @@ func (s *Service) ReadRules(account, stream string, subscriber *readrules.Subscr
 
 // RulesScale implements broker.Catalog.
 func (s *Service) RulesScale() consumer.Scale { return s.groups.Scale() }
+
+// AllowListsBind implements broker.Catalog.
+func (s *Service) AllowListsBind() bool { return s.groups.Version().Has(rules.AllowListsBindBySubject) }
 
 // CatalogIndex implements broker.Catalog.
 func (s *Service) CatalogIndex() uint64 {

@@ -164,9 +164,9 @@ func (p permissions) mayGet(filter string) bool {
 
 func (p permissions) checked() bool { return checked(p.step) }
 
-// mentions reports whether a subject is denied, or an entry of the allow list matches any subject that begins like it.
-func (p permissions) mentions(name string) bool {
-	return overlapsAny(name[:1]+".*", p.list("subscribe.allow")) || matchesAny(name, p.list("subscribe.deny"))
+// binds reports whether the rules decide about a subject outside of buckets: it is denied, or the allow list has more than an inbox.
+func (p permissions) binds(name string) bool {
+	return p.checked() || len(p.list("subscribe.allow")) > 0 || matchesAny(name, p.list("subscribe.deny"))
 }
 
 // way is one path of a message into a stream.
@@ -349,15 +349,7 @@ func (l *ledger) namesFromAfar(m *message, at client) (names []string) {
 	return names
 }
 
-// onceListed reports whether a user's allow list has mentioned a subject before it was shortened to the given permissions.
-func (l *ledger) onceListed(user string, now permissions, name string) bool {
-	return now.verb == "reload" && slices.ContainsFunc(l.rights[user], func(earlier permissions) bool {
-		allowed := earlier.list("subscribe.allow")
-		return overlapsAny(name[:1]+".*", allowed) && containsAll(allowed, now.list("subscribe.allow"))
-	})
-}
-
-// mayManage reports whether a client may use the JetStream of a site for what its subscribe rules do not mention.
+// mayManage reports whether a client may use the JetStream of a site for what its subscribe rules do not cover, such as buckets.
 func (l *ledger) mayManage(who client, site string) bool {
 	return l.adjoin(who.site, site) && l.always(who.user, func(p permissions) bool { return !p.checked() })
 }

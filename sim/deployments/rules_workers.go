@@ -305,21 +305,29 @@ func (v *verdict) producedAgain(s *stream, m *message) (count int) {
 
 // judgeRead is promise 9: a stored message is read only by those whose link and whose own rules allow its subject.
 func (v *verdict) judgeRead(who client, asked time.Time, s *stream, m *message) {
-	ways, link, user, silent, revoked := v.ways(s, m), false, false, false, true
+	ways, link, user, silent, unlisted := v.ways(s, m), false, false, false, false
 	for _, w := range ways {
 		link = link || who.site == s.site || !v.linkDenies(who.site, "subscribe", w.guarded, latest(asked, m.sent))
 		for _, p := range v.rightsSince(who.user, latest(asked, m.sent)) {
-			allowed := p.mayGet(w.guarded)
-			user, silent = user || allowed, silent || (!p.mentions(w.guarded) && !p.checked())
-			revoked = revoked && !allowed && v.onceListed(who.user, p, w.guarded)
+			user, silent = user || p.mayGet(w.guarded), silent || !p.binds(w.guarded)
+			unlisted = unlisted || !p.checked() && !matchesAny(w.guarded, p.list("subscribe.deny"))
 		}
 	}
 	if v.demand("stored-by-right", len(ways) > 0, "%s had %v, which nothing allows to get there", s.name, m) {
-		user = user || v.except(rulesAreSilent, silent)
+		// At a pinned site, an allow list still binds in a stream of that site which captures subjects that the list mentions.
+		pinned := v.site(s.site).has("pinned") || v.site(who.site).has("pinned")
+		formerRule := pinned && (who.site != s.site || s.hasInputs() || !v.alwaysMentions(who.user, s))
+		user = user || v.except(rulesAreSilent, silent) || v.except(promisesWait, unlisted && formerRule)
 		v.demand("read-by-right-of-link", link, "%v has read %v from %s, although its link is denied that subject", who, m, s.name)
 		v.demand("read-by-right", user, "%v has read %v from %s, although it is denied that subject", who, m, s.name)
-		v.demand("revoked", !user || !revoked, "%v has read %v from %s because it has lost an entry of its allow list", who, m, s.name)
 	}
+}
+
+// alwaysMentions reports whether each allow list of a user has had an entry that overlaps the subjects of a stream.
+func (v *verdict) alwaysMentions(user string, s *stream) bool {
+	return v.always(user, func(p permissions) bool {
+		return slices.ContainsFunc(p.list("subscribe.allow"), func(entry string) bool { return overlapsAny(entry, s.config().list("subjects")) })
+	})
 }
 
 // forgotConsumer reports whether a restart has deleted the consumer of a worker, or its state, by a time.

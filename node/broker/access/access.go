@@ -11,7 +11,7 @@
 //   - user says which subjects the configured rules allow.
 //   - responder has the rights that allow_responses grants.
 //   - replyGuard keeps responses out of the streams beyond a leaf connection.
-//   - reader keeps stored messages from a user whose subscribe rules mention them.
+//   - reader keeps stored messages from a user whose subscribe rules forbid them.
 //   - checkedReader does the same for a user with check_reads, in every stream.
 package access
 
@@ -36,6 +36,8 @@ type Host interface {
 	CatalogIndex() uint64
 	// RulesScale returns the argument of readrules.Subscriber.AtScale, which is 0 outside of simulations.
 	RulesScale() consumer.Scale
+	// AllowListsBind reports whether rules.AllowListsBindBySubject is in force. It always is on a server without JetStream.
+	AllowListsBind() bool
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
 	CannotCheckReads(account string) string
 }

@@ -12,15 +12,15 @@ import (
 	"weir/node/internal/violations"
 )
 
-// The subscribe rules of a user without check_reads restrict the streams whose subjects they mention. The leader of a stream enforces that,
-// by the rules that the user's requests carry; see readrules.Subscriber. But a user can also receive stored messages without any request,
+// The subscribe rules of a user without check_reads also restrict its reads of streams. The leader of a stream enforces that, by the
+// rules that the user's requests carry; see readrules.Subscriber. But a user can also receive stored messages without any request,
 // by subscribing to where they are sent for others. And a push consumer runs without further requests, while a reload can narrow the rules
 // and the stream can gain subjects. So the reader also screens deliveries.
 
 // readScopesMax is the number of consumers at which reader.scopes starts over.
 const readScopesMax = 1024
 
-// reader keeps stored messages from a user whose subscribe rules mention them. A change of the permissions replaces it.
+// reader keeps stored messages from a user whose subscribe rules forbid them. A change of the permissions replaces it.
 type reader struct {
 	user  *user
 	rules *readrules.Subscriber
@@ -42,6 +42,9 @@ type readScope struct {
 	// rules are those to which the leader would hold a get from the consumer's stream. They are nil if the user may read all of that stream,
 	// or if this server does not know it.
 	rules *readrules.Rules
+	// stream is the name of the consumer's stream. listed is what the allow list of a client allows there, wherever that stream is.
+	stream string
+	listed readrules.Listed
 	// named is set if a publish rule grants all messages of the consumer. bound is set if one at least lets the user bind to it, which lifts
 	// only the allow list. named implies bound.
 	named, bound bool
@@ -49,7 +52,10 @@ type readScope struct {
 
 // newReader returns nil if the user's subscribe rules restrict no stream, or if the user has check_reads.
 func newReader(u *user) *reader {
-	subscriber := u.permissions.Subscriber()
+	subscriber := u.permissions.ClientSubscriber()
+	if u.conn.Protocol == LeafNode {
+		subscriber = u.permissions.Subscriber()
+	}
 	if subscriber == nil {
 		return nil
 	}
@@ -133,11 +139,11 @@ func (r *reader) hides(m *subs.Message, queue string) bool {
 	}
 
 	// An allowed subject that is no inbox is the operator's grant of what is delivered there.
-	heldToAllowList := scope.rules != nil && !scope.bound && subject.IsInbox(m.To) && r.rules.ListsAllowed()
+	heldToAllowList := !scope.bound && subject.IsInbox(m.To) && r.rules.ListsAllowed()
 	switch {
 	case scope.named:
 		return false
-	case heldToAllowList && !readrules.Permits(scope.rules, m.Subject):
+	case heldToAllowList && (!readrules.Permits(scope.rules, m.Subject) || r.lacksEntry(&scope, m.Subject)):
 		r.user.conn.Table.Guard.Withheld(violations.DeliveryNotAllowed, m.Subject)
 		return true
 	case scope.rules != nil && readrules.Denies(scope.rules, m.Subject):
@@ -145,6 +151,20 @@ func (r *reader) hides(m *subs.Message, queue string) bool {
 	}
 	// A stream can hold subjects that its configuration no longer shows.
 	return !r.user.permissions.MayDeliver(m.Subject, queue) && r.rules.DeniesData()
+}
+
+// lacksEntry reports whether the allow list of a client keeps it from a stored subject. Until the upgrade is finalized, that is only logged.
+func (r *reader) lacksEntry(scope *readScope, stored []byte) bool {
+	if !readrules.Lacks(scope.listed, stored) {
+		return false
+	}
+	conn := &r.user.conn
+	if conn.Host.AllowListsBind() {
+		return true
+	}
+	user := conn.Identity.User
+	conn.Step.Unlisted(conn.Identity.Account, user, scope.stream, func() (string, string) { return user, string(stored) })
+	return false
 }
 
 // scopeOf returns the scope for the reply subject of a delivery. It is the zero value unless that is an ack subject.
@@ -170,6 +190,7 @@ func (r *reader) scopeOf(reply []byte) readScope {
 	stream, name := []byte(ack.Stream), []byte(ack.Consumer)
 	scope = readScope{named: r.user.permissions.NamesConsumer(stream, name), bound: r.user.permissions.ShowsConsumer(stream, name)}
 	if !scope.named {
+		scope.stream, scope.listed = ack.Stream, r.rules.ListedIn(ack.Stream)
 		scope.rules = conn.Host.ReadRules(conn.Identity.Account, ack.Stream, r.rules)
 	}
 	r.scopes[string(consumer)] = scope

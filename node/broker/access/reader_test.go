@@ -16,6 +16,8 @@ type oneStream struct{ Host }
 
 func (oneStream) CatalogIndex() uint64 { return 1 }
 
+func (oneStream) AllowListsBind() bool { return true }
+
 func (oneStream) RulesScale() consumer.Scale { return 0 }
 
 func (oneStream) ReadRules(_, stream string, subscriber *readrules.Subscriber) *readrules.Rules {
@@ -32,7 +34,7 @@ func TestTheAllowListHoldsForAnyNumberOfConsumers(t *testing.T) {
 		for _, c := range []struct {
 			stream, stored string
 			withheld       bool
-		}{{"S", "s.secret", true}, {"S", "s.open", false}, {"_.hash.S", "s.secret", true}, {"_.hash.T", "t", false}, {"T", "t", false}} {
+		}{{"S", "s.secret", true}, {"S", "s.open", false}, {"_.hash.S", "s.secret", true}, {"_.hash.T", "t", true}, {"T", "$KV.b.t", false}} {
 			m := subs.Message{To: []byte("_INBOX.1"), Subject: []byte(c.stored), Reply: fmt.Appendf(nil, "$JS.ACK.%s.c%d.1.1.1.1.0", c.stream, consumer)}
 			if got := r.hides(&m, ""); got != c.withheld || len(r.scopes) > readScopesMax {
 				t.Fatalf("%s with %s: withheld %v, with %d consumers remembered", c.stored, m.Reply, got, len(r.scopes))

@@ -221,10 +221,7 @@ func (u *user) readsWholeStream(to []byte) bool {
 	if stream := u.conn.Table.Guard.Capturer(to); stream != nil && len(stream.Sources) == 0 && stream.SubjectTransform == nil {
 		stored = stream.Subjects
 	}
-	hidden := func(pattern string) bool {
-		return !u.MaySubscribe([]byte(pattern)) || u.permissions.Filters([]byte(pattern))
-	}
-	return !slices.ContainsFunc(stored, hidden)
+	return !slices.ContainsFunc(stored, func(pattern string) bool { return !u.getsAllOf(pattern) })
 }
 
 // AdmitWill makes the further checks that the will of an MQTT client needs after Admit. It returns the header to store, which lacks a rollup

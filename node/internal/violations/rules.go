@@ -37,3 +37,9 @@ const (
 func Withheld(rule Rule, account, subject string) string {
 	return fmt.Sprintf("Access Violation - Account %.256q - Subject %.256q - %s (logged once an hour)", account, subject, rule)
 }
+
+// Unlisted returns the line for a read that succeeds only until the upgrade is finalized.
+func Unlisted(account, user, stream, entry string) string {
+	return fmt.Sprintf("Account %.256q - User %.256q - Stream %.256q - the user reads %.256q, which its subscribe permissions do not allow; "+
+		"add an entry for that before the upgrade is finalized, or the read will be refused (logged once an hour)", account, user, stream, entry)
+}

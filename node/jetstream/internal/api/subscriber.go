@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -11,11 +12,12 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/node/jetstream/internal/api/msgget"
 )
 
-// The request of a user without check_reads carries the user's subscribe rules too, and those of each leaf link on its way. They restrict
-// only the streams whose subjects they mention; see readrules.Scope. So each handler that reads a stream first calls restrictTo, and waits
+// The request of a user without check_reads carries the user's subscribe rules too, and those of each leaf link on its way. What they
+// mean depends on the subjects of the stream; see readrules.Scope. So each handler that reads a stream first calls restrictTo, and waits
 // if that has yet to search the stream. The checks of reader.go then apply.
 
 // requester is one of the users whose subscribe rules a request carries.
@@ -119,10 +121,32 @@ func (c *call) restrictWithin(budget int, entry *meta.Stream, s Stream) (ready b
 		if !cached.complete {
 			return false
 		}
-		reader = readrules.Both(cached.rules, reader)
+
+		listed := cached.survey.Listed()
+		if listed != nil && !c.allowListsBind() {
+			listed = listed.OnTrial(c.unlistedReporter(c.requesters[i].subscriber, entry.Name))
+		}
+		reader = readrules.Both(cached.rules, readrules.Both(listed, reader))
 	}
 	c.reader = reader
 	return true
+}
+
+func (c *call) allowListsBind() bool { return c.backend.Version().Has(rules.AllowListsBindBySubject) }
+
+// unlistedReporter returns a function which tells the operator that a request succeeds only because the upgrade is not finalized. That
+// function may outlast the call.
+func (c *call) unlistedReporter(subscriber *readrules.Subscriber, stream string) func(needed string) {
+	step, account, client := c.api.step, c.account, c.client
+	return func(needed string) {
+		step.Unlisted(account, subscriber.String(), stream, func() (user, entry string) {
+			// Another server does not describe the client of each pull request or direct get, so its rules have to identify it.
+			if client != nil {
+				user = client().User
+			}
+			return cmp.Or(user, "with the rules "+subscriber.String()), needed
+		})
+	}
 }
 
 // surveyOf returns the survey of a stream for one user, with a scope that is up to date.
@@ -229,6 +253,12 @@ func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 		c.chargeScope(user.subscriber, config)
 		if refusal := user.subscriber.CheckConfig(config, old, c.readCluster(0)); refusal != "" {
 			return readrules.Error(refusal)
+		}
+		if needed, refusal := user.subscriber.CheckListed(config, old, c.readCluster(0)); refusal != "" {
+			if c.allowListsBind() {
+				return readrules.Error(refusal)
+			}
+			c.unlistedReporter(user.subscriber, config.Name)(needed)
 		}
 		c.hidden = append(c.hidden, user.subscriber.HiddenIn(config, old, c.readCluster(0))...)
 	}

@@ -27,8 +27,9 @@ type permit struct {
 	rules *readrules.Rules
 }
 
-// permitOf returns nil if the request is invalid, or too large to be followed. stream is the one that the request names.
-func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.Cluster, parsed *api.ParsedSubscribers) *permit {
+// permitOf returns nil if the request is invalid, or too large to be followed. stream is the one that the request names. listsBind is set
+// if rules.AllowListsBindBySubject is in force.
+func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.Cluster, listsBind bool, parsed *api.ParsedSubscribers) *permit {
 	var request jsapi.ConsumerCreateRequest
 	if len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
 		return nil
@@ -52,7 +53,11 @@ func permitOf(m *bridge.Message, stream *jsapi.StreamConfig, cluster readrules.C
 		if users++; err != nil || users > readrules.UsersMax {
 			return nil
 		}
-		p.rules = readrules.Both(subscriber.Scope(stream, cluster).Rules(), p.rules)
+		scope := subscriber.Scope(stream, cluster)
+		p.rules = readrules.Both(scope.Rules(), p.rules)
+		if listsBind {
+			p.rules = readrules.Both(scope.Listed(), p.rules)
+		}
 	}
 	return p
 }

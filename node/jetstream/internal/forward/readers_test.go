@@ -83,7 +83,8 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) 
 
 		x := start()
 		to := origin{"A", "reply"}
-		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permitOf(&request, nil, readrules.Cluster{}, &x.fw.Readers.subscribers)}
+		permit := permitOf(&request, nil, readrules.Cluster{}, true, &x.fw.Readers.subscribers)
+		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permit}
 		x.fw.Readers.noteResponse(to, nil, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered))
 		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("%s: the consumer is followed: %t", name, followed)

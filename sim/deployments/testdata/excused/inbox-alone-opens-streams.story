@@ -1,8 +1,8 @@
-# A user reads the subjects that its rules do not mention, and overhears a denied subject under a new name.
+# A user who may subscribe only to its inbox reads a whole stream, and another overhears a denied subject under a new name.
 
 site shop
 user alice subscribe.deny=[a.y]
-user bob subscribe.allow=[b.x]
+user bob subscribe.allow=[]
 listen > as=alice
 stream S0 at=shop subjects=[a.>]
 stream S1 at=shop from=[S0] from.rename
