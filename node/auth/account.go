@@ -19,24 +19,28 @@ type Account struct {
 	permissions *Permissions // of users without their own
 	// permissionsErr says why reads cannot be checked under those permissions. It refuses these users, and not the whole account.
 	permissionsErr error
-	// activations are the tokens of the imports, decoded once because that verifies a signature. The pointer keeps Account comparable.
-	activations *map[string]*jwt.ActivationClaims
+	// activations are the tokens of the imports, parsed once because that may verify a signature. The pointer keeps Account comparable.
+	activations *map[string]Token[*jwt.ActivationClaims]
+	// unverified is set if the issuer has a post-quantum key that DecodeAccount was not given. No operator is taken to have signed it.
+	unverified bool
 }
 
-// DecodeAccount parses an account JWT and validates everything but its issuer and validity period.
-func DecodeAccount(text string) (*Account, error) {
-	claims, err := jwt.DecodeAccountClaims(text)
+// DecodeAccount parses an account JWT and validates everything but its issuer and validity period. publicKeys is TrustConfig.PublicKeys.
+// Without the key of its issuer, an account with a post-quantum signature can be read, but Account.SignedBy is false.
+func DecodeAccount(text string, publicKeys ...string) (*Account, error) {
+	token, err := ParseToken[*jwt.AccountClaims](text)
 	if err != nil {
+		return nil, undecodable(err)
+	}
+	err = token.Verify(Among(publicKeys...))
+	claims, unverified := token.Claims, errors.Is(err, errKeyUnknown)
+	if err != nil && !unverified {
 		return nil, undecodable(err)
 	}
 	if IsPadded(text, claims.Version) {
 		return nil, errors.New("invalid account JWT: it has white space around it, which other servers do not accept")
 	}
-	// The library lets only a post-quantum key sign an account with post-quantum keys, whether in public_key or as signing keys.
-	if !isClassical(claims.Issuer) {
-		return nil, errors.New("invalid account JWT: post-quantum keys are not supported")
-	}
-	a := &Account{Claims: claims, text: text, activations: &map[string]*jwt.ActivationClaims{}}
+	a := &Account{Claims: claims, text: text, activations: &map[string]Token[*jwt.ActivationClaims]{}, unverified: unverified}
 	if err := a.validate(); err != nil {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
@@ -45,6 +49,11 @@ func DecodeAccount(text string) (*Account, error) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil
+}
+
+// SignedBy reports whether one of the keys with these IDs has signed the account.
+func (a *Account) SignedBy(keys []string) bool {
+	return !a.unverified && slices.Contains(keys, a.Claims.Issuer)
 }
 
 // IsPadded reports whether a JWT has white space around it, apart from line breaks at its end. The version is that of its claims. The JWT
@@ -86,8 +95,8 @@ func (a *Account) validate() error {
 		*keys = slices.Clone(*keys)
 		for at, key := range *keys {
 			(*keys)[at] = withoutLineBreaks(key)
-			if key != jwt.AnyAccount && !isClassical((*keys)[at]) {
-				return fmt.Errorf("%.100q in its authorization is not an Ed25519 public key", key)
+			if key != jwt.AnyAccount && !isBare((*keys)[at]) {
+				return fmt.Errorf("%.100q in its authorization is not a public key", key)
 			}
 		}
 	}
@@ -98,15 +107,15 @@ func (a *Account) validate() error {
 		if i == nil || i.Token == "" {
 			continue
 		}
-		// Validate would accept a post-quantum token without verifying its signature.
-		token, err := jwt.DecodeActivationClaims(i.Token)
+		parsed, err := ParseToken[*jwt.ActivationClaims](i.Token)
+		token := parsed.Claims
 		if err != nil || token.IssuerAccount != "" && !IsAccountKey(token.IssuerAccount) {
-			return fmt.Errorf("import %q contains an invalid activation token; Weir supports only Ed25519 keys", i.Subject)
+			return fmt.Errorf("import %q contains an invalid activation token", i.Subject)
 		}
 		if IsPadded(i.Token, token.Version) {
 			return fmt.Errorf("import %q has white space around its activation token, which other servers do not accept", i.Subject)
 		}
-		(*a.activations)[i.Token] = token
+		(*a.activations)[i.Token] = parsed
 		// A token that the exporter has signed in the name of another account activates nothing. All else about it must be valid.
 		if token.Issuer == i.Account && token.IssuerAccount != "" && token.IssuerAccount != i.Account {
 			asNamed, withoutToken := *i, *i
@@ -123,12 +132,12 @@ func (a *Account) validate() error {
 // Text returns the JWT that was decoded.
 func (a *Account) Text() string { return a.text }
 
-// Activation decodes the token of one of the account's imports. The result is read-only.
-func (a *Account) Activation(token string) (*jwt.ActivationClaims, error) {
-	if a.activations != nil && (*a.activations)[token] != nil {
+// Activation parses the token of one of the account's imports, which the keys of the exporter verify. The result is read-only.
+func (a *Account) Activation(token string) (Token[*jwt.ActivationClaims], error) {
+	if a.activations != nil && (*a.activations)[token].Claims != nil {
 		return (*a.activations)[token], nil
 	}
-	return jwt.DecodeActivationClaims(token)
+	return ParseToken[*jwt.ActivationClaims](token)
 }
 
 // tag returns the display name.

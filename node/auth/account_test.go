@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/base64"
 	"errors"
 	"strings"
 	"testing"
@@ -57,13 +58,13 @@ func TestAccountsAreValidAsInEarlierReleases(t *testing.T) {
 		"the same, for another importer":   {imports(exporter.public, token(exporter, other, other)), false},
 		"token of another exporter":        {imports(other, token(exporter, "", own)), false},
 		"padded token":                     {imports(exporter.public, " "+token(exporter, "", own)), false},
-		"post-quantum token":               {imports(accountID, token(account, "", own)), false},
-		"token for a post-quantum account": {imports(accountID, token(exporter, accountID, own)), false},
-		"post-quantum callout user":        {callout(userID, other, ""), false},
-		"post-quantum callout account":     {callout(r.user.public, accountID, ""), false},
+		"post-quantum token":               {imports(accountID, token(account, "", own)), true},
+		"token for a post-quantum account": {imports(accountID, token(exporter, accountID, own)), true},
+		"post-quantum callout user":        {callout(userID, other, ""), true},
+		"post-quantum callout account":     {callout(r.user.public, accountID, ""), true},
 		"post-quantum signing key":         {fields{"signing_keys": []string{account.public}}, false},
 		"null import":                      {fields{"imports": []any{nil}}, false},
-		// CheckSigner relies on these two, because it takes the subject for the account's own key.
+		// Only a post-quantum operator can move an account to another key, which must be post-quantum too.
 		"post-quantum public_key": {fields{"public_key": account.public}, false},
 		"another public_key":      {fields{"public_key": other}, false},
 	} {
@@ -77,12 +78,9 @@ func TestAccountsAreValidAsInEarlierReleases(t *testing.T) {
 	if _, err := DecodeAccount(text + "\r\n"); err != nil {
 		t.Errorf("final line break: %v", err)
 	}
-	r.accountClaims.PublicKey = account.public
 	for name, text := range map[string]string{
-		"leading line break":          "\n" + text,
-		"trailing blank":              text + " ",
-		"post-quantum":                account.encode(t, jwt.NewAccountClaims(account.public)),
-		"moved to a post-quantum key": account.encode(t, r.accountClaims),
+		"leading line break": "\n" + text,
+		"trailing blank":     text + " ",
 	} {
 		if _, err := DecodeAccount(text); err == nil {
 			t.Errorf("%s: accepted", name)
@@ -110,16 +108,47 @@ func TestStrictAccountWithoutSigningKeysSignsNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyEd25519KeysSignNonces(t *testing.T) {
-	classical := newSigner(t, nkeys.CreateUser)
-	postQuantum, _ := newPostQuantum(t, nkeys.PrefixByteUser)
-	if !signed(classical.public+"\n", nonce, classical.sign(t, nonce)) {
+func TestNoncesAreSignedForTheirPurpose(t *testing.T) {
+	classical, proof := newSigner(t, nkeys.CreateUser), &Proof{Nonce: nonce}
+	if checkNonce(classical.public+"\n", classical.sign(t, nonce), proof) != nil {
 		t.Error("a subject with a final line break is refused")
 	}
-	if signed(" "+classical.public, nonce, classical.sign(t, nonce)) {
+	if checkNonce(" "+classical.public, classical.sign(t, nonce), proof) == nil {
 		t.Error("a subject with a blank is accepted, which a revocation of the key would miss")
 	}
-	if signed(postQuantum.public, nonce, postQuantum.sign(t, nonce)) {
-		t.Error("a post-quantum signature is accepted")
+
+	postQuantum, _ := newPostQuantum(t, nkeys.PrefixByteUser)
+	if err := checkNonce(postQuantum.public, postQuantum.sign(t, nonce), proof); err == nil || !strings.Contains(err.Error(), "--alg ed25519") {
+		t.Errorf("without a context: %v", err)
+	}
+	for way, context := range map[ConnType]string{Standard: "NATS client auth nonce v1", LeafWebSocket: "NATS leaf auth nonce v1"} {
+		raw, _ := postQuantum.SignWithContext([]byte(nonce), context)
+		for _, proof.ConnType = range []ConnType{Standard, LeafWebSocket} {
+			if err := checkNonce(postQuantum.public, base64.RawURLEncoding.EncodeToString(raw), proof); (err == nil) != (proof.ConnType == way) {
+				t.Errorf("%q for %v: %v", context, proof.ConnType, err)
+			}
+		}
+	}
+}
+
+func TestAccountThatHasMovedToAPostQuantumKeyDisownsItsFormerKey(t *testing.T) {
+	r := newRealm(t)
+	operator, operatorID := newPostQuantum(t, nkeys.PrefixByteOperator)
+	moved, movedID := newPostQuantum(t, nkeys.PrefixByteAccount)
+	r.accountClaims.PublicKey = moved.public
+	text := operator.encode(t, r.accountClaims)
+
+	if a, err := DecodeAccount(text); err != nil || a.SignedBy([]string{operatorID}) {
+		t.Errorf("without the operator's key, the account is trusted or unreadable: %v", err)
+	}
+	a, err := DecodeAccount(text, operator.public)
+	if err != nil || !a.SignedBy([]string{operatorID}) {
+		t.Fatalf("with the operator's key, the account is not trusted: %v", err)
+	}
+	if err := a.CheckSigner(movedID, UserJWT, nil); err != nil {
+		t.Error(err)
+	}
+	if a.CheckSigner(r.account.public, UserJWT, nil) == nil {
+		t.Error("the former key still signs users")
 	}
 }

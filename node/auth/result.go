@@ -89,7 +89,7 @@ func (r *AuthResult) Account() string {
 		return ""
 	}
 	// Anybody can sign such a JWT, and the name becomes part of a subject in the system account, or of a URL.
-	if account := accountKey(user); IsAccountKey(account) && r.by.trust.pins(account) {
+	if account := accountKey(user.Claims); IsAccountKey(account) && r.by.trust.pins(account) {
 		return account
 	}
 	return ""

@@ -26,10 +26,10 @@ var (
 )
 
 // CheckSigner returns an error that names the key, unless the key may sign that kind of JWT for the account. strictKeys is
-// TrustConfig.StrictKeys. The caller has verified the signature.
+// TrustConfig.StrictKeys. The caller verifies the signature.
 func (a *Account) CheckSigner(key string, what Signable, strictKeys []string) error {
 	role, listed := a.Claims.SigningKeys.GetScope(key)
-	own := key == a.Claims.Subject
+	own := key == a.Claims.PrincipalID() // not the subject, if the account has moved to a post-quantum key
 	var reason error
 	switch {
 	case !own && !listed:

@@ -25,12 +25,18 @@ func takeCallout(v value) *Callout {
 	before := len(v.d.problems)
 	v.block([]field{
 		{"issuer", func(v value) {
-			if v.text(&c.Issuer); !auth.IsAccountKey(c.Issuer) {
+			if v.text(&c.Issuer); !auth.IsAccountKey(auth.KeyID(c.Issuer)) {
 				v.problem("Expected callout user to be a valid public account nkey, got %q", c.Issuer)
 			}
+			v.needsWholeKey(c.Issuer)
 		}},
 		{"account acc", func(v value) { v.text(&c.Account) }},
-		{"auth_users users", func(v value) { c.Users = v.texts() }},
+		{"auth_users users", func(v value) {
+			c.Users = v.texts()
+			for at, name := range c.Users {
+				c.Users[at] = auth.KeyID(name)
+			}
+		}},
 		{"xkey key", func(v value) {
 			if v.text(&c.Key); !auth.IsCurveKey(c.Key) {
 				v.problem("Expected callout xkey to be a valid public xkey, got %q", c.Key)

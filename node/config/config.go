@@ -83,7 +83,7 @@ type Config struct {
 	MaxSubTokens int
 	// MaxClosedClients is how many closed connections monitoring remembers.
 	MaxClosedClients int
-	// MaxConnectLineBytes replaces MaxControlLineBytes for CONNECT unless it is 0.
+	// MaxConnectLineBytes is the configured limit for CONNECT, or 0; see ConnectLineBytes.
 	MaxConnectLineBytes int `json:",omitempty"`
 	// PingIntervalNanos is the time between pings to an idle client, which is closed after PingMax unanswered ones.
 	PingIntervalNanos int64
@@ -268,7 +268,7 @@ type User struct {
 	Permissions *Permissions
 	// ConnectionTypes lists the permitted connection types in upper case; empty permits all.
 	ConnectionTypes []string
-	// Nkey reports that Name is a public key, and that the user authenticates by signature.
+	// Nkey reports that Name is the ID of a public key, and that the user authenticates by signature.
 	Nkey bool
 }
 

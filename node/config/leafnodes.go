@@ -151,7 +151,8 @@ func (l *LeafNodes) takeAuthorization(v value) {
 		{"user username", func(v value) { v.text(&l.User) }},
 		{"password pass", func(v value) { v.secret(&l.Password) }},
 		{"nkey", func(v value) {
-			if v.text(&l.Nkey); !auth.IsUserKey(l.Nkey) {
+			v.text(&l.Nkey)
+			if l.Nkey = auth.KeyID(l.Nkey); !auth.IsUserKey(l.Nkey) {
 				v.problem("%q is not the public nkey of a user", v.key)
 			}
 		}},
@@ -252,10 +253,8 @@ func takeRemote(item value) (r LeafRemote) {
 		{"creds credentials", func(v value) { v.filePath(&r.Credentials) }},
 		{"nkey seed", func(v value) {
 			v.credential(&r.Seed)
-			if pair, err := nkeys.FromSeed([]byte(r.Seed)); err != nil {
+			if _, err := nkeys.FromSeed([]byte(r.Seed)); err != nil {
 				v.problem("%q is not the seed of a key", v.key)
-			} else if pair.Algorithm().IsPostQuantum() {
-				v.problem("%q is the seed of a post-quantum key, which weir does not support", v.key)
 			}
 		}},
 		{"tls", func(v value) { r.TLS = takeRemoteTLS(v) }},

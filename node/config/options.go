@@ -55,7 +55,7 @@ func (c *Config) options() []field {
 		field{"default_js_domain", c.JetStream.takeDefaultDomains},
 		field{"feature_flags", c.JetStream.takeFeatureFlags},
 		unsupportedUnless("proxies", isOff),
-		field{"allowed_algorithms", takeAlgorithms},
+		field{"allowed_algorithms", c.Trust.takeAlgorithms},
 		field{"proxy_protocol", func(v value) { v.boolean(&c.ProxyProtocol) }},
 	)
 }

@@ -31,8 +31,8 @@ func (p Problem) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, text)
 }
 
-// seed matches the seed of an nkey.
-var seed = regexp.MustCompile(`\bS[OAUXNC][A-Z2-7]{56}\b`)
+// seed matches the seed of an nkey. A post-quantum seed names its algorithm in three more characters.
+var seed = regexp.MustCompile(`\bS[OAUXNC](?:PQ[A-Z2-7])?[A-Z2-7]{56}\b`)
 
 // userInfo matches the credentials of a quoted address, and badPort the part of a password that net/url takes for a port.
 var (

@@ -39,6 +39,8 @@ type Trust struct {
 	Sentinel string
 	// Pinned restricts connections to these accounts, unless it is empty.
 	Pinned []string
+	// ClassicalOnly is set if allowed_algorithms lists only Ed25519.
+	ClassicalOnly bool `json:"-"`
 }
 
 // Enabled reports whether the server is in operator mode.
@@ -47,9 +49,10 @@ func (t *Trust) Enabled() bool { return len(t.Operators) > 0 || len(t.Keys) > 0 
 func (t *Trust) takeKeys(v value) {
 	t.Keys = v.texts()
 	for _, key := range t.Keys {
-		if !auth.IsOperatorKey(key) {
+		if !auth.IsOperatorKey(auth.KeyID(key)) {
 			v.problem("trusted Keys %q are required to be a valid public operator nkey", key)
 		}
+		v.needsWholeKey(key)
 	}
 }
 
@@ -133,6 +136,9 @@ func (t *Trust) takePreload(v value) {
 // checkTrust validates operator mode against the other options.
 func (c *Config) checkTrust(r *refusals) {
 	t := &c.Trust
+	if key := c.postQuantumKey(); key != "" && t.ClassicalOnly {
+		r.add("allowed_algorithms", "%v", NotAllowedAlgorithm(key))
+	}
 	for _, key := range t.Pinned {
 		if !auth.IsAccountKey(key) {
 			r.add("resolver_pinned_accounts", "pinned account key %q is not a valid public account nkey", key)
@@ -197,22 +203,4 @@ func (t *Trust) unusedOptions() (names []string) {
 		}
 	}
 	return names
-}
-
-// takeAlgorithms reads allowed_algorithms. It accepts only the list that describes what weir does anyway.
-func takeAlgorithms(v value) {
-	ed25519 := false
-	for _, name := range v.texts() {
-		switch strings.ToLower(name) {
-		case "ed25519": // the name in JWTs of version 1, which stands for both
-			ed25519 = true
-		case "ed25519-nkey":
-		default:
-			v.problem("algorithm %q in %q is not supported by this version of weir, which has no post-quantum keys", name, v.key)
-			return
-		}
-	}
-	if !ed25519 {
-		v.problem("option %q is not supported by this version of weir unless it lists \"ed25519\"", v.key)
-	}
 }

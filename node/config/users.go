@@ -102,10 +102,10 @@ func takeUsers(v value) []User {
 		case len(v.d.problems) > before:
 		case key != "" && (u.Name != "" || u.Password != ""):
 			item.problem("Nkey users do not take usernames or passwords")
-		case key != "" && !auth.IsUserKey(key):
+		case key != "" && !auth.IsUserKey(auth.KeyID(key)):
 			item.problem("Not a valid public nkey for a user")
 		case key != "":
-			u.Name, u.Nkey = key, true
+			u.Name, u.Nkey = auth.KeyID(key), true
 		}
 		switch {
 		case len(v.d.problems) > before:

@@ -96,13 +96,13 @@ func (p *process) merge(packed []string, fetched bool) error {
 	changed := resolver.Accounts{}
 	for _, entry := range packed {
 		key, text, _ := strings.Cut(entry, "|")
-		a, err := resolver.Accounts{key: now.accounts.Get(key)}.Decode(key, text)
+		a, err := resolver.Accounts{key: now.accounts.Get(key)}.Decode(key, text, now.trust)
 		switch {
 		case err != nil && auth.IsAccountKey(key):
 			problems = append(problems, fmt.Errorf("%s: %w", key, err))
 		case err != nil:
 			problems = append(problems, err)
-		case a.Claims.Subject != key || !slices.Contains(now.trust.Keys, a.Claims.Issuer):
+		case a.Claims.Subject != key || !a.SignedBy(now.trust.Keys):
 			problems = append(problems, fmt.Errorf("%s: %w", key, notTrusted(a)))
 		case changed[key] != nil && !resolver.Supersedes(a, changed[key], false): // several servers may send different versions
 		case now.isNews(a, fetched):

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"weir/node/auth"
 	"weir/node/embedded/internal/resolver"
 )
 
@@ -18,7 +19,7 @@ func newKeyOf(kind nkeys.PrefixByte, alg nkeys.Alg) key {
 	return key{pair, must(pair.PublicKey())}
 }
 
-func TestConfigurationRefusesPostQuantumKeys(t *testing.T) {
+func TestConfigurationTakesPostQuantumKeys(t *testing.T) {
 	const callout = "authorization { users: [{user: u, password: p}], auth_callout { auth_users: [u], "
 	trusted := "trusted_keys: " + newKey(nkeys.CreateOperator).public + "\nresolver: MEMORY\n"
 	for frame, kind := range map[string]nkeys.PrefixByte{
@@ -41,27 +42,27 @@ func TestConfigurationRefusesPostQuantumKeys(t *testing.T) {
 			} else {
 				value = string(must(newKeyOf(nkeys.PrefixByteUser, alg).Seed()))
 			}
-			if err := checkOnly(&Options{Config: fmt.Sprintf(frame, value)}); (err != nil) != alg.IsPostQuantum() {
+			isPinned := strings.Contains(frame, "pinned")
+			if isPinned {
+				value = auth.KeyID(value)
+			}
+			text := fmt.Sprintf(frame, value)
+			if err := checkOnly(&Options{Config: text}); err != nil {
 				t.Errorf("%s with %s: %v", frame, alg, err)
+			}
+
+			verifies := kind != nkeys.PrefixByteSeed && !isPinned
+			if err := checkOnly(&Options{Config: text + "\nallowed_algorithms: [ed25519]"}); (err != nil) != (verifies && alg.IsPostQuantum()) {
+				t.Errorf("%s with %s, if only Ed25519 is allowed: %v", frame, alg, err)
 			}
 		}
 	}
 }
 
-func TestOperatorWithPostQuantumKeysIsRefused(t *testing.T) {
-	postQuantum, classical := newKeyOf(nkeys.PrefixByteOperator, nkeys.AlgMLDSA44), newKey(nkeys.CreateOperator)
-
-	// A strict operator's own key is not among the trusted keys, so no later check sees it.
-	strict := jwt.NewOperatorClaims(postQuantum.public)
-	strict.StrictSigningKeyUsage = true
-	strict.SigningKeys.Add(classical.public)
-	withSystem := jwt.NewOperatorClaims(classical.public)
-	withSystem.SystemAccount = newKeyOf(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44).public
-
-	for name, text := range map[string]string{"own key": postQuantum.signs(strict), "system account": classical.signs(withSystem)} {
-		if _, _, err := operator(text); !strings.Contains(fmt.Sprint(err), "post-quantum") {
-			t.Errorf("%s: %v", name, err)
-		}
+func TestIDOfAKeyIsRefusedWhereItWouldHaveToVerify(t *testing.T) {
+	id := auth.KeyID(newKeyOf(nkeys.PrefixByteOperator, nkeys.AlgMLDSA44).public)
+	if err := checkOnly(&Options{Config: "resolver: MEMORY\ntrusted_keys: " + id}); !strings.Contains(fmt.Sprint(err), "only the ID of an ML-DSA-44 key") {
+		t.Error(err)
 	}
 }
 
@@ -85,7 +86,7 @@ func TestDeletionMustBeReadableByOlderResolvers(t *testing.T) {
 	for text, valid := range map[string]bool{
 		ordinary + "\n": true, ordinary + " ": false, request(newKeyOf(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)): false,
 	} {
-		claims, err := jwt.DecodeGeneric(text)
+		claims, err := auth.ParseToken[*jwt.GenericClaims](text)
 		if err == nil {
 			_, err = resolver.NewDeletion(text, claims)
 		}

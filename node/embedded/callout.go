@@ -1,6 +1,8 @@
 package embedded
 
 import (
+	"cmp"
+
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
@@ -12,7 +14,8 @@ import (
 // calloutServer describes this server to auth callout services.
 func (p *process) calloutServer() *callout.Server {
 	curve, err := keypair.Generate(nkeys.PrefixByteCurve)
-	if err != nil {
+	postQuantum, postQuantumErr := keypair.GeneratePostQuantumCurve()
+	if err := cmp.Or(err, postQuantumErr); err != nil {
 		panic("no random numbers: " + err.Error())
 	}
 	name := p.ServerName
@@ -23,5 +26,5 @@ func (p *process) calloutServer() *callout.Server {
 	if p.Cluster.Port != 0 {
 		id.Cluster = clusterName(&p.Config)
 	}
-	return &callout.Server{ID: id, Key: p.self.key, Curve: curve}
+	return &callout.Server{ID: id, Key: p.self.key, Curve: curve, PostQuantumCurve: postQuantum}
 }

@@ -167,15 +167,15 @@ func notTrusted(a *auth.Account) error {
 
 // pushAccount stores and activates the JWT of an account.
 func (p *process) pushAccount(tokens []string, text string) (account, message string, err error) {
-	a, err := auth.DecodeAccount(text)
+	now := p.current.Load()
+	a, err := auth.DecodeAccount(text, now.trust.PublicKeys...)
 	if err != nil {
 		return "n/a", "", fmt.Errorf("jwt update resulted in error - %w", err)
 	}
 	account = a.Claims.Subject
-	now := p.current.Load()
 	t, known := &now.Trust, now.accounts.Get(account)
 	switch {
-	case !slices.Contains(now.trust.Keys, a.Claims.Issuer):
+	case !a.SignedBy(now.trust.Keys):
 		return account, "", notTrusted(a)
 	case slices.Contains(tokens, "ACCOUNT") && tokens[len(tokens)-3] != account:
 		return account, "", errors.New("jwt update resulted in error - subject does not match jwt content")
@@ -183,7 +183,7 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 		return account, "jwt update skipped", nil
 	case known == nil && t.Limit > 0 && now.accounts.Len() >= t.Limit && account != now.SystemAccount:
 		return account, "", fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", t.Limit)
-	case known != nil && known.Claims.IssuedAt > a.Claims.IssuedAt && slices.Contains(now.trust.Keys, known.Claims.Issuer):
+	case known != nil && known.Claims.IssuedAt > a.Claims.IssuedAt && known.SignedBy(now.trust.Keys):
 		// An old JWT is no secret, and may grant what has been revoked since.
 		return account, "", errors.New("jwt update resulted in error - jwt is older than the stored jwt, it must be re-issued")
 	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):

@@ -143,10 +143,11 @@ func (s *settings) noticeFences(o *Options) {
 
 // sentinelIsGuest reports whether the account of the default_sentinel is known, and admits that user without asking a callout service.
 func (s *settings) sentinelIsGuest() bool {
-	user, err := jwt.DecodeUserClaims(s.Trust.Sentinel)
+	token, err := auth.ParseToken[*jwt.UserClaims](s.Trust.Sentinel)
 	if err != nil {
 		return false
 	}
+	user := token.Claims
 	a := s.accounts.Get(cmp.Or(user.IssuerAccount, user.Issuer))
 	return a != nil && (!a.Claims.Authorization.IsEnabled() || a.Claims.Authorization.AuthUsers.Contains(user.Subject))
 }

@@ -49,8 +49,11 @@ func TestAckBeforeSyncIsWarnedAbout(t *testing.T) {
 	newTestServer(t, true).start(`jetstream { store_dir: "@DIR@", sync_interval: 2m }`).await("acknowledged after sync", 1)
 }
 
-func TestOnlyClassicalAlgorithmsAreAccepted(t *testing.T) {
-	for list, want := range map[string]string{"Ed25519": "<nil>", "ed25519, ML-DSA-44": `"ML-DSA-44"`, "ed25519-nkey": "unless it lists"} {
+func TestAllAlgorithmsOrOnlyTheClassicalOneAreAllowed(t *testing.T) {
+	for list, want := range map[string]string{
+		"Ed25519": "<nil>", "ed25519, ML-DSA-44, ML-DSA-65, ML-DSA-87": "<nil>", "ed25519, ML-DSA-44": "unless it lists",
+		"ed25519-nkey": "unless it lists", "ed25519, RS256": `"RS256"`,
+	} {
 		if err := checkOnly(&Options{Config: "allowed_algorithms: [" + list + "]"}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", list, err)
 		}

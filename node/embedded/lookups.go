@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -151,7 +150,7 @@ func (p *process) findAccount(account string, turn host.Turn, look lookFunc) (fe
 	text, err := look(now, account)
 	var a *auth.Account
 	if err == nil {
-		a, err = auth.DecodeAccount(text)
+		a, err = auth.DecodeAccount(text, now.trust.PublicKeys...)
 	}
 	if err != nil {
 		p.lookupFailed(now, account, err)
@@ -241,11 +240,11 @@ func (s *settings) fetchSystemAccount() error {
 	if err != nil {
 		return err
 	}
-	a, err := auth.DecodeAccount(text)
+	a, err := auth.DecodeAccount(text, s.trust.PublicKeys...)
 	if err != nil {
 		return err
 	}
-	if a.Claims.Subject != s.SystemAccount || !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+	if a.Claims.Subject != s.SystemAccount || !a.SignedBy(s.trust.Keys) {
 		return fmt.Errorf("the account server has sent another account, or one whose signer %s is no trusted operator", a.Claims.Issuer)
 	}
 	if _, _, err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {

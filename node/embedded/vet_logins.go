@@ -40,7 +40,8 @@ func (s *settings) vetCredentials(name string, r *config.LeafRemote, token, seed
 	warn := func(wrong string) {
 		s.noticef("leafnodes: %s: the JWT in %s %s, so the hub will reject it; issue new credentials", name, r.Credentials, wrong)
 	}
-	user, err := jwt.DecodeUserClaims(token)
+	parsed, err := auth.ParseToken[*jwt.UserClaims](token)
+	user := parsed.Claims
 	if err != nil {
 		warn("is damaged or not that of a user")
 		return
@@ -50,7 +51,7 @@ func (s *settings) vetCredentials(name string, r *config.LeafRemote, token, seed
 		warn(wrong)
 	}
 	if pair, err := nkeys.FromSeed([]byte(seed)); err == nil && !user.BearerToken {
-		if public, _ := pair.PublicKey(); public != user.Subject {
+		if id, _ := pair.ID(); id != user.Subject {
 			warn("belongs to another key than the seed in that file")
 		}
 	}
@@ -69,7 +70,8 @@ func (s *settings) vetSentinel() {
 		return
 	}
 	wrong := ""
-	switch user, err := jwt.DecodeUserClaims(s.Trust.Sentinel); {
+	token, err := auth.ParseToken[*jwt.UserClaims](s.Trust.Sentinel)
+	switch user := token.Claims; {
 	case err != nil:
 		wrong = "is damaged or not that of a user"
 	case !user.BearerToken && !user.HasEmptyPermissions(): // the scope of its signing key can make it one

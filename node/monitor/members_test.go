@@ -9,16 +9,16 @@ import (
 
 // Features that this server lacks, and so does not report.
 const (
-	noGateways  = "there are no gateways"
-	noLeafNodes = "there are no leaf nodes"
-	noOCSP      = "OCSP is refused"
-	noProxies   = "the PROXY protocol is refused"
-	noRoutePool = "servers are connected by one connection, which carries all accounts and has no permissions"
-	ed25519Only = "all keys are Ed25519 keys"
-	noOption    = "the option is refused"
-	noResponses = "open responses are not listed: their subjects are secrets"
-	byKind      = "accstatz divides the traffic by the kind of connection"
-	inVarz      = "it is in varz"
+	noGateways   = "there are no gateways"
+	noLeafNodes  = "there are no leaf nodes"
+	noOCSP       = "OCSP is refused"
+	noProxies    = "the PROXY protocol is refused"
+	noRoutePool  = "servers are connected by one connection, which carries all accounts and has no permissions"
+	noAlgorithms = "weir reports no algorithms"
+	noOption     = "the option is refused"
+	noResponses  = "open responses are not listed: their subjects are secrets"
+	byKind       = "accstatz divides the traffic by the kind of connection"
+	inVarz       = "it is in varz"
 )
 
 // flatVarz has the JSON members of varz, which encodes itself.
@@ -42,7 +42,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP,
 			"ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies,
-			"allowed_algorithms": ed25519Only, "key_algorithms": ed25519Only,
+			"allowed_algorithms": noAlgorithms, "key_algorithms": noAlgorithms,
 			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption,
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
 			"jetstream.meta.rescue":        "a rescue ends with its request",

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"weir/node/auth"
 	"weir/node/auth/keyfile"
 )
 
@@ -76,7 +77,7 @@ func credentialsOption(file string) nats.Option {
 		if err != nil {
 			return nil, fmt.Errorf("--creds: %w", err)
 		}
-		return pair.Sign(nonce)
+		return signerOf(pair)(nonce)
 	}
 	return nats.UserJWT(userJWT, sign)
 }
@@ -100,7 +101,7 @@ func jwtOption(jwt, seed string) (nats.Option, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the value for the user's seed %w", err)
 	}
-	return nats.UserJWT(userJWT, pair.Sign), nil
+	return nats.UserJWT(userJWT, signerOf(pair)), nil
 }
 
 // nkeyOption logs in with the seed in a file.
@@ -113,7 +114,11 @@ func nkeyOption(file string) (nats.Option, error) {
 	if err != nil || !nkeys.IsValidPublicUserKey(public) {
 		return nil, fmt.Errorf("%s does not hold the seed of a user, which begins with SU", printable(file))
 	}
-	return nats.Nkey(public, pair.Sign), nil
+	return nats.Nkey(public, signerOf(pair)), nil
+}
+
+func signerOf(pair nkeys.KeyPair) nats.SignatureHandler {
+	return func(nonce []byte) ([]byte, error) { return auth.SignNonce(pair, nonce, auth.Standard) }
 }
 
 func readKey(file string) (nkeys.KeyPair, error) {

@@ -75,3 +75,21 @@ func TestCredentialsWithoutAJWTAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestPostQuantumKeySignsWithTheContextOfAClient(t *testing.T) {
+	pair, _ := nkeys.CreateUser(nkeys.AlgMLDSA44)
+	seed, _ := pair.Seed()
+	option, err := nkeyOption(saved(t, "user.nk", string(seed)))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var o nats.Options
+	if err := option(&o); err != nil {
+		t.Fatal(err)
+	}
+	signature, _ := o.SignatureCB([]byte("nonce"))
+	if err := pair.VerifyWithContext([]byte("nonce"), signature, nkeys.ContextClientAuthNonceV1); err != nil {
+		t.Error(err)
+	}
+}

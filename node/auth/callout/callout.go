@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -24,6 +25,8 @@ type Server struct {
 	ID jwt.ServerID
 	// Key is the pair whose public key is ID.ID; it signs requests. Curve encrypts them for services that have a key, too.
 	Key, Curve nkeys.KeyPair
+	// PostQuantumCurve replaces Curve for a service whose key is post-quantum. It may be nil.
+	PostQuantumCurve nkeys.KeyPair
 }
 
 // Request is an encoded request that awaits its response.
@@ -31,6 +34,8 @@ type Request struct {
 	server *Server
 	login  *auth.CalloutRequest
 	user   string // the key that the answer has to be about
+	// curve is the server's key for encryption, or nil if the service has none.
+	curve nkeys.KeyPair
 	// Header is a header block or empty; Body is the payload for the service.
 	Header, Body []byte
 }
@@ -47,7 +52,7 @@ func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformatio
 		return nil, err
 	}
 
-	claims := jwt.NewAuthorizationRequestClaims(q.Issuer)
+	claims := jwt.NewAuthorizationRequestClaims(auth.KeyID(q.Issuer))
 	claims.Audience, claims.UserNkey, claims.Server, claims.Expires = audience, user, s.ID, until/int64(time.Second)
 	claims.ClientInformation = *client
 	claims.ClientInformation.User = userName(q)
@@ -64,7 +69,13 @@ func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformatio
 	}
 	r := &Request{server: s, login: q, user: user}
 	if q.Key != "" {
-		public, err := s.Curve.PublicKey()
+		if r.curve = s.Curve; auth.IsPostQuantum(strings.TrimSpace(q.Key)) {
+			r.curve = s.PostQuantumCurve
+		}
+		if r.curve == nil {
+			return nil, errors.New("this program cannot encrypt for an X-Wing xkey; make one with `nsc generate nkey --curve --alg x25519`")
+		}
+		public, err := r.curve.PublicKey()
 		if err != nil {
 			return nil, err
 		}
@@ -77,7 +88,7 @@ func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformatio
 	}
 	r.Body = []byte(text)
 	if q.Key != "" {
-		r.Body, err = s.Curve.Seal(r.Body, q.Key)
+		r.Body, err = r.curve.Seal(r.Body, q.Key)
 	}
 	return r, err
 }
@@ -86,7 +97,7 @@ func (s *Server) AskWithTLS(q *auth.CalloutRequest, client *jwt.ClientInformatio
 func userName(q *auth.CalloutRequest) string {
 	switch c := &q.Connect; {
 	case c.Nkey != "":
-		return c.Nkey
+		return auth.KeyID(c.Nkey)
 	case c.User != "":
 		return c.User
 	case c.JWT != "" && q.Operators:
@@ -108,22 +119,25 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	sealed := r.login.Key != "" && !bytes.HasPrefix(answer, []byte(jwtStart))
 	if sealed {
 		var err error
-		if answer, err = r.server.Curve.Open(answer, r.login.Key); err != nil {
+		if answer, err = r.curve.Open(answer, r.login.Key); err != nil {
 			return nil, fmt.Errorf("the answer cannot be decrypted: %w", err)
 		}
 	}
-	response, err := jwt.DecodeAuthorizationResponseClaims(string(answer))
+	token, err := auth.ParseToken[*jwt.AuthorizationResponseClaims](string(answer))
 	if err != nil {
 		return nil, fmt.Errorf("the answer cannot be read: %w", err)
 	}
-	results := jwt.CreateValidationResults()
+	response, results := token.Claims, jwt.CreateValidationResults()
 	response.Validate(results)
 	wrongSigner := r.login.CheckSigner(response.Issuer)
+	if wrongSigner == nil {
+		wrongSigner = token.Verify(r.login.ResolveKey)
+	}
 	switch {
 	case len(results.Issues) > 0:
 		return nil, fmt.Errorf("the answer is not valid: %w", results.Issues[0])
 	case response.IssuerAccount != "" && !auth.IsAccountKey(response.IssuerAccount):
-		return nil, errors.New("the answer is not valid: issuer_account is not an Ed25519 public key")
+		return nil, errors.New("the answer is not valid: issuer_account is not the key of an account")
 	case response.Subject != r.user:
 		return nil, errors.New("the answer is about another client")
 	case response.Audience != r.server.ID.ID:
@@ -135,7 +149,7 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	case response.Error != "":
 		return nil, fmt.Errorf("%w: %s", errRefused, response.Error)
 	}
-	user, err := jwt.DecodeUserClaims(response.Jwt)
+	user, err := r.login.ReadUser(response.Jwt)
 	if err != nil {
 		return nil, fmt.Errorf("the user cannot be read: %w", err)
 	}

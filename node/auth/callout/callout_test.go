@@ -42,19 +42,12 @@ func TestAnswersFitOneRequest(t *testing.T) {
 	if err != nil || asked.ConnectOptions.Password != "pw" || asked.ClientInformation.Nonce != "n" || asked.Server.ID != id || len(request.Header) > 0 {
 		t.Fatalf("request %+v: %v", asked, err)
 	}
-	postQuantum, err := nkeys.CreatePair(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44)
-	if err != nil {
-		t.Fatal(err)
-	}
 	for want, change := range map[string]func(r *jwt.AuthorizationResponseClaims, u *jwt.UserClaims, signer *nkeys.KeyPair){
 		"":                  func(*jwt.AuthorizationResponseClaims, *jwt.UserClaims, *nkeys.KeyPair) {},
 		"another client":    func(r *jwt.AuthorizationResponseClaims, _ *jwt.UserClaims, _ *nkeys.KeyPair) { r.Subject = other },
 		"another server":    func(r *jwt.AuthorizationResponseClaims, _ *jwt.UserClaims, _ *nkeys.KeyPair) { r.Audience = elsewhere },
 		"is unknown":        func(_ *jwt.AuthorizationResponseClaims, _ *jwt.UserClaims, s *nkeys.KeyPair) { *s = stranger },
 		"is another client": func(_ *jwt.AuthorizationResponseClaims, u *jwt.UserClaims, _ *nkeys.KeyPair) { u.Subject = other },
-		"not an Ed25519": func(r *jwt.AuthorizationResponseClaims, _ *jwt.UserClaims, _ *nkeys.KeyPair) {
-			r.IssuerAccount, _ = postQuantum.ID()
-		},
 	} {
 		response, claims, signer := jwt.NewAuthorizationResponseClaims(user), jwt.NewUserClaims(user), account
 		response.Audience = id

@@ -81,13 +81,13 @@ func TestNothingElsePassesAsAJWT(t *testing.T) {
 	}
 }
 
-func TestPostQuantumSeedIsRefused(t *testing.T) {
+func TestPostQuantumSeedIsRead(t *testing.T) {
 	pair, err := nkeys.CreatePair(nkeys.PrefixByteUser, nkeys.AlgMLDSA44)
 	if err != nil {
 		t.Fatal(err)
 	}
 	seed, _ := pair.Seed()
-	if _, err := Key(seed); err == nil || !strings.Contains(err.Error(), "post-quantum") {
-		t.Errorf("got %v, want a refusal of the algorithm", err)
+	if got, err := Key(append(seed, "\r\n"...)); err != nil || got.Algorithm() != nkeys.AlgMLDSA44 {
+		t.Errorf("the key is not read: %v", err)
 	}
 }

@@ -1,4 +1,5 @@
-// Package keypair makes the nkeys that Weir uses: X25519 keys for encryption, and Ed25519 keys for everything else.
+// Package keypair makes the nkeys that Weir uses: X25519 keys for encryption, and Ed25519 keys for everything else. Only a callout
+// service with a post-quantum key for encryption needs an X-Wing key.
 //
 // Version 1.0 of the nkeys library has added the algorithm to the parameters of its constructors, and nats-server 2.15 compiles only with
 // version 0.5. A program that links both servers must therefore replace the library with version 0.5, as spec/sidebyside does. This
@@ -10,6 +11,14 @@ import "github.com/nats-io/nkeys"
 // Generate returns a new random pair of keys, for the role that kind names. The result is not deterministic, so only edges may call it.
 func Generate(kind nkeys.PrefixByte) (nkeys.KeyPair, error) {
 	return create(nkeys.CreatePair, kind)
+}
+
+// GeneratePostQuantumCurve returns a new random X-Wing pair, or nil with version 0.5 of the library. Only edges may call it.
+func GeneratePostQuantumCurve() (nkeys.KeyPair, error) {
+	if constructor, isNew := any(nkeys.CreatePair).(createPair); isNew {
+		return constructor(nkeys.PrefixByteCurve, nkeys.AlgXWingMLDSA44)
+	}
+	return nil, nil
 }
 
 // FromRawSeed returns the pair of keys that 32 bytes determine, for the role that kind names.

@@ -2,6 +2,7 @@ package exports
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -75,12 +76,16 @@ func kindOf(t jwt.ExportType) Kind {
 // activate marks the import with the index at as activated, if its token is valid. from is the exporter, or nil. The error names the key
 // that has signed the token, if that key may not.
 func (u *update) activate(i *Import, at int, importer, from *auth.Account) error {
-	token, err := importer.Activation(importer.Claims.Imports[at].Token)
+	parsed, err := importer.Activation(importer.Claims.Imports[at].Token)
+	token := parsed.Claims
 	if err != nil || from == nil || !grants(token, i, importer, from, u.wall) {
 		return nil // without a token, a public export still permits the import
 	}
 	if err := from.CheckSigner(token.Issuer, auth.ActivationToken, u.StrictKeys); err != nil {
 		return err
+	}
+	if err := parsed.Verify(from.Claims.ResolveKey); err != nil {
+		return fmt.Errorf("key %s has not signed the activation token that names it: %w", token.Issuer, err)
 	}
 	i.Activated, i.ExpiresAt = true, token.Expires
 	return nil

@@ -18,7 +18,7 @@ import (
 func ClientLimits(c *config.Config) engine.Limits {
 	return engine.Limits{
 		ControlLineBytes:  c.MaxControlLineBytes,
-		ConnectLineBytes:  c.MaxConnectLineBytes,
+		ConnectLineBytes:  c.ConnectLineBytes(),
 		PayloadBytes:      c.MaxPayloadBytes,
 		PendingBytes:      int(min(c.MaxPendingBytes, math.MaxInt)),
 		Connections:       max(c.MaxConnections, 0),

@@ -6,11 +6,11 @@ import "weir/node/auth"
 type Accounts map[string]*auth.Account
 
 // Decode decodes the JWT of an account. If as has that very JWT under the key, it returns the same account and verifies no signature.
-func (as Accounts) Decode(key, text string) (*auth.Account, error) {
+func (as Accounts) Decode(key, text string, trust *auth.TrustConfig) (*auth.Account, error) {
 	if a := as[key]; a != nil && a.Text() == text {
 		return a, nil
 	}
-	return auth.DecodeAccount(text)
+	return auth.DecodeAccount(text, trust.PublicKeys...)
 }
 
 // Supersedes reports whether one JWT of an account replaces another: the one that was issued later does. JWTs count whole seconds, so of two

@@ -38,11 +38,14 @@ type Deletion struct {
 	// Issuer and Accounts are taken from Request.
 	Issuer   string   `json:"-"`
 	Accounts []string `json:"-"`
+
+	token auth.Token[*jwt.GenericClaims]
 }
 
-// NewDeletion checks a request that jwt.DecodeGeneric has decoded from text. The caller decides whether it trusts the issuer.
-func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
-	if request.Subject != request.Issuer {
+// NewDeletion checks a request that has been parsed from text. The caller decides with SignedBy whether it trusts the request.
+func NewDeletion(text string, token auth.Token[*jwt.GenericClaims]) (*Deletion, error) {
+	request := token.Claims
+	if auth.KeyID(request.Subject) != request.Issuer {
 		return nil, errors.New("not self signed")
 	}
 
@@ -51,7 +54,7 @@ func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
 	if !ok || auth.IsPadded(text, versionOf(request)) {
 		return nil, malformed
 	}
-	d := &Deletion{Request: text, Through: request.IssuedAt, Reversals: map[string]uint32{}, Issuer: request.Issuer}
+	d := &Deletion{Request: text, Through: request.IssuedAt, Reversals: map[string]uint32{}, Issuer: request.Issuer, token: token}
 	for _, entry := range list {
 		key, ok := entry.(string)
 		if !ok || !auth.IsAccountKey(key) {
@@ -62,6 +65,11 @@ func NewDeletion(text string, request *jwt.GenericClaims) (*Deletion, error) {
 	return d, nil
 }
 
+// SignedBy reports whether a trusted key has signed the request.
+func (d *Deletion) SignedBy(trust *auth.TrustConfig) bool {
+	return slices.Contains(trust.Keys, d.Issuer) && d.token.Verify(auth.Among(trust.PublicKeys...)) == nil
+}
+
 // versionOf returns the version of a request's claims. Only those of version 2 state it.
 func versionOf(request *jwt.GenericClaims) int {
 	if version, stated := request.Data["version"].(float64); stated {
@@ -70,13 +78,13 @@ func versionOf(request *jwt.GenericClaims) int {
 	return 1
 }
 
-// DecodeDeletion reads a record, and verifies the signature of its request.
+// DecodeDeletion reads a record. One from another server counts only after SignedBy.
 func DecodeDeletion(data []byte) (*Deletion, error) {
 	var record Deletion
 	if err := json.Unmarshal(data, &record); err != nil {
 		return nil, err
 	}
-	request, err := jwt.DecodeGeneric(record.Request)
+	request, err := auth.ParseToken[*jwt.GenericClaims](record.Request)
 	if err != nil {
 		return nil, err
 	}

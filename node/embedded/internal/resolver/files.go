@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"weir/disk/osfs"
@@ -33,7 +32,7 @@ type Unusable struct {
 
 // Read returns the accounts in a directory; known spares it decoding. An account whose JWT is damaged, or not signed by one of the operators any
 // more, is left out: the server has to start for all others.
-func Read(dir string, operators []string, known Accounts) (stored Accounts, unusable []Unusable, err error) {
+func Read(dir string, trust *auth.TrustConfig, known Accounts) (stored Accounts, unusable []Unusable, err error) {
 	stored = Accounts{}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -48,7 +47,7 @@ func Read(dir string, operators []string, known Accounts) (stored Accounts, unus
 			continue
 		}
 		name := filepath.Join(dir, e.Name())
-		a, err := readOne(name, key, operators, known)
+		a, err := readOne(name, key, trust, known)
 		if err != nil {
 			unusable = append(unusable, Unusable{key, fmt.Sprintf("resolver: account %s is left out: %s: %v", key, name, err), a})
 			continue
@@ -59,18 +58,18 @@ func Read(dir string, operators []string, known Accounts) (stored Accounts, unus
 }
 
 // readOne returns the account in a file. It is also returned with the error that no trusted operator has signed it.
-func readOne(name, key string, operators []string, known Accounts) (*auth.Account, error) {
+func readOne(name, key string, trust *auth.TrustConfig, known Accounts) (*auth.Account, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
-	a, err := known.Decode(key, jwtIn(data))
+	a, err := known.Decode(key, jwtIn(data), trust)
 	switch {
 	case err != nil:
 		return nil, err
 	case a.Claims.Subject != key:
 		return nil, errors.New("it is the JWT of another account than the one that it is named after")
-	case !slices.Contains(operators, a.Claims.Issuer):
+	case !a.SignedBy(trust.Keys):
 		return a, fmt.Errorf("it is not signed by a trusted operator, but by key %s", a.Claims.Issuer)
 	}
 	return a, nil

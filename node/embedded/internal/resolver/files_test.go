@@ -8,11 +8,13 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
 )
 
 func TestStoredAccountsAreReadAgain(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "jwt")
-	if stored, _, err := Read(dir, nil, nil); err != nil || len(stored) != 0 {
+	if stored, _, err := Read(dir, &auth.TrustConfig{}, nil); err != nil || len(stored) != 0 {
 		t.Fatalf("a directory that is not there: %v, %v", stored, err)
 	}
 	operator, err := nkeys.CreateOperator(nkeys.AlgEd25519)
@@ -43,16 +45,16 @@ func TestStoredAccountsAreReadAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if stored, unusable, err := Read(dir, []string{issuer}, nil); err != nil || len(stored) != 1 || stored[key].Text() != text || len(unusable) != 0 {
+	if stored, unusable, err := Read(dir, &auth.TrustConfig{Keys: []string{issuer}}, nil); err != nil || len(stored) != 1 || stored[key].Text() != text || len(unusable) != 0 {
 		t.Fatalf("read again: %v, %v, %v", stored, unusable, err)
 	}
-	if stored, unusable, err := Read(dir, nil, nil); err != nil || len(stored) != 0 || len(unusable) != 1 {
+	if stored, unusable, err := Read(dir, &auth.TrustConfig{}, nil); err != nil || len(stored) != 0 || len(unusable) != 1 {
 		t.Errorf("signed by nobody who counts: %v, %v, %v", stored, unusable, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, key+jwtSuffix), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if stored, unusable, err := Read(dir, []string{issuer}, nil); err != nil || len(stored) != 0 || len(unusable) != 1 || !strings.Contains(unusable[0].Why, key) {
+	if stored, unusable, err := Read(dir, &auth.TrustConfig{Keys: []string{issuer}}, nil); err != nil || len(stored) != 0 || len(unusable) != 1 || !strings.Contains(unusable[0].Why, key) {
 		t.Errorf("a damaged account: %v, %v, %v", stored, unusable, err)
 	}
 }
