@@ -76,6 +76,7 @@ func backupCommand() *cobra.Command {
 		defer nc.Close()
 
 		schedule.Server, schedule.Out = importer.NewClient(nc), backupOutput()
+		printServer(ctx, nc)
 		schedule.Open = func(ctx context.Context) (*points.Repository, error) { return to.open(ctx, schedule.Create) }
 		return schedule.Run(ctx)
 	})
@@ -94,6 +95,23 @@ func backupCommand() *cobra.Command {
 
 	c.AddCommand(backupListCommand(), backupVerifyCommand(), backupExportCommand(), backupKeygenCommand())
 	return c
+}
+
+// printServer says which server and account a backup or a restore uses, because variables may have chosen them.
+func printServer(ctx context.Context, nc *connect.Conn) {
+	// A user need not have the right to ask for its account. The refusal then ends the wait, and is no error of the command.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer nc.SetErrorHandler(nc.ErrorHandler())
+	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() })
+
+	account := "an account that the server does not name"
+	if name := importer.NewClient(nc).Account(ctx); name != "" {
+		account = "account " + name
+	} else if nc.Prefix != "" {
+		account = "the account behind " + nc.Prefix
+	}
+	fmt.Fprintf(terminal.Stderr, "using %s at %s\n", account, connect.WithoutUsers(nc.ConnectedUrl()))
 }
 
 // interruptible returns the RunE of a command that moves backups. Signals end its context.

@@ -23,7 +23,7 @@ func TestBackupVerifyFailsOnDamage(t *testing.T) {
 	must(nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), patience))(t)
 	must(nc.Request("S", []byte("precious"), patience))(t)
 	backup := filepath.Join(t.TempDir(), "backup")
-	if out, code := command(t, "backup", "--server", s.url, "--to", backup); code != 0 {
+	if out, code := command(t, "backup", "--server", s.url, "--to", backup); code != 0 || !strings.Contains(out, "using account $G at ") {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
 

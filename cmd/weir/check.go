@@ -201,30 +201,29 @@ func (o *checkFlags) run(flags *pflag.FlagSet) (*check.Report, error) {
 }
 
 func (o *checkFlags) loadConnection() (err error) {
-	o.ConnectHint = o.server.IgnoredContext()
+	if len(o.Servers) > 0 {
+		o.server.Server = strings.Join(o.Servers, ",")
+	}
 	if o.server, err = o.server.Resolve(); err != nil {
 		return err
 	}
-	if len(o.Servers) == 0 && o.server.Server != "" {
-		o.Servers = strings.Split(o.server.Server, ",")
+	completed, hint, err := o.server.Complete()
+	if err != nil || completed.Server == "" {
+		return err // without a server, validate says what is missing
 	}
+
 	// The client library does the same for the other commands, which give it the list in one string.
+	o.Servers = strings.Split(completed.Server, ",")
 	for i, address := range o.Servers {
 		o.Servers[i] = strings.TrimSuffix(strings.TrimSpace(address), "/")
 	}
-	if len(o.Servers) == 0 {
-		return nil // validate says what is missing
-	}
-
-	o.server.Server = strings.Join(o.Servers, ",")
-	completed, hint := o.server.WithEnvironmentLogin()
 	// A proxy lends its certificate to every client on this machine, so the operator has to name that certificate.
 	if o.proxy != "" && completed.Cert != o.server.Cert {
 		completed.Cert, completed.Key = o.server.Cert, o.server.Key
 		hint += "; --proxy ignores NATS_CERT, so pass --tlscert to lend a certificate to all its clients"
 	}
 	o.server = completed
-	o.ConnectHint = hint + o.ConnectHint
+	o.ConnectHint = hint
 	options, err := o.server.Options()
 	if err != nil {
 		return fmt.Errorf("%w%s", err, hint)

@@ -135,7 +135,8 @@ func (a *importAccount) connect(withSource bool) (_ *importer.Options, err error
 		}
 	}
 
-	to, err := a.to.Connect("weir import", nats.MaxReconnects(-1))
+	// NATS_CONTEXT may well name the source, so it must not choose the target.
+	to, err := a.to.Or(connect.Settings{Server: nats.DefaultURL}).Connect("weir import", nats.MaxReconnects(-1))
 	if err != nil {
 		from.Close()
 		return nil, fmt.Errorf("%s into: %w", what, err)

@@ -72,6 +72,7 @@ func restoreCommand() *cobra.Command {
 		}
 		defer nc.Close()
 
+		printServer(ctx, nc)
 		r.Server = importer.NewClient(nc)
 		if missing.enabled {
 			return missing.run(ctx, &r.Selection, r.Server)

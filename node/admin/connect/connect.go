@@ -1,7 +1,7 @@
 // Package connect has the flags with which commands reach a server: URL, credentials, TLS, JetStream domain, and the contexts and
 // variables of the nats tool. The flags have the names that they have there. Flags override a context, and both override the variables.
 //
-// Unlike the nats tool, it uses a context only if one is named, so that a command line alone says which servers it changes.
+// Unlike the nats tool, it uses a context only if a flag or NATS_CONTEXT names one, and never the one that the tool has selected.
 package connect
 
 import (
@@ -35,6 +35,9 @@ type Settings struct {
 	Domain      string `json:"jetstream_domain"`
 	APIPrefix   string `json:"jetstream_api_prefix"`
 	InboxPrefix string `json:"inbox_prefix"`
+
+	// hasContext is set once Resolve has filled in a context, so that the one in NATS_CONTEXT is not mixed with it.
+	hasContext bool
 }
 
 // AddFlags adds --server and all other flags. account says whose user the command needs, such as "the system account".
@@ -45,7 +48,7 @@ func (s *Settings) AddFlags(f *pflag.FlagSet, account string) {
 
 // AddPrefixedFlags adds all flags but the one for the URL, with a prefix such as "from-".
 func (s *Settings) AddPrefixedFlags(f *pflag.FlagSet, prefix string) {
-	f.StringVar(&s.Context, prefix+"context", "", "`NAME` or file of a context of the nats tool; other flags override it")
+	f.StringVar(&s.Context, prefix+"context", "", "`NAME` or file of a context of the nats tool; other flags override it (default: $NATS_CONTEXT)")
 	f.StringVar(&s.User, prefix+"user", "", "`NAME` of the user (default: $NATS_USER)")
 	f.StringVar(&s.Password, prefix+"password", "", "`PASSWORD` of that user (default: $NATS_PASSWORD)")
 	f.StringVar(&s.Token, prefix+"token", "", "authentication `TOKEN` (default: $NATS_TOKEN)")
@@ -74,12 +77,10 @@ func (c *Conn) API(request string) string { return cmp.Or(c.Prefix, "$JS.API") +
 
 // Connect connects under a client name such as "weir import". Its errors hold no secret.
 func (s Settings) Connect(name string, more ...nats.Option) (*Conn, error) {
-	ignored := s.IgnoredContext()
-	s, err := s.Resolve()
+	s, hint, err := s.Complete()
 	if err != nil {
 		return nil, err
 	}
-	s, hint := s.WithEnvironmentLogin()
 	options, err := s.Options()
 	if err != nil {
 		return nil, fmt.Errorf("%w%s", err, hint)
@@ -89,7 +90,7 @@ func (s Settings) Connect(name string, more ...nats.Option) (*Conn, error) {
 	options = append(options, nats.Name(name))
 	nc, err := nats.Connect(urls, append(options, more...)...)
 	if err != nil {
-		return nil, fmt.Errorf("%w%s%s", connectError(urls, err), hint, ignored)
+		return nil, fmt.Errorf("%w%s", connectError(urls, err), hint)
 	}
 
 	if s.Domain != "" {

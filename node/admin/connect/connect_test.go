@@ -38,6 +38,7 @@ func TestFlagsOverrideTheirContext(t *testing.T) {
 		if err := flags.Parse(strings.Fields(line)); err != nil {
 			t.Fatal(err)
 		}
+		want.hasContext = line != ""
 		if got, err := s.Resolve(); err != nil || got != want {
 			t.Errorf("%q: %+v, %v; want %+v", line, got, err, want)
 		}

@@ -20,7 +20,7 @@ func (s Settings) Resolve() (Settings, error) {
 	if err != nil {
 		return s, fmt.Errorf("context %q: %w", s.Context, err)
 	}
-	s.Context = ""
+	s.Context, s.hasContext = "", true
 	return s.Or(saved), nil
 }
 
@@ -33,6 +33,7 @@ func (s Settings) Or(defaults Settings) Settings {
 		defaults.Server = WithoutUsers(defaults.Server) // the client would prefer those
 	}
 
+	s.hasContext = s.hasContext || defaults.hasContext
 	s.Server = cmp.Or(s.Server, defaults.Server)
 	s.CA = cmp.Or(s.CA, defaults.CA)
 	s.Cert = cmp.Or(s.Cert, defaults.Cert)

@@ -22,27 +22,47 @@ func (s Settings) OrEnvironment() Settings {
 	return s
 }
 
-// WithEnvironmentLogin returns resolved settings with the login and the certificates that they leave open taken from the variables of the
-// nats tool. hint belongs at the end of an error about connecting.
+// Complete returns resolved settings, with what they leave open taken from the variables of the nats tool. hint belongs at the end of an
+// error about connecting.
 //
-// The variables belong to the servers in NATS_URL, if that is set, and are never sent to another server. A warning then says that they
-// are left out, because a server with a no_auth_user would silently put the command into another account. Likewise, the login of the
-// context in NATS_CONTEXT is used only for the servers of that context, and only if there is no other.
-func (s Settings) WithEnvironmentLogin() (_ Settings, hint string) {
-	s, hint = s.withVariables()
+// NATS_CONTEXT is the default for Context, unless the settings or NATS_URL name a server that the context does not. As in the nats tool,
+// the other variables override that context.
+func (s Settings) Complete() (_ Settings, hint string, err error) {
+	if s, err = s.Resolve(); err != nil {
+		return s, "", err
+	}
 	name := os.Getenv("NATS_CONTEXT")
-	if name == "" || s.Login != (Login{}) || s.Cert != "" || strings.Contains(s.Server, "@") {
-		return s, hint
+	if name == "" || s.hasContext {
+		s, hint = s.withVariables()
+		return s, hint, nil
 	}
+
+	// Even beside --server this is an error: the context may have the login and the domain for that server.
 	saved, err := readContext(name)
-	if err != nil || !includes(cmp.Or(saved.Server, nats.DefaultURL), cmp.Or(s.Server, nats.DefaultURL)) {
-		return s, hint
+	if err != nil {
+		return s, "", fmt.Errorf("context %q of the variable NATS_CONTEXT: %w", name, err)
 	}
-	s.Login, s.Cert, s.Key, s.CA = saved.Login, saved.Cert, saved.Key, cmp.Or(s.CA, saved.CA)
-	return s, hint
+	if named := cmp.Or(s.Server, os.Getenv("NATS_URL")); !includes(cmp.Or(saved.Server, nats.DefaultURL), named) {
+		s, hint = s.withVariables()
+		return s, hint + fmt.Sprintf("; NATS_CONTEXT is for other servers, so pass --context %s to use it here", name), nil
+	}
+
+	given := s.Server
+	s.Server = cmp.Or(given, WithoutUsers(saved.Server))
+	s, hint = s.withVariables()
+	switch {
+	case strings.Contains(given, "@"):
+		saved.Login = Login{}
+	case s.Login == (Login{}) && strings.Contains(saved.Server, "@"):
+		s.Server = saved.Server // the login is in the context's URL
+	}
+	return s.Or(saved), hint, nil
 }
 
-// withVariables is WithEnvironmentLogin without NATS_CONTEXT.
+// withVariables returns the settings with the login and the certificates that they leave open taken from the variables.
+//
+// The variables belong to the servers in NATS_URL, if that is set, and are never sent to another server. A warning then says that they
+// are left out, because a server with a no_auth_user would silently put the command into another account.
 func (s Settings) withVariables() (_ Settings, hint string) {
 	completed := s
 	// The client prefers a user in the URL to any other.
@@ -118,13 +138,4 @@ func addresses(urls string) (all []string) {
 		all = append(all, net.JoinHostPort(host, cmp.Or(u.Port(), defaultPort)))
 	}
 	return all
-}
-
-// IgnoredContext returns, for the end of an error about connecting, a hint if NATS_CONTEXT is set and --context is not.
-func (s Settings) IgnoredContext() string {
-	name := os.Getenv("NATS_CONTEXT")
-	if name == "" || s.Context != "" {
-		return ""
-	}
-	return fmt.Sprintf("; NATS_CONTEXT gives only the login for its own servers, so pass --context %s to use all of that context", name)
 }

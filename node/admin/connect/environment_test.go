@@ -1,8 +1,6 @@
 package connect
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -36,14 +34,14 @@ func TestTheEnvironmentFillsInWhatALoginLeavesOpen(t *testing.T) {
 		"another kind of login":    {environment: "USER=other PASSWORD=word", given: Login{NKey: "n"}, want: Login{NKey: "n"}},
 	} {
 		setEnvironment(t, c.environment)
-		if got, _ := (Settings{Login: c.given}).WithEnvironmentLogin(); got.Login != c.want {
+		if got, _ := (Settings{Login: c.given}).withVariables(); got.Login != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got.Login, c.want)
 		}
 	}
 
 	setEnvironment(t, "TOKEN=word KEY=unrelated")
 	inURL := Settings{Server: "app:secret@h"}
-	if got, _ := inURL.WithEnvironmentLogin(); got != inURL {
+	if got, _ := inURL.withVariables(); got != inURL {
 		t.Errorf("beside a user in the URL: %+v", got)
 	}
 }
@@ -71,28 +69,40 @@ func TestTheLoginOfTheEnvironmentStaysWithItsServers(t *testing.T) {
 		if c.taken {
 			want = Settings{Server: c.server, Token: "word", CA: "ca", Cert: "cert", Key: "key"}
 		}
-		if got, hint := (Settings{Server: c.server}).WithEnvironmentLogin(); got != want || (hint != "") != c.taken {
+		if got, hint := (Settings{Server: c.server}).withVariables(); got != want || (hint != "") != c.taken {
 			t.Errorf("%+v: %+v with the hint %q", c, got, hint)
 		}
 	}
 }
 
-func TestTheContextOfTheEnvironmentGivesTheLoginForItsServers(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "app.json")
-	if err := os.WriteFile(file, []byte(`{"url":"nats://a:4222","token":"word","jetstream_domain":"hub"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct{ environment, server, want string }{
-		{server: "a", want: "word"},
-		{server: "b"},
-		{server: ""},
-		{server: "a", environment: "TOKEN=other", want: "other"},
+func TestNATSContextIsTheDefaultContextUnlessAnotherServerIsNamed(t *testing.T) {
+	hub := saved(t, "hub.json", `{"url":"nats://a:4222","token":"word","jetstream_domain":"hub"}`)
+	inURL := saved(t, "url.json", `{"url":"nats://app:secret@a:4222"}`)
+	word, other := Login{Token: "word"}, Login{Token: "other"}
+	for name, c := range map[string]struct {
+		context, environment string
+		given, want          Settings
+	}{
+		"alone":                 {hub, "", Settings{}, Settings{Server: "nats://a:4222", Login: word, Domain: "hub"}},
+		"its server":            {hub, "", Settings{Server: "a"}, Settings{Server: "a", Login: word, Domain: "hub"}},
+		"its server in URL":     {hub, "URL=a", Settings{}, Settings{Server: "a", Login: word, Domain: "hub"}},
+		"another server":        {hub, "", Settings{Server: "b"}, Settings{Server: "b"}},
+		"another server in URL": {hub, "URL=b", Settings{}, Settings{Server: "b"}},
+		"another login":         {hub, "TOKEN=other", Settings{}, Settings{Server: "nats://a:4222", Login: other, Domain: "hub"}},
+		"login in --server":     {hub, "", Settings{Server: "u:p@a"}, Settings{Server: "u:p@a", Domain: "hub"}},
+		"login in its URL":      {inURL, "", Settings{Server: "a"}, Settings{Server: "nats://app:secret@a:4222"}},
+		"flag against its URL":  {inURL, "", Settings{Login: other}, Settings{Server: "nats://a:4222", Login: other}},
+		"--context":             {hub, "", Settings{Context: inURL}, Settings{Server: "nats://app:secret@a:4222", hasContext: true}},
 	} {
 		setEnvironment(t, c.environment)
-		t.Setenv("NATS_CONTEXT", file)
-		want := Settings{Server: c.server, Login: Login{Token: c.want}}
-		if got, _ := (Settings{Server: c.server}).WithEnvironmentLogin(); got != want {
-			t.Errorf("%+v: got %+v", c, got)
+		t.Setenv("NATS_CONTEXT", c.context)
+		if got, _, err := c.given.OrEnvironment().Complete(); err != nil || got != c.want {
+			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
+	}
+
+	t.Setenv("NATS_CONTEXT", saved(t, "comma.json", `{"url":"a",}`))
+	if _, _, err := (Settings{Server: "a"}).Complete(); err == nil || !strings.Contains(err.Error(), "NATS_CONTEXT") {
+		t.Errorf("a context that cannot be read: %v", err)
 	}
 }
