@@ -128,3 +128,19 @@ func TestDrainedConsumerWithoutConsumerSeqHasGotEveryMessage(t *testing.T) {
 		}
 	}
 }
+
+func TestAPartialHistoryAsksAboutAMessageThatADrainedConsumerLacks(t *testing.T) {
+	const lines = `{"kind":"stream","partial":true}
+		{"kind":"consumer","consumer":"c","drained":true}
+		{"kind":"publish","id":1,"call":1,"return":2,"outcome":"ok","subject":"a","seq":7}
+		{"kind":"publish","id":2,"call":3,"return":4,"outcome":"ok","subject":"a","seq":8}
+		{"kind":"deliver","consumer":"c","id":3,"call":5,"return":6,"outcome":"ok","seq":8,"value":99}`
+	if result := decideLines(t, lines); len(result.Unchecked) != 1 || !strings.Contains(result.Unchecked[0], "skipped message 7") {
+		t.Errorf("with a gap, it leaves unchecked %q", result.Unchecked)
+	}
+	const other = `
+		{"kind":"deliver","consumer":"c","id":4,"call":4,"return":5,"outcome":"ok","seq":7,"value":98}`
+	if result := decideLines(t, lines+other); len(result.Unchecked) != 0 {
+		t.Errorf("without a gap, it leaves unchecked %q", result.Unchecked)
+	}
+}
