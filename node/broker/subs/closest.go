@@ -76,7 +76,8 @@ func (r *Result) all(yield func(*Sub) bool) {
 }
 
 // Spelled returns how many bytes of a reply subject its reader spells out now, for later calls of HasReader on any server. The reader is the
-// closest subscription of the connection that asks, or the closest of all if that connection has none.
+// closest subscription of the connection that asks, or the closest of all if that connection has none. But outside inboxes, a
+// dispatcher may ask for workers that share a wildcard, so there every subscription but ">" can be the reader.
 //
 // A library that reconnects also sends the requests of fetches that it has given up meanwhile, without their subscriptions. So another
 // connection's subscription to everything, or to all inboxes, is no reader even if it is the closest, or is made only later.
@@ -92,20 +93,28 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 	if isInbox {
 		least = bytes.IndexByte(reply, '.') + 2 // one byte of the second token
 	}
+	widest := len(reply) + 1 // the fewest bytes that a subscription other than ">" spells out
 	for s := range result.all {
-		if s.internal() || s.Through != nil || !isInbox && s.Pattern != ">" {
-			least = 0 // a stream, an import or a pattern such as "*.jobs" can be the reader, however little it spells out
+		if s.internal() || s.Through != nil {
+			least = 0 // a stream or an import can be the reader, however little it spells out
 		}
 		if s.internal() {
+			widest = 0
 			continue // other servers do not see such a subscription
+		}
+		if s.Pattern != ">" {
+			widest = min(widest, s.spells(reply))
 		}
 		most = max(most, s.spells(reply))
 		if s.Conn == conn && s.remote == nil {
 			own = max(own, s.spells(reply))
 		}
 	}
-	if own >= 0 {
+	switch {
+	case own >= 0:
 		return own
+	case !isInbox && widest <= len(reply):
+		return widest
 	}
 	return max(most, least)
 }

@@ -78,3 +78,25 @@ func TestObserverIsNoReaderOfARequestWithoutASubscription(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersWithAWildcardOutlastACloserObserver(t *testing.T) {
+	const dispatcher = 2
+	for _, c := range []struct {
+		workers, reply string
+		reads          bool
+	}{
+		{"work.*", "work.a", true},
+		{"*.a", "work.a", true},
+		{">", "work.a", false},
+		{"_INBOX.abc.>", "_INBOX.abc.1", false},
+	} {
+		observed, later, reply := newTable(1), newTable(1), []byte(c.reply)
+		(&inbox{}).sub(observed, "observer", c.reply, "")
+		for _, table := range []*Table{observed, later} {
+			(&inbox{}).sub(table, "worker", c.workers, "workers")
+		}
+		if got := later.HasReader(reply, observed.Spelled(dispatcher, reply)); got != c.reads {
+			t.Errorf("%s reads %s after the observer has left: %t", c.workers, reply, got)
+		}
+	}
+}
