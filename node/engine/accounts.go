@@ -161,7 +161,7 @@ func (e *Engine) releaseAccounts() {
 	e.releaseAt = 0
 	for _, name := range slices.Sorted(maps.Keys(e.removed)) {
 		a := e.broker.Account(name)
-		if a.InUse() || e.groups.HasStreams(name) || e.mqtt.Serves(name) {
+		if a.InUse() || e.groups.HasStreams(name) || !e.mqtt.Release(name) {
 			e.releaseAt = e.step.Mono + int64(releaseInterval)
 			continue
 		}

@@ -22,6 +22,12 @@ func TestRemovedAccountLeavesMemoryUnlessItHasStreams(t *testing.T) {
 		r.open(2, `"user":"own"`)
 		r.send(2, "SUB > 1\r\n")
 		r.pub(2, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S"}`)
+		r.pub(2, "$MQTT.rmsgs.a", "in", "retained")
+		r.pass(1)
+		if got := r.read(2); !strings.Contains(got, `{"stream":"$MQTT_weir","seq":1}`) {
+			t.Fatalf("the account has not used MQTT: %s", got)
+		}
+		r.pub(2, "$JS.API.STREAM.DELETE.$MQTT_weir", "in", "")
 		if !hasStream {
 			r.pub(2, "$JS.API.STREAM.DELETE.S", "in", "")
 		}

@@ -100,6 +100,12 @@ func (acct *account) needed() bool {
 	return holds+ofHolds > 0 && acct.service.hasSessions(acct.Core)
 }
 
+// idle reports whether the account has no connection, and waits for nothing.
+func (acct *account) idle() bool {
+	awaited := len(acct.captures.waiting) + len(acct.wills.storing) + len(acct.wills.routed)
+	return acct.ConnCount() == 0 && awaited == 0 && !acct.dirty && !acct.needed()
+}
+
 // due reports whether flush has something to do.
 func (acct *account) due() bool {
 	mayUnblock := len(acct.blocked) > 0 && acct.admitsClients()

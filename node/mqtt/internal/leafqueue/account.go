@@ -59,6 +59,16 @@ func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
 	return a
 }
 
+// Unbind forgets an account that has a gateway. It returns false, and changes nothing, while a link or a hold may still refer to it.
+func (es *Ends) Unbind(name string) bool {
+	a := es.accounts[name]
+	if len(a.links)+len(a.blocked)+a.activeHolds+a.pendingOps > 0 || slices.Contains(es.unlinked, a) {
+		return false
+	}
+	delete(es.accounts, name)
+	return true
+}
+
 // withGateway makes sure that the account has a gateway, and returns the account.
 func (a *Account) withGateway() *Account {
 	if a.gateway == nil {
