@@ -124,6 +124,11 @@ func (l Listed) lacksSome(pattern string) bool {
 	return l.listing != nil && l.listing.bindsIn(pattern) && !l.allow.contain(pattern)
 }
 
+// partialBuckets returns the patterns of the buckets of which the list allows only some keys.
+func (l Listed) partialBuckets() patterns {
+	return newPatterns(slices.DeleteFunc(slices.Collect(l.listing.buckets.all()), l.allow.contain))
+}
+
 // rules returns what the list allows in a stream with these parts, or nil if it binds nowhere. The result has closed patterns only if a
 // configuration shows that the stream can hold an unlisted subject.
 func (l Listed) rules(parts []part, coarse bool) *Rules {
@@ -136,9 +141,10 @@ func (l Listed) rules(parts []part, coarse bool) *Rules {
 		open = slices.Clone(allKeys)
 	}
 	for _, p := range parts {
-		if !l.listing.bindsIn(p.pattern) {
+		switch binds := l.listing.bindsIn(p.pattern); {
+		case !binds && !l.listing.buckets.overlap(p.pattern): // a part such as ">" would open the buckets too
 			open = append(open, p.pattern)
-		} else if !p.opaque && !l.allow.contain(p.pattern) {
+		case binds && !p.opaque && !l.allow.contain(p.pattern):
 			closed = append(closed, p.pattern)
 		}
 	}

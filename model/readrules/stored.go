@@ -47,9 +47,13 @@ func (c *Scope) Survey() *Survey {
 	v := &Survey{scope: c, denied: entries(c.closingDeny, c.genericDeny), mentioned: entries(c.mentioning, c.genericAllow)}
 	v.unlisted = search{wanted: func(text string) bool { return !matches(c.rules.allow, text) }, among: everything, skips: c.rules.allow}
 	v.hidden = search{wanted: func(text string) bool { return matches(c.hiding.deny, text) }, among: c.hiding.deny}
-	// The searches above cover a list that has entries only in buckets.
-	if c.listedRules != nil && c.listed.listing.ordinary {
-		v.lacking = search{wanted: func(text string) bool { return Lacks(c.listed, text) }, among: everything, skips: c.listedRules.allow}
+	lacks := func(text string) bool { return Lacks(c.listed, text) }
+	switch {
+	case c.listedRules == nil:
+	case c.listed.listing.ordinary:
+		v.lacking = search{wanted: lacks, among: everything, skips: c.listedRules.allow}
+	default: // a copy of a stream elsewhere can hold the keys of any bucket
+		v.lacking = search{wanted: lacks, among: c.listed.partialBuckets()}
 	}
 	return v
 }
