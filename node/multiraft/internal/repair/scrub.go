@@ -13,6 +13,13 @@ import (
 // ScrubNanos is the interval between calls of Scrub, which finds damage in cold data while other replicas still have it.
 const ScrubNanos = int64(5e9)
 
+// Each call of Scrub begins a turn, which goes on until it has read as much as a block of the default size. Smaller blocks therefore do not
+// make a pass longer. A block counts as at least blockCostMin, because opening a file is work too.
+const (
+	turnBytes    = msgstore.BlockBytesDefault
+	blockCostMin = 64 << 10
+)
+
 // After a pass without damage the scrub rests, in proportion to what it has read: an idle server then leaves its disk alone, and a store
 // that costs nothing to verify is still verified often.
 const (
@@ -31,6 +38,8 @@ type scrub struct {
 	block  msgstore.BlockID // what it verifies, unless it is the last
 	// suspect is a group that is scanned without pauses because a peer reported damage; 0: none.
 	suspect ident.Group
+
+	turnCost int // of the blocks in this turn
 
 	bytes     int64 // of the blocks in this pass over all groups
 	alerted   bool  // there was a sign of damage during this pass, or it has skipped blocks
@@ -63,7 +72,7 @@ func (r *Repairer) Suspect(group ident.Group) {
 	}
 }
 
-// Scrub submits the verification of the next block or checkpoint, unless one is in flight or the scrub rests.
+// Scrub begins a turn with the next block or checkpoint, unless a verification is in flight or the scrub rests.
 func (r *Repairer) Scrub() {
 	s := &r.scrub
 	if s.ticket != 0 {
@@ -87,6 +96,13 @@ func (r *Repairer) Scrub() {
 		return
 	}
 
+	s.turnCost = 0
+	r.verifyNext(next)
+}
+
+// verifyNext submits the verification of the next block of a group, or else of its checkpoint.
+func (r *Repairer) verifyNext(next ident.Group) {
+	s := &r.scrub
 	if next != s.group {
 		s.group, s.after = next, 0
 	}
@@ -104,6 +120,7 @@ func (r *Repairer) Scrub() {
 	if more {
 		s.after = order.Block
 		s.bytes += int64(order.Size)
+		s.turnCost += max(order.Size, blockCostMin)
 	} else {
 		s.group, s.after = next+1, 0
 	}
@@ -133,6 +150,10 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 	}
 	switch s.suspect {
 	case 0:
+		// A checkpoint ends the turn, since its size is not known. So does a failure, which the next read might only repeat.
+		if c.Err == nil && !s.last && s.turnCost < turnBytes && r.env.NextOnDisk(s.of) == s.of {
+			r.verifyNext(s.of)
+		}
 	case s.group:
 		r.Scrub()
 	default:

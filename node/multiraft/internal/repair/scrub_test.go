@@ -54,3 +54,20 @@ func TestSkippedScrubDoesNotCountAsClean(t *testing.T) {
 		t.Errorf("the replica is still %v: the scrub rests after a pass that has skipped it", health.State())
 	}
 }
+
+func TestScrubReadsTheSameBytesInATurnWhateverTheSizeOfTheBlocks(t *testing.T) {
+	const group = catalog + 1
+	for blockBytes, readsPerTurn := range map[int]int{8 << 20: 1, 1 << 20: 8, 256 << 10: 32, 100: 128} {
+		w := newWorld()
+		s := w.servers[0]
+		s.replicas[group] = &fakeReplica{id: 1, leader: 1, blocks: 1000, blockBytes: blockBytes}
+		s.repairer.Watch(group)
+		for turn := 1; turn <= 3; turn++ {
+			s.repairer.Scrub()
+			w.deliver()
+			if int(s.tickets) != turn*readsPerTurn {
+				t.Errorf("%d turns have read %d blocks of %d bytes, want %d", turn, s.tickets, blockBytes, turn*readsPerTurn)
+			}
+		}
+	}
+}
