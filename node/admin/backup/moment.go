@@ -43,7 +43,8 @@ type deviation uint8
 const (
 	// noDeviation: the stream is saved as it was at the moment, or has a problem of its own.
 	noDeviation deviation = iota
-	// deleted: the stream was deleted before it could be saved, or it is saved late because it copies from such a stream.
+	// deleted: the stream was deleted before it could be saved, even if another has taken its name, or it is saved late because it copies
+	// from such a stream.
 	deleted
 	// late: the stream is saved late for any other reason.
 	late
@@ -241,12 +242,28 @@ func (r *run) snapshot(ctx context.Context, t *task, since *archive.Since) (from
 		t.deviation = deleted
 	case err != nil || atMoment:
 		t.deviation = noDeviation
+	case r.recreated(ctx, t):
+		t.deviation = deleted
 	case followsLate:
 		t.deviation = inherited
 	default:
 		t.deviation = late
 	}
 	return from, err
+}
+
+// recreated reports whether a stream that cannot be saved at the moment has taken the name of one that a client has deleted.
+func (r *run) recreated(ctx context.Context, t *task) bool {
+	switch {
+	case r.moment.state != momentBegun:
+		return false
+	case !t.listed || importer.Refused(t.infoErr, jsapi.CodeStreamNotFound): // the name was free just after the moment
+		return true
+	case t.infoErr != nil:
+		return false
+	}
+	now, err := streamInfo(ctx, r.Server, t.name)
+	return err == nil && now.Created != t.info.Created || importer.Refused(err, jsapi.CodeStreamNotFound)
 }
 
 // gravest returns the highest deviation of tasks that are done.
@@ -282,7 +299,7 @@ func (r *run) whyApart() string {
 // causes explain the deviations of a stream to the user.
 var causes = [...]string{
 	deleted: "a client has deleted it or its origin",
-	late:    "it or its origin got a new leader, was recreated, lacked room on its server, or had to be downloaded again",
+	late:    "it or its origin got a new leader, lacked room on its server, or had to be downloaded again",
 }
 
 // onlyRemovals reports whether the point would be of one moment if no client had deleted a stream.

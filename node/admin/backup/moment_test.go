@@ -212,6 +212,10 @@ func TestRemovalsDuringEveryPointFailNoRun(t *testing.T) {
 		want   error
 	}{
 		"deletion of an origin": {remove: deleteStream},
+		"deletion and a new stream of that name": {remove: func(s *site, point uint64) {
+			deleteStream(s, point)
+			s.create(fmt.Sprint("T", point), `"num_replicas":3`)
+		}},
 		"deletion and a new leader": {want: errMomentLost, remove: func(s *site, point uint64) {
 			deleteStream(s, point)
 			check(s.call("STREAM.LEADER.STEPDOWN.B", `{}`))
@@ -238,6 +242,27 @@ func TestRemovalsDuringEveryPointFailNoRun(t *testing.T) {
 			}, weirtest.Servers(3))
 		})
 	}
+}
+
+func TestStreamThatReturnsAfterTheMomentFailsNoRun(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.createTwo(3)
+		s.create("C", `"num_replicas":3`)
+		check(s.backup(r, 0))
+		check(s.call("STREAM.DELETE.B", `{}`))
+		s.publish("A", "for the next point")
+
+		// Each point knows the name of the new stream from the point before.
+		check(runAndCollect(s.ctx, r, beforeSecondStream(s, store, func(point uint64) {
+			s.publish("A", "for the next point")
+			if point == 2 {
+				s.create("B", `"num_replicas":3`)
+			} else {
+				check(s.call("STREAM.DELETE.C", `{}`))
+			}
+		})))
+		s.expect(t, "point 2 is not of one moment: B is not saved as it was when the point began, because a client has deleted it")
+	}, weirtest.Servers(3))
 }
 
 func TestCopyOfALateQueueIsLateToo(t *testing.T) {
