@@ -32,6 +32,9 @@ func (c *Config) fitVolume() {
 	s := &c.Storage
 	s.ReserveBytes = cmp.Or(s.ReserveBytes, min(unit, storage.ReserveBytesDefault))
 	s.LogReserveBytes = cmp.Or(s.LogReserveBytes, min(unit/4, storage.LogReserveBytesDefault))
+	if c.Engine.Cluster.Name != "" {
+		s.SnapshotReserveBytes = cmp.Or(s.SnapshotReserveBytes, min(unit/2, storage.ReserveBytesDefault))
+	}
 	// The log's room must take the largest entry, and a deletion after it.
 	entry := max(int64(c.Engine.Limits.PayloadBytes), unitBytesMin)
 	s.Log.ReserveBytes = cmp.Or(s.Log.ReserveBytes, max(4*s.LogReserveBytes, 2*entry))

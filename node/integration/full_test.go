@@ -102,3 +102,55 @@ func TestAFollowerWithAFullDiskIsNotFlooded(t *testing.T) {
 		t.Errorf("once there is space it has applied %v, the leader %v", got, want)
 	}
 }
+
+// The follower's own blocks have taken the last byte. If it lags by less than the leader keeps of its log, Raft alone offers no snapshot.
+func TestAFollowerWithAFullDiskComesBackAfterAPurge(t *testing.T) {
+	gate.Only(t, "fills a disk")
+
+	for name, test := range map[string]struct {
+		logTailBytes int
+		purge        string
+	}{
+		"far behind":                   {logTailBytes: 256 << 10},
+		"far behind, keeping some":     {logTailBytes: 256 << 10, purge: `{"keep":10}`},
+		"within the log":               {},
+		"within the log, keeping some": {purge: `{"keep":10}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterOf(t, 3, func(config *engine.Config) {
+				config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 256<<10, 256<<10
+				config.Cluster.LogTailBytes = test.logTailBytes
+			})
+			for i, r := range c.rigs {
+				c.kill(i)
+				r.storage = storage.Options{
+					ReserveBytes: 64 << 10, LogReserveBytes: 64 << 10, SnapshotReserveBytes: 64 << 10, Log: wal.Options{SegmentBytes: 256 << 10},
+				}
+				c.restart(i)
+			}
+			c.run(60)
+			c.create("S", 3)
+			c.run(60)
+			leader := int(c.leaderOf("S")[1] - '1')
+			r := c.rigs[(leader+1)%3]
+			r.disk.SetCapacity(r.disk.Used() + 3<<20)
+			for range 300 {
+				c.request(leader, "S", strings.Repeat("x", 20<<10))
+			}
+			c.run(200)
+			r.disk.SetCapacity(r.disk.Used())
+
+			if got := c.request(leader, "$JS.API.STREAM.PURGE.S", test.purge); !strings.Contains(got, `"success":true`) {
+				t.Fatal(got)
+			}
+			c.run(900)
+			own, other := r.replica(meta.FirstGroup), c.rigs[leader].replica(meta.FirstGroup)
+			if own.Applied() != other.Applied() || own.Machine().Digest() != other.Machine().Digest() {
+				t.Errorf("it has applied %v, the leader %v", own.Applied(), other.Applied())
+			}
+			if got := r.health(); got != healthy {
+				t.Errorf("after the purge it says %s", got)
+			}
+		})
+	}
+}

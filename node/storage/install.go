@@ -44,11 +44,17 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	g.unerased.add(failedErase{err: g.blocks.SyncErased(st.local)})
 
 	state.Meta = installMeta(st.number)
-	err = g.checkpoints.Replace(&checkpoint.Replacement{
-		Index: st.manifest.Index, Term: st.manifest.Term, Meta: state.Meta, Sections: sections,
+	unswitched := s.borrowing(st.manifest.Bytes, func() error {
+		err = g.checkpoints.Replace(&checkpoint.Replacement{
+			Index: st.manifest.Index, Term: st.manifest.Term, Meta: state.Meta, Sections: sections,
+		})
+		if errors.Is(err, checkpoint.ErrSwitched) {
+			return nil // the switch must not be repeated
+		}
+		return err
 	})
-	if err != nil && !errors.Is(err, checkpoint.ErrSwitched) {
-		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
+	if unswitched != nil {
+		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, unswitched)
 	}
 	unerased := slices.DeleteFunc(g.blocks.Unerased(), func(id msgstore.BlockID) bool { return slices.Contains(st.local, id) })
 	earlier, kept := g.blocks, st.local

@@ -51,8 +51,10 @@ func (s *Storage) openLog(options wal.Options) (*wal.Log, wal.Recovered, error) 
 func (s *Storage) openReserves() {
 	s.saveReserve = reserve{fs: s.plainFS, path: path.Join(s.dir, saveReserveFile), bytes: s.options.ReserveBytes}
 	s.logReserve = reserve{fs: s.plainFS, path: path.Join(s.dir, logReserveFile), bytes: s.options.LogReserveBytes}
+	s.snapshotReserve = reserve{fs: s.plainFS, path: path.Join(s.dir, snapshotReserveFile), bytes: s.options.SnapshotReserveBytes}
 	s.logReserve.open()
 	s.saveReserve.open()
+	s.snapshotReserve.open()
 	s.measure()
 }
 
@@ -158,14 +160,16 @@ func (s *Storage) saveWithReserve(op *event.Op) error {
 		return err
 	}
 	g.needed.noteSaved(op.Save.Blocks)
-	s.renewSaveReserve()
+	s.renewReserves()
 	return nil
 }
 
-// renewSaveReserve makes the reserve for checkpoints if it is missing and there is space.
-func (s *Storage) renewSaveReserve() {
-	if r := &s.saveReserve; !r.held && r.bytes > 0 && r.affordable() {
-		s.alone(r.make)
+// renewReserves makes the reserves for checkpoints and for snapshots if they are missing and there is space.
+func (s *Storage) renewReserves() {
+	for _, r := range [...]*reserve{&s.saveReserve, &s.snapshotReserve} {
+		if !r.held && r.bytes > 0 && r.affordable() {
+			s.alone(r.make)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
+	"weir/disk/vfs"
 	"weir/node/event"
 )
 
@@ -60,5 +61,48 @@ func TestVerificationOfASnapshotFailsOnlyForCorruptOrUnknownBlocks(t *testing.T)
 		if err := c.op(event.ReadPart, event.Snapshot{Pin: p.Pin, Verify: true, Offset: position}).Err; !errors.Is(err, want[position]) {
 			t.Errorf("position %d of %d: got %v, want %v", position, p.Manifest.Blocks, err, want[position])
 		}
+	}
+}
+
+// The follower's refused blocks take every byte that becomes free, and it is offered snapshots that do not fit before the one that helps.
+func TestFullFollowerReceivesTheSnapshotOfAPurge(t *testing.T) {
+	const size = 64 << 10
+	for name, kept := range map[string]uint64{"all": 0, "all but the newest": 100} {
+		t.Run(name, func(t *testing.T) {
+			leader, follower := newCopyWithLargeBlocks(t), newCopyWithLargeBlocks(t)
+			follower.s.options.SnapshotReserveBytes = size
+			follower.s.openReserves()
+			follower.store(3000)
+			leader.store(6000)
+			must(t, errors.Join(follower.save(), leader.save()))
+			follower.fs.SetCapacity(follower.fs.Used())
+
+			for p, attempt := leader.pin(), 0; attempt < 20; attempt++ {
+				if _, err := follower.bring(leader, p, false, nil); !errors.Is(err, vfs.ErrNoSpace) {
+					t.Fatalf("a snapshot that does not fit: %v", err)
+				}
+				follower.op(event.Unstage, event.Snapshot{Discard: true})
+				follower.fs.SetCapacity(follower.fs.Used())
+				if n := follower.fs.Size("data/" + snapshotReserveFile); n != size {
+					t.Fatalf("attempt %d has left a reserve of %d bytes", attempt, n)
+				}
+			}
+
+			leader.forget(func(seq uint64) bool { return seq+kept <= leader.seq })
+			must(t, leader.save())
+			p := leader.pin()
+			if _, err := follower.bring(leader, p, false, nil); errors.Is(err, vfs.ErrNoSpace) {
+				must(t, follower.stage(leader, event.Snapshot{Pin: p.Pin, Manifest: p.Manifest, FreeRemoved: true}).Err)
+			}
+			_, err := follower.bring(leader, p, false, nil)
+			must(t, err)
+			done := follower.install(p)
+			must(t, done.Err)
+			follower.adopt(done.Installed, leader)
+			follower.check(done.Installed)
+			if n := follower.fs.Size("data/" + snapshotReserveFile); n != size {
+				t.Errorf("the reserve has %d bytes after the install", n)
+			}
+		})
 	}
 }

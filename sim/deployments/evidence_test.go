@@ -67,6 +67,7 @@ var tamperings = map[string]tampering{
 	"pull-is-lost-with-link":               {"delivered", forgetBreaks},
 	"interest-passes-disconnected-source":  {"copied", forgetBreaks},
 	"queues-fill":                          {"dropped-for-cause", blameAnotherQueue},
+	"replica-outgrows-its-volume":          {"available", func(l *ledger) { clear(l.streams[0].holds) }},
 	"link-queue-fills-its-storage":         {"dropped-for-cause", blameAnotherQueue},
 	"full-mirror-holds-lost-messages":      {"copied", eachEntry(func(e *entry) { e.undone = false })},
 	"slow-worker-is-busy-with-schedules":   {"delivered", eachEntry(func(e *entry) { e.message = cmp.Or(e.message, e.schedule) })},

@@ -104,6 +104,11 @@ func (v *verdict) diskWasFull(s *stream, m *message) bool {
 	})
 }
 
+// outgrowsVolume reports whether a stream holds messages at the end, and the streams of its site then fill the volume.
+func (v *verdict) outgrowsVolume(s *stream) bool {
+	return len(s.holds) > 0 && v.site(s.site).has("volume") && v.storage(s.site, false, moment(s.surveyed)).lacks(0)
+}
+
 // storage is the use of a site's quota in a period. The quota is 0 if there is none that a story can reach.
 type storage struct {
 	quota int
