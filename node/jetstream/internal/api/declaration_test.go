@@ -36,6 +36,26 @@ func TestDeclarationWithoutReplicasKeepsThem(t *testing.T) {
 	}
 }
 
+func TestDeclarationOfABucketKeepsItsReplicas(t *testing.T) {
+	const edit = `,"metadata":{"` + jsapi.MetadataServerVersion + `":"2.12.0"}`
+	for _, name := range []string{"KV_b", "OBJ_b"} {
+		f := newFleet(3)
+		f.raise()
+		for _, step := range []struct {
+			verb        string
+			named, want int
+			metadata    string
+		}{
+			{"CREATE", 1, 1, ""}, {"UPDATE", 3, 3, ""}, {"UPDATE", 1, 3, ""}, {"CREATE", 1, 3, ""}, {"UPDATE", 2, 2, ""}, {"UPDATE", 1, 1, edit},
+		} {
+			f.mustRequest(t, "STREAM."+step.verb+"."+name, fmt.Sprintf(`{"name":%q,"num_replicas":%d%s}`, name, step.named, step.metadata))
+			if got := f.catalog.Stream("A", name).Config.Replicas; got != step.want {
+				t.Errorf("after %+v, %s has %d replicas", step, name, got)
+			}
+		}
+	}
+}
+
 func TestOverlappingDeclarationDoesNotUndoNewReplicas(t *testing.T) {
 	f := newFleet(3)
 	f.raise()

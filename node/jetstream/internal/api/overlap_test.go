@@ -116,17 +116,37 @@ func TestOverlappingUpdateMustFitANewExtension(t *testing.T) {
 	mustAllContain(t, answers[1:], "an update keeps this option")
 }
 
-func TestUpdateThatIsOvertakenAgainAndAgainIsRefused(t *testing.T) {
+func TestOverlappingUpdatesKeepEachOthersExtensions(t *testing.T) {
 	f := newFleet(1)
 	f.raise()
 	f.mustRequest(t, "STREAM.CREATE.S", `{"name":"S"}`)
 
-	// Each update adds a key that the others do not name, so only one of them succeeds in each round.
+	// Each update adds a key that the others do not name. Without their turns, only one of them would succeed in each round.
 	var updates []string
 	for i := range redeclarationsMax + 2 {
 		updates = append(updates, fmt.Sprintf(`{"name":"S","metadata":{"weir.%d":"x"}}`, i))
 	}
 	answers := f.overlap("STREAM.UPDATE.S", updates...)
-	mustAllContain(t, answers[:redeclarationsMax+1], `"weir.0":"x"`)
-	mustAllContain(t, answers[redeclarationsMax+1:], "send the request again")
+	for i := range answers {
+		mustAllContain(t, answers[i:], fmt.Sprintf(`"weir.%d":"x"`, i))
+	}
+}
+
+func TestUpdateThatIsOvertakenAgainAndAgainIsRefused(t *testing.T) {
+	f := newFleet(1)
+	f.raise()
+	f.mustRequest(t, "STREAM.CREATE.S", `{"name":"S"}`)
+
+	// Each update adds a key that the others do not name, so only one of them succeeds in each round. They do not wait for each other,
+	// because each has reached another leader of the catalog.
+	f.replies, f.deferring = nil, true
+	for i := range redeclarationsMax + 2 {
+		body := fmt.Appendf(nil, `{"name":"S","metadata":{"weir.%d":"x"}}`, i)
+		leader := New(f.api.config, f.api.step, f.api.backend)
+		leader.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.UPDATE.S", Reply: "_INBOX.u", Body: body})
+	}
+	succeeded, refused := f.finishUpdates(t, `"weir.0":"x"`), f.finishUpdates(t, "send the request again")
+	if succeeded != redeclarationsMax+1 || refused != 1 {
+		t.Errorf("%d updates have succeeded, and %d were refused", succeeded, refused)
+	}
 }

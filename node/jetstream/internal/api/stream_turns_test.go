@@ -1,0 +1,86 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// startUpdate sends an update that sets max_msgs of a stream, and leaves its work to drain.
+func (f *fleet) startUpdate(stream string, maxMsgs int) {
+	f.deferring = true
+	body := fmt.Appendf(nil, `{"name":%q,"max_msgs":%d}`, stream, maxMsgs)
+	f.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.UPDATE." + stream, Reply: "_INBOX.u", Body: body})
+}
+
+// finishUpdates returns how many updates have had an answer with a text, and demands that no turn is left.
+func (f *fleet) finishUpdates(t *testing.T, text string) (count int) {
+	t.Helper()
+	f.drain()
+	f.deferring = false
+	if len(f.api.updates) != 0 {
+		t.Errorf("turns are left: %v", f.api.updates)
+	}
+	for _, p := range f.replies {
+		if p.subject == "_INBOX.u" && strings.Contains(string(p.body), text) {
+			count++
+		}
+	}
+	return count
+}
+
+func fleetWithStreams(t *testing.T, names ...string) *fleet {
+	f := newFleet(1)
+	f.raise()
+	for _, name := range names {
+		f.mustRequest(t, "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q}`, name))
+	}
+	return f
+}
+
+func TestEachOverlappingUpdateTakesEffect(t *testing.T) {
+	f := fleetWithStreams(t, "S")
+	limits := []int{1, 1, 2, 1, 3, 3}
+	var updates []string
+	for _, limit := range limits {
+		updates = append(updates, fmt.Sprintf(`{"name":"S","max_msgs":%d}`, limit))
+	}
+	for i, answer := range f.overlap("STREAM.UPDATE.S", updates...) {
+		mustAllContain(t, []string{answer}, fmt.Sprintf(`"max_msgs":%d,`, limits[i]))
+	}
+	f.finishUpdates(t, "")
+}
+
+func TestOnlyDifferentUpdatesOfOneStreamWait(t *testing.T) {
+	f := fleetWithStreams(t, "S", "T")
+	var waiting []int
+	for _, u := range []struct {
+		stream  string
+		maxMsgs int
+	}{{"S", 1}, {"S", 1}, {"T", 2}, {"S", 2}, {"S", 1}} {
+		f.startUpdate(u.stream, u.maxMsgs)
+		waiting = append(waiting, f.api.updates["A"].waiting)
+	}
+	if succeeded := f.finishUpdates(t, `"config"`); succeeded != 5 || !slices.Equal(waiting, []int{0, 0, 0, 1, 2}) {
+		t.Errorf("%d updates have succeeded, and after each of them %v were waiting", succeeded, waiting)
+	}
+}
+
+func TestWaitingUpdatesAreBounded(t *testing.T) {
+	f := fleetWithStreams(t, "S")
+	f.api.SetRequestQueue(2)
+	for limit := range 4 {
+		f.startUpdate("S", limit+1)
+	}
+	if refused := f.finishUpdates(t, "10023"); refused != 1 || f.storedConfig().MaxMsgs != 3 {
+		t.Errorf("%d updates were refused, and max_msgs is %d", refused, f.storedConfig().MaxMsgs)
+	}
+
+	f.startUpdate("S", 5)
+	f.startUpdate("S", 6)
+	f.api.step.Mono += turnWaitNanosMax + 1
+	if refused := f.finishUpdates(t, "have taken too long"); refused != 1 || f.storedConfig().MaxMsgs != 5 {
+		t.Errorf("%d late updates were refused, and max_msgs is %d", refused, f.storedConfig().MaxMsgs)
+	}
+}
