@@ -138,6 +138,17 @@ func (a SkipSequencesArgs) Command() Command { return Command{Kind: SkipSequence
 
 func (a SkipSequencesArgs) append(b []byte) []byte { return binary.AppendUvarint(b, a.Floor) }
 
+// RestoreFinishedArgs are the arguments of RestoreFinished.
+type RestoreFinishedArgs struct {
+	// Jobs is an encoded seqset.Set.
+	Jobs []byte
+}
+
+// Command implements Args.
+func (a RestoreFinishedArgs) Command() Command { return Command{Kind: RestoreFinished, Args: a} }
+
+func (a RestoreFinishedArgs) append(b []byte) []byte { return fields.AppendBytes(b, a.Jobs) }
+
 // RestoreInputsArgs are the arguments of RestoreInputs.
 type RestoreInputsArgs struct {
 	// Record is one of the records in archive.State.Once.
@@ -512,6 +523,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
 	case RestoreInputs:
 		return RestoreInputsArgs{Record: r.Bytes()}
+	case RestoreFinished:
+		return RestoreFinishedArgs{Jobs: r.Bytes()}
 	case SkipSequences:
 		return SkipSequencesArgs{Floor: r.Uvarint()}
 	case Purge:

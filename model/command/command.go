@@ -154,6 +154,8 @@ const (
 	SkipSequences Kind = 83
 	// EraseRemoved erases what is left of all messages that the stream has removed: no fields. Its result has the index of its entry in Seq.
 	EraseRemoved Kind = 86
+	// RestoreFinished adds to the jobs of a work queue under restore that only wait for a mirror or source: RestoreFinishedArgs.
+	RestoreFinished Kind = 89
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind

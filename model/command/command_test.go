@@ -14,7 +14,7 @@ func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Sent, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
 		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute, Forwarded, SetOutlets, Expedite,
-		SkipSequences}
+		RestoreFinished, SkipSequences}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -79,6 +79,8 @@ func drawCommand(t *rapid.T) Command {
 		c.Args = rapid.Make[SeekConsumerArgs]().Draw(t, "args")
 	case RestoreConsumer:
 		c.Args = rapid.Make[RestoreConsumerArgs]().Draw(t, "args")
+	case RestoreFinished:
+		c.Args = RestoreFinishedArgs{Jobs: text.Draw(t, "jobs")}
 	case SkipSequences:
 		c.Args = rapid.Make[SkipSequencesArgs]().Draw(t, "args")
 	case RestoreInputs:

@@ -16,7 +16,7 @@ var kindNames = map[Kind]string{
 	RaiseVersion: "raise version", BeginEpoch: "begin epoch", Redistribute: "redistribute replicas", MQTT: "mqtt", MQTTControl: "control mqtt",
 	SetClockBack: "set clock back", SeekConsumer: "seek consumer", Sent: "sent", Expedite: "expedite", Forwarded: "forwarded",
 	SetOutlets: "set outlets", RetryDeadLetter: "retry dead letter", RestoreInputs: "restore inputs",
-	SkipSequences: "skip sequences",
+	SkipSequences: "skip sequences", RestoreFinished: "restore finished jobs",
 }
 
 // String implements fmt.Stringer.

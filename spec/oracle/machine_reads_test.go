@@ -104,6 +104,9 @@ func (r *machineRun) archive() {
 	if m.Config().Sealed || m.Config().AllowMsgSchedules && m.Version().Has(rules.PendingSchedulesStay) {
 		version = rules.Latest // earlier rules apply the limits to what this stream has kept
 	}
+	if len(backup.State.FinishedJobs) > 0 {
+		version = rules.Latest
+	}
 	restored := stream.New(stream.Options{
 		Account: "A", Name: "S", Config: m.Config().ForRestore("test"), ConfigVersion: 1, Created: 1, Incarnation: 8,
 		Version: version,
@@ -137,6 +140,9 @@ func (r *machineRun) archive() {
 		})
 	}
 	add(command.Command{Origin: command.Origin{Seq: r.oracle.Last, Time: r.oracle.LastTime}})
+	if jobs := backup.State.FinishedJobs; len(jobs) > 0 {
+		apply(command.RestoreFinishedArgs{Jobs: jobs}.Command())
+	}
 	for _, s := range backup.Consumers {
 		apply(command.RestoreConsumerArgs{Name: s.Name, Config: s.Config.AppendJSON(nil), Progress: s.Progress.AppendBinary(nil)}.Command())
 	}

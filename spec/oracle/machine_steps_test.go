@@ -469,10 +469,11 @@ func (r *machineRun) putConsumerConfig(action command.Action, config *jsapi.Cons
 	}
 	want := ""
 	refused := r.oracle.CheckConsumer(name, config)
+	counted := slices.DeleteFunc(slices.Clone(r.oracle.Consumers), func(c *oracle.Consumer) bool { return c.Config.Sourcing })
 	switch {
 	case existing == nil && action == command.UpdateOnly:
 		want = text(jsapi.CodeConsumerDoesNotExist.Err(), "")
-	case existing == nil && r.config.MaxConsumers > 0 && len(r.oracle.Consumers) >= r.config.MaxConsumers:
+	case existing == nil && r.config.MaxConsumers > 0 && len(counted) >= r.config.MaxConsumers:
 		want = text(jsapi.CodeMaximumConsumersLimit.Err(), "")
 	case existing == nil && refused != nil:
 		want = text(refused, "")

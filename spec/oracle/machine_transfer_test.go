@@ -33,7 +33,7 @@ func (r *machineRun) ackCopied() {
 // backUp writes the stream to an archive and returns what a reader finds in it.
 func (r *machineRun) backUp() archive.Batch {
 	state := r.machine.State()
-	plain := (&archive.State{StreamState: state, Time: r.now}).Append(nil)
+	plain := (&archive.State{StreamState: state, Time: r.now, FinishedJobs: r.machine.FinishedJobs()}).Append(nil)
 	for _, s := range r.machine.Consumers() {
 		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: s.Name(), Config: s.Config(), Capture: s.Capture()}, r.now)
 	}

@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // owes says whether the consumer has yet to deliver the message, to get it acknowledged, or to keep it because it reached
 // max_deliver. What was handed out without acks being asked for is owed until it has been sent.
 func (c *Consumer) owes(m Message) bool {
-	if !selects(c.Config, m.Subject) {
+	if !selects(c.Config, m.Subject) || c.passesOver(&m) {
 		return false
 	}
 	unsent := c.unsentFrom > 0 && m.Seq >= c.unsentFrom && m.Seq <= c.Delivered.Stream
@@ -65,7 +66,19 @@ func (c *Consumer) acked(seq uint64) {
 	if s.Config.Retention != jsapi.LimitsRetention {
 		s.remove(func(m Message) bool { return m.Seq == seq && !s.wanted(m) && (byWorker || !s.spares(m)) })
 	}
+
+	if m := s.at(seq); m != nil && c.isWorker() && s.Config.Retention == jsapi.WorkQueueRetention && s.Version.Has(rules.FinishedJobsStayFinished) {
+		m.finished = !slices.ContainsFunc(s.Consumers, func(other *Consumer) bool { return other.isWorker() && other.owes(*m) })
+	}
 }
+
+// isWorker says whether a client acknowledges the messages of the consumer, and not a mirror or source.
+func (c *Consumer) isWorker() bool {
+	return !c.Config.Direct && !c.Config.Sourcing && (c.Config.AckPolicy == jsapi.AckExplicit || c.Config.AckPolicy == jsapi.AckAll)
+}
+
+// passesOver says whether the consumer treats a stored message as removed. No worker gets a job that a worker has finished.
+func (c *Consumer) passesOver(m *Message) bool { return m.finished && c.isWorker() }
 
 // sent ends what a consumer without acks owes, up to a message.
 func (c *Consumer) sent(seq uint64) {

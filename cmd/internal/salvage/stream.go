@@ -124,6 +124,7 @@ func (s *Stream) describe(m *stream.Machine, consumers []*consumer.State) {
 	if state := m.State(); state.LastSeq >= s.State.LastSeq {
 		s.State.StreamState = state
 		s.State.Time, s.State.SequenceFloor = m.LastTime(), m.SequenceFloor()
+		s.State.FinishedJobs = m.FinishedJobs()
 	}
 	if sessions := m.MQTT(); sessions != nil {
 		capture, _ := sessions.Capture()

@@ -167,7 +167,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:
 		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
-	case command.RestoreConsumer, command.MQTT, command.MQTTControl:
+	case command.RestoreConsumer, command.RestoreFinished, command.MQTT, command.MQTTControl:
 		return "the oracle does not know the command"
 	default:
 		return s.consumer(c)

@@ -16,8 +16,14 @@ func (s *Set) Audit() {
 			continue // counting would fill the view, and an audit must change nothing
 		}
 		pending := uint64(m.state.NumSelected()) + m.view.From(cursor).CountRange(cursor, math.MaxUint64)
+		for seq, ok := s.Finished.seqs.Next(cursor); ok && m.worker; seq, ok = s.Finished.seqs.Next(seq + 1) {
+			if m.view.From(cursor).Contains(seq) {
+				pending--
+			}
+		}
 		assert.True(m.state.NumPending() == pending, "num_pending of a consumer == messages ahead", m.id, m.state.NumPending(), pending)
 	}
+	assert.True(s.Finished.allIn(s.index.Live()), "each finished job is stored")
 	s.Locals.Audit()
 }
 

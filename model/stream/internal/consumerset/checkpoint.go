@@ -90,6 +90,9 @@ func (l *Loader) Finish(s *Set) error {
 	if uint64(len(l.sections)) != l.count {
 		return fmt.Errorf("%w: %d consumers, the head has %d", section.ErrMalformed, len(l.sections), l.count)
 	}
+	if !s.Finished.allIn(s.index.Live()) {
+		return fmt.Errorf("%w: a finished job is not stored", section.ErrMalformed)
+	}
 	var members []*member
 	for _, c := range l.sections {
 		m, err := c.decode(s)

@@ -77,6 +77,7 @@ func (s *Set) Apply(c *command.Command) {
 	default:
 		assert.Unreachable("kind of a consumer command", uint64(c.Kind))
 	}
+	s.noteFinished(m)
 	policy := state.Config().AckPolicy
 	s.retention.RemoveAcked(policy == jsapi.AckExplicit || policy == jsapi.AckAll)
 }

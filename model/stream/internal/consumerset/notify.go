@@ -56,6 +56,7 @@ func (s *Set) notifyStored(v *View, seq uint64) {
 
 // Removed notifies the views and consumers of the removal of a message with the subject text.
 func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
+	finished := s.Finished.remove(seq)
 	if len(s.Views.byKey) == 0 {
 		return
 	}
@@ -66,6 +67,9 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 		if v.kind == ownSet {
 			v.own.Remove(seq)
 		}
+		if finished && v.finished != nil {
+			v.finished.Remove(seq)
+		}
 	}
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
@@ -75,7 +79,8 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 			s.Locals.removed(v, seq, why)
 			for _, m := range v.members {
 				if m.held <= seq {
-					s.modify(m).Removed(s.entry, seq, !s.batch.uncounted, why)
+					counted := !s.batch.uncounted && !(finished && m.worker)
+					s.modify(m).Removed(s.entry, seq, counted, why)
 				}
 			}
 		}
@@ -104,6 +109,7 @@ func (s *Set) orderEffects(from int) {
 
 // RemovedAll is like Removed for many messages. It visits each consumer once.
 func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
+	s.ForgetFinished(gone)
 	s.beforeRemoval()
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		v.subtract(gone)
@@ -119,6 +125,7 @@ func (s *Set) RemovedFrom(views []*View, gone *seqset.Set, why consumer.Removal)
 		return
 	}
 
+	s.ForgetFinished(gone)
 	s.beforeRemoval()
 	// A consumer whose filters changed may have messages pending although they no longer select them.
 	members := slices.Clone(s.refiltered)
@@ -153,6 +160,7 @@ func (s *Set) notifyRemoved(members []*member, gone *seqset.Set, why consumer.Re
 
 // Purged notifies the views and consumers that everything below the index's first sequence is gone.
 func (s *Set) Purged() {
+	s.forgetPurgedJobs()
 	s.catchUp()
 	first := max(s.index.First(), 1)
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own

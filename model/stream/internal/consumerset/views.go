@@ -37,6 +37,9 @@ type View struct {
 	// unscanned is the rest of the search that lowers it to scanFrom, or nil.
 	unscanned *index.Selection
 	scanFrom  uint64
+	// finished has the finished jobs of the view from finishedFrom on, and perhaps earlier ones. It is nil until a worker has needed it.
+	finished     *seqset.Set
+	finishedFrom uint64
 	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
 	lasts      *index.Lasts
 	lastsState uint64
@@ -225,7 +228,7 @@ func (v *View) owes(seq uint64) bool {
 		if v.asked >= len(v.members) {
 			v.asked = 0
 		}
-		if v.members[v.asked].state.Owes(seq) {
+		if v.members[v.asked].owes(seq) {
 			return true
 		}
 		v.asked++

@@ -92,6 +92,7 @@ func (r *Remover) removeSurplus(s *surplus) {
 	r.consumers.Locals.RemovingAll(all, r.departure)
 	r.index.RemoveAll(all)
 	r.forgetAll(all)
+	r.consumers.ForgetFinished(&s.oldest) // these have left the index too, and the consumers are about to count
 	r.consumers.RemovedAll(&s.seqs, consumer.Limited)
 	r.consumers.RemovedAll(&s.oldest, consumer.Limited)
 }

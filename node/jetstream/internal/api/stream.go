@@ -40,6 +40,8 @@ type Stream interface {
 	SourcePositions() (seqs map[string]uint64, times map[string]int64)
 	// SequenceFloor returns the lowest sequence that a new message may get, or 0.
 	SequenceFloor() uint64
+	// FinishedJobs returns the jobs that only wait for a mirror or source, as an archive records them.
+	FinishedJobs() []byte
 	// SourceHistories returns which messages each source has taken, as an archive records it.
 	SourceHistories() map[string][]byte
 	// FollowedLineage returns the lineage of what a source copies or, for "", the mirror.
