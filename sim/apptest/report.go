@@ -24,7 +24,7 @@ func (r *runner) show(res *result) {
 	r.section("Permissions have refused these operations:", res.explanation.Denials)
 	r.section("The servers list these problems:", res.explanation.Problems)
 	for _, p := range res.processes[1:] {
-		r.section(fmt.Sprintf("The output of %s ends with:", p.label), lastLines(p.output, serviceLines))
+		r.section(fmt.Sprintf("The output of %s, from all its starts in this run, ends with:", p.label), lastLines(p.output, serviceLines))
 	}
 
 	ending := "The test has passed."
@@ -105,7 +105,7 @@ func (r *runner) hints(res *result) (hints []string) {
 	case r.hasGivenUp(res):
 		return []string{"The test has sent no request after the fault, so it has probably given up at its first error or timeout.\n" + service}
 	case len(r.services) == 0 && lostAnswer.MatchString(res.processes[0].output):
-		hints = append(hints, "The output mentions a timeout or a lost connection, so the test may merely have given up.\n"+service)
+		hints = append(hints, "The output mentions a timeout or a lost connection. If the test has not seen a wrong result, it has merely given up.\n"+service)
 	case len(r.services) > 0 && hasUnansweredRequest(res):
 		hints = append(hints, "A request of the test has got no answer. NATS does not repeat a request to a service, so the test has to\n"+
 			"try again, as every real caller does.")
@@ -120,7 +120,7 @@ func (r *runner) hints(res *result) (hints []string) {
 			"of patience, let it wait for its result until it has it. A hold can last %v.", res.SinceFault.Seconds(), longestHold(res.faults)))
 	case redelivers && res.SinceFault < res.AckWait:
 		hints = append(hints, fmt.Sprintf("The test has ended %.1f s after the fault, and so within the ack wait of %v. If it misses a message that\n"+
-			"was still to be delivered again, let it wait longer, or shorten the ack wait.", res.SinceFault.Seconds(), res.AckWait))
+			"had no ack yet, let it wait longer, or shorten the ack wait. An acknowledged message does not come again.", res.SinceFault.Seconds(), res.AckWait))
 	}
 	return hints
 }

@@ -72,7 +72,7 @@ func (r *runner) search(ctx context.Context) (code int, err error) {
 	last := plain[len(plain)-1]
 	messages := s.plan.targets(last, 0)
 	kinds, _ := s.plan.group(messages)
-	r.say("without faults the test passes in %.1f s, with %s of %s to aim at; %s", last.took.Seconds(),
+	r.say("without faults the test passes in %.1f s, with %s of %s to aim at; %s, and second faults add further cases", last.took.Seconds(),
 		english.Plural(len(messages), "message", ""), english.Plural(len(kinds), "kind", ""),
 		english.Plural(len(s.plan.queue), "single fault fits", "single faults fit"))
 	if last.Truncated {
@@ -100,7 +100,7 @@ func (r *runner) nothingFits() error {
 	why := fmt.Sprintf("No fault fits the messages of %s. Faults aim at writes, reads, deliveries and acks.", who)
 	switch {
 	case len(r.services) > 0:
-		why += " With --service, the test itself gets no faults."
+		why += " With --service, the test itself gets no faults, so it has to connect to NATS_URL and give the services work."
 	case slices.Equal(r.Faults, []string{crash}):
 		why += " Only a program that --service starts can crash."
 	}
