@@ -19,5 +19,11 @@ func (d *Dispatcher) Hold(group ident.Group, held bool) {
 	}
 }
 
+// StreamExchanged stops serving a stream whose consumers live on in its successor. The waiting requests end as if they had expired, because
+// that is the only status after which every library asks again at once.
+func (d *Dispatcher) StreamExchanged(now int64, group ident.Group) {
+	d.closeStream(now, group, statusRequestTimeout)
+}
+
 // paused reports whether the consumer makes no deliveries, by its own configuration or because its stream is held.
 func (c *activeConsumer) paused(state *consumer.State) bool { return c.held || state.Paused() }
