@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -36,6 +38,7 @@ func (r *Restore) nameOutputs(ctx context.Context, p *points.Point) {
 			break
 		}
 	}
+	r.nameUndoneResults(ctx, p, newest)
 	outputs := r.outputsByInput(ctx, newest)
 
 	// An output that goes back is filled again, and so has the same effect on its own outputs.
@@ -58,6 +61,32 @@ func (r *Restore) nameOutputs(ctx context.Context, p *points.Point) {
 	}
 	if len(chain) > 0 {
 		r.sayHowToTakeBack(p, chain)
+	}
+}
+
+// nameUndoneResults names the restored streams that have taken inputs after the point p from a stream that the restore has left alone. The
+// consumers of that stream have acknowledged those inputs, so nothing would produce the results again.
+func (r *Restore) nameUndoneResults(ctx context.Context, p, newest *points.Point) {
+	for _, output := range r.restored {
+		then, now := p.Stream(output), newest.Stream(output)
+		if then == nil || now == nil {
+			continue
+		}
+		headThen, errThen := r.Repository.Head(ctx, then)
+		headNow, errNow := r.Repository.Head(ctx, now)
+		if err := cmp.Or(errThen, errNow); err != nil {
+			r.Out.say("%s: cannot tell whether it lacks results of workers: %v", output, err)
+			continue
+		}
+		if bytes.Equal(headThen.State.Once, headNow.State.Once) {
+			continue
+		}
+		for _, input := range inputStreams(headNow.State.Once) {
+			if !slices.Contains(r.restored, input) && !slices.Contains(r.restoredBefore, input) {
+				r.Out.say("%s: LACKS THE RESULTS that workers have written since point %d. To get them again, reset their consumers of %s to "+
+					"sequence 1 with `nats consumer reset`", output, p.Number, input)
+			}
+		}
 	}
 }
 

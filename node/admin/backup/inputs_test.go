@@ -30,10 +30,11 @@ func TestRestoreNamesTheOutputsThatItLeavesAlone(t *testing.T) {
 		restore := s.restorer(r, 1, "", "INVOICES")
 		restore.Flags, restore.ServerFlags = []string{"--from=my backups"}, []string{"--context=app"}
 		check(restore.Run(s.ctx))
-		if text := s.log.String(); strings.Contains(text, "ORDERS") || strings.Contains(text, "NEW INPUT") {
+		if text := s.log.String(); strings.Count(text, "ORDERS") != 1 || strings.Contains(text, "NEW INPUT") {
 			t.Errorf("a warning concerns bystanders:\n%s", text)
 		}
-		s.expect(t, "LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", `
+		s.expect(t, "INVOICES: LACKS THE RESULTS that workers have written since point 1. To get them again, reset their consumers of ORDERS",
+			"LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", `
     nats --context=app stream rm --force -- INVOICES
     nats --context=app stream rm --force -- LEDGER
     nats --context=app stream rm --force -- '$it'\''s'
@@ -42,7 +43,7 @@ $it's: is not in point 1`)
 
 		s.lose("ORDERS", "INVOICES", "LEDGER", "$it's", "COPY")
 		check(s.restore(r, 2, ""))
-		if text := s.log.String(); strings.Contains(text, "REMEMBERS") {
+		if text := s.log.String(); strings.Contains(text, "REMEMBERS") || strings.Contains(text, "LACKS") {
 			t.Errorf("no stream was left alone:\n%s", text)
 		}
 		s.expect(t, "COPY: what its sources or schedules produce again is a NEW INPUT for Weir-Once")
