@@ -193,6 +193,10 @@ func (s *Subscriber) CheckListed(config, old *jsapi.StreamConfig, cluster Cluste
 	check := func(stream string, parts []part, filter string, renamed bool) {
 		listed := s.ListedIn(stream)
 		for _, p := range t.selected(parts, cmp.Or(filter, ">")) {
+			// An origin whose subjects are not known here can hold the keys of any bucket.
+			if bucket := listed.partialBuckets().find(p.pattern, nil); renamed && p.opaque && bucket != "" && !listed.lacksSome(p.pattern) {
+				p.pattern, _ = subject.Intersection(p.pattern, bucket)
+			}
 			if needed == "" && (renamed || !p.opaque) && listed.lacksSome(p.pattern) {
 				rules := listed.rules(nil, s.coarse)
 				needed, refusal = p.pattern, rules.refusal(p.pattern)

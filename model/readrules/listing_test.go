@@ -83,3 +83,19 @@ func TestAClientGivesNoUnlistedMessageANewName(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOriginElsewhereIsNotRenamedPastTheEntriesForABucket(t *testing.T) {
+	const far = `"name":"FAR","external":{"api":"$JS.hub.API"}`
+	for _, c := range []struct{ allow, source, needed string }{
+		{"$KV.b.own.>", `"subject_transforms":[{"src":">","dest":"t.>"}]`, "$KV.b.>"},
+		{"$KV.b.own.>", `"subject_transforms":[{"src":"$KV.b.own.>","dest":"t.>"}]`, ""},
+		{"$KV.b.own.>", `"subject_transforms":[{"src":"orders.>","dest":"t.>"}]`, ""},
+		{"$KV.b.own.>", `"filter_subject":">"`, ""},
+		{"$KV.b.>", `"subject_transforms":[{"src":">","dest":"t.>"}]`, ""},
+	} {
+		stream := config(t, `"sources":[{`+far+","+c.source+`}]`)
+		if needed, refusal := client(t, c.allow).CheckListed(stream, nil, latest); needed != c.needed {
+			t.Errorf("%s with %s needs %q, want %q: %s", c.allow, c.source, needed, c.needed, refusal)
+		}
+	}
+}
