@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/ident"
 	_ "weir/spec/testseed"
@@ -13,7 +14,9 @@ import (
 
 func TestNameFollowsTheStreamThatHasIt(t *testing.T) {
 	r := newRegistry()
-	group := func(id ident.Group) *Group { return &Group{ID: id, Entry: &meta.Stream{Account: "A", Name: "S"}} }
+	group := func(id ident.Group) *Group {
+		return &Group{ID: id, Entry: &meta.Stream{Account: "A", Name: "S", Config: &jsapi.StreamConfig{}}}
+	}
 	expect := func(when string, want *Group) {
 		t.Helper()
 		if got := r.Named("A", "S"); got != want {
