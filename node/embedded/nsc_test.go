@@ -186,3 +186,30 @@ func TestCalloutWithPostQuantumKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestPostQuantumActivationTokenNeedsTheSignatureOfTheExporter(t *testing.T) {
+	t.Chdir(t.TempDir())
+	operator, user := newKeyOf(nkeys.PrefixByteOperator, nkeys.AlgMLDSA44), newKey(nkeys.CreateUser)
+	exporter, importer := newKeyOf(nkeys.PrefixByteAccount, nkeys.AlgMLDSA44), newKey(nkeys.CreateAccount)
+	from, to := jwt.NewAccountClaims(exporter.public), jwt.NewAccountClaims(importer.public)
+	for subject, change := range map[jwt.Subject]func(string) string{"wrong": withWrongSignature, "right": strings.Clone} {
+		token := jwt.NewActivationClaims(to.Subject)
+		token.ImportSubject, token.ImportType = subject, jwt.Stream
+		from.Exports.Add(&jwt.Export{Subject: subject, Type: jwt.Stream, TokenReq: true})
+		to.Imports.Add(&jwt.Import{Subject: subject, Type: jwt.Stream, Account: from.Subject, Token: change(exporter.signs(token))})
+	}
+	const text = "trusted_keys: %s\nresolver: MEMORY\nresolver_preload { %s: %s, %s: %s }"
+	p := startServer(t, fmt.Sprintf(text, operator.public, from.Subject, operator.signs(from), to.Subject, operator.signs(to)))
+	connectTo := func(account key) *nats.Conn {
+		return connect(t, p, loginWith(account.signs(jwt.NewUserClaims(user.public)), user, auth.Standard))
+	}
+
+	sender, receiver := connectTo(exporter), connectTo(importer)
+	sub := must(receiver.SubscribeSync("*"))
+	must(0, receiver.FlushTimeout(patience))
+	must(0, sender.Publish("wrong", nil))
+	must(0, sender.Publish("right", nil))
+	if m := must(sub.NextMsg(patience)); m.Subject != "right" {
+		t.Errorf("the import of %s is active", m.Subject)
+	}
+}
