@@ -107,7 +107,7 @@ func repeatableFlags(flags *pflag.FlagSet) (ofServer, others []string) {
 			ofServer = append(ofServer, "--server="+loginInURL.ReplaceAllString(value, "$1"))
 		case "context", "user", "creds", "nkey", "tlsca", "tlscert", "tlskey", "tlsfirst", "js-domain", "inbox-prefix":
 			ofServer = append(ofServer, word)
-		case "from", "key", "s3-region", "s3-credentials", "s3-virtual-hosted", "s3-single-writer", "s3-timeout", "replicas", "skip", "partial":
+		case "from", "key", "s3-region", "s3-credentials", "s3-virtual-hosted", "s3-single-writer", "s3-timeout", "replicas", "partial":
 			others = append(others, word)
 		case "s3-endpoint":
 			others = append(others, "--s3-endpoint="+loginInURL.ReplaceAllString(value, "$1"))

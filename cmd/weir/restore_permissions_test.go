@@ -68,7 +68,7 @@ func TestSuggestedCommandsHoldNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	ofServer, others := repeatableFlags(flags)
-	if got := strings.Join(append(ofServer, others...), " "); got != "--server=tls://b:2 --tlsfirst --from=dir --skip=0" {
+	if got := strings.Join(append(ofServer, others...), " "); got != "--server=tls://b:2 --tlsfirst --from=dir" {
 		t.Error(got)
 	}
 }

@@ -103,7 +103,8 @@ func (c *copies) CanPropose(id ident.Group) bool {
 
 func (c *copies) CanStore(id ident.Group) bool {
 	g := c.group(id)
-	return c.groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && c.groups.CheckGrowth(g, stream.Growth{Bytes: 1}) == nil
+	hasRoom := c.groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && c.groups.CheckGrowth(g, stream.Growth{Bytes: 1}) == nil
+	return hasRoom && !isHeld(g) // a held stream would give up on a dead letter for good
 }
 
 func (c *copies) Propose(id ident.Group, cmd *command.Command, done func(*effect.Effect)) {

@@ -31,6 +31,7 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 		g.Reached(in.step, limits.DuplicateIDs)
 	}
 
+	result = temporaryIfHeld(g, result)
 	origin := batch.Origin(result.Cmd)
 	if origin.Done != nil {
 		origin.Done(result)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -22,6 +23,9 @@ func (m *Missing) hold(ctx context.Context, u *undoing) (*hold, error) {
 	ticket, err := m.Server.Ticket(ctx, u.before.Name)
 	if err != nil {
 		return nil, err
+	}
+	if ticket.Label == u.label && u.result.config.Retention != jsapi.LimitsRetention { // see Missing.check
+		return nil, errors.New("another run has just given it the messages of this point back")
 	}
 	to, err := m.Server.Exchange(ctx, u.before.Name, jsapi.ExchangeRequest{Ticket: ticket.Ticket, Label: u.label})
 	if err != nil {

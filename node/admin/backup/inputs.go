@@ -145,6 +145,9 @@ func (r *Restore) sayHowToTakeBack(p *points.Point, names []string) {
 	if len(r.Settings) > 0 {
 		r.Out.say("The last command lacks your --set, which would change all of these streams.")
 	}
+	if r.Skip != nil {
+		r.Out.say("The last command lacks your --skip, with which it would use the sequences of the deleted messages again.")
+	}
 	for _, name := range younger {
 		r.Out.say("%s: is not in point %d, so create it again after these commands", name, p.Number)
 	}

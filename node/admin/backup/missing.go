@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +62,9 @@ func (m *Missing) Run(ctx context.Context) error {
 	}
 
 	work, err := m.prepare(ctx, p)
+	if err == nil {
+		work, err = outputsFirst(work)
+	}
 	if err != nil {
 		return fmt.Errorf("no stream was changed: %w", err)
 	}
@@ -74,16 +76,36 @@ func (m *Missing) Run(ctx context.Context) error {
 		return err
 	}
 
-	// Outputs come first. If a worker's consumer went back while its output had not yet remembered its inputs, they would count twice.
-	slices.SortStableFunc(work, func(a, b *undoing) int {
-		return cmp.Compare(min(len(b.before.head.State.Once), 1), min(len(a.before.head.State.Once), 1))
-	})
 	for some := range slices.Chunk(work, heldTogether) {
 		if err := m.exchange(ctx, some); err != nil {
 			return fmt.Errorf("%w; no message is lost, and the same command with --point %d finishes the work", err, p.Number)
 		}
 	}
 	return nil
+}
+
+// outputsFirst puts each stream behind all those that remember inputs of it for Weir-Once. If a worker's consumer went back while its output
+// did not remember its inputs yet, they would count twice. In this order, that holds wherever the command is interrupted.
+func outputsFirst(work []*undoing) (ordered []*undoing, _ error) {
+	inputs := map[*undoing][]string{}
+	for _, u := range work {
+		inputs[u] = inputStreams(u.before.head.State.Once)
+	}
+
+	left := slices.Clone(work)
+	hasNoOutputLeft := func(input *undoing) bool {
+		return !slices.ContainsFunc(left, func(u *undoing) bool { return u != input && slices.Contains(inputs[u], input.before.Name) })
+	}
+	for len(left) > 0 {
+		next := slices.IndexFunc(left, hasNoOutputLeft)
+		if next < 0 {
+			return nil, errors.New("some of the streams remember inputs of each other for Weir-Once, so their workers could count twice; " +
+				"stop those workers, run the command for one stream at a time, and then start them again")
+		}
+		ordered = append(ordered, left[next])
+		left = slices.Delete(left, next, next+1)
+	}
+	return ordered, nil
 }
 
 // prepare checks the selected streams, and lists what returns to them. It leaves out those to which nothing does.
@@ -266,9 +288,6 @@ func (m *Missing) list(u *undoing, p *points.Point) {
 	}
 	for _, sentence := range u.wentBack {
 		m.Out.say("%s: %s", name, sentence)
-	}
-	if u.result.config.AllowMsgCounter && r.seqs.Len() > 0 {
-		m.Out.say("%s: a counter that was changed since the purge has begun at 0, and KEEPS THAT TOTAL; add its old total to it", name)
 	}
 }
 

@@ -33,6 +33,11 @@ func (w lineWatcher) Write(line []byte) (int, error) {
 
 // undo gives streams the messages of the first point back, over a connection of its own. at, unless it is nil, sees each line.
 func (s *site) undo(r *points.Repository, at func(line string, nc *nats.Conn), streams ...string) error {
+	return s.undoFrom(r, 1, at, streams...)
+}
+
+// undoFrom is undo for any point.
+func (s *site) undoFrom(r *points.Repository, point uint64, at func(line string, nc *nats.Conn), streams ...string) error {
 	nc := s.Connect()
 	defer nc.Close()
 	out := &Output{Writer: lineWatcher(func(line string) {
@@ -42,7 +47,7 @@ func (s *site) undo(r *points.Repository, at func(line string, nc *nats.Conn), s
 		}
 	})}
 	m := Missing{
-		Selection: Selection{Repository: r, Number: 1, Streams: streams, Out: out}, Server: importer.NewClient(&connect.Conn{Conn: nc}),
+		Selection: Selection{Repository: r, Number: point, Streams: streams, Out: out}, Server: importer.NewClient(&connect.Conn{Conn: nc}),
 		Confirm: func() error { return nil },
 	}
 	return m.Run(s.ctx)
@@ -111,7 +116,8 @@ func TestMissingMessagesReturnAndTheRestStays(t *testing.T) {
 		check(s.undo(r, func(line string, _ *nats.Conn) {
 			if strings.Contains(line, "is held") {
 				s.publishEach("in", "f")
-				check(slow.DoubleAck(s.ctx))
+				check(slow.Ack())
+				time.Sleep(time.Second)
 			}
 		}, "S"))
 		s.expect(t, "S: 4 messages of point 1 return", "3  s.x", "the consumer behind goes back")

@@ -29,6 +29,10 @@ func (u *undoing) rejoin() {
 	// A stream keeps the first record of an input, and the present one names the later write.
 	head.State.Once = slices.Concat(head.State.Once, u.before.head.State.Once)
 
+	// If the stream has been restored since the point, the later sequences that the point's consumers have passed are other messages now.
+	end := ending{limit: u.returning.shared, lastSeq: u.returning.shared}
+	end.trim(new(u.before.head.State), u.before.head.Consumers)
+
 	earlier := map[string]*consumer.Progress{}
 	for i, c := range u.before.head.Consumers {
 		earlier[c.Name] = &u.before.head.Consumers[i].Progress

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -64,6 +65,8 @@ type returning struct {
 	away [len(reasons)]uint64
 	// present is the number of messages in the stream, and leftLater that of the messages which only the next point has.
 	present, leftLater uint64
+	// shared is the result of sharedEnd.
+	shared uint64
 }
 
 // laterMessages is what the next point and the present stream say about the messages before them.
@@ -106,7 +109,14 @@ func (m *Missing) choose(ctx context.Context, u *undoing) (*returning, error) {
 		return nil, err
 	}
 
-	r := &returning{present: now.Messages}
+	if before := &u.before.head.State; shared < before.LastSeq && len(before.Once) > 0 {
+		// With the point's inputs, the stream would drop the results that it has lost. Without them, it would take the others twice.
+		return nil, errors.New("it has gone back to an earlier state since the point, so the point's inputs of Weir-Once do not fit; " +
+			"choose the point from which it was restored, or an earlier one")
+	}
+
+	r := &returning{present: now.Messages, shared: shared}
+	totals := newCounters(u)
 	later := &laterMessages{config: config, perSubject: map[string]int64{}, rollups: map[string]uint64{}}
 	objects := objectStore{enabled: strings.HasPrefix(now.Name, "OBJ_"), described: map[string]uint64{}}
 	var read uint64
@@ -117,6 +127,7 @@ func (m *Missing) choose(ctx context.Context, u *undoing) (*returning, error) {
 	err = m.Repository.Messages(ctx, now.Stream, func(message *archive.Message) error {
 		progress()
 		later.add(message)
+		totals.noteLater(message)
 		objects.note(message, 0)
 		return nil
 	})
@@ -126,6 +137,7 @@ func (m *Missing) choose(ctx context.Context, u *undoing) (*returning, error) {
 	err = m.Repository.Messages(ctx, u.after, func(message *archive.Message) error {
 		progress()
 		later.add(message)
+		totals.noteLater(message)
 		return nil
 	})
 	if err != nil {
@@ -137,11 +149,14 @@ func (m *Missing) choose(ctx context.Context, u *undoing) (*returning, error) {
 	sizer := stream.New(stream.Options{Config: &jsapi.StreamConfig{Storage: config.Storage}})
 	err = m.Repository.Messages(ctx, u.before.Stream, func(message *archive.Message) error {
 		progress()
-		switch life := lifetime(config, message); {
+		life := lifetime(config, message)
+		expired := life > 0 && now.head.State.Time-message.Time >= int64(life)
+		totals.noteEarlier(message, !expired && !later.seqs.Contains(message.Seq))
+		switch {
 		case later.seqs.Contains(message.Seq):
 		case message.Seq > shared:
 			r.away[awayReused]++
-		case life > 0 && now.head.State.Time-message.Time >= int64(life):
+		case expired:
 			r.away[awayExpired]++
 		case message.Seq < max(later.rollupAll, later.rollups[string(message.Subject)]):
 			r.away[awayReplaced]++
@@ -157,7 +172,7 @@ func (m *Missing) choose(ctx context.Context, u *undoing) (*returning, error) {
 		}
 		return nil
 	})
-	if err != nil {
+	if err := cmp.Or(err, totals.check()); err != nil {
 		return nil, err
 	}
 
