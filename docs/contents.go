@@ -18,8 +18,8 @@ func Contents() []Section {
 		{"Develop", []string{"streams", "consumers", "buckets", "mirrors", "failover", "mqtt", "embedding"}},
 		{"Test", []string{"test", "testing-applications", "simulation", "plans", "linearizability"}},
 		{"Deploy", []string{
-			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "migrating",
-			"differences",
+			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "permissions",
+			"read-permissions", "authentication", "migrating", "differences",
 		}},
 		{"Operate", []string{
 			"monitoring", "maintenance", "upgrading", "backup", "restore", "replace-server", "lost-majority", "corruption", "troubleshooting",
