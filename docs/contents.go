@@ -15,7 +15,10 @@ const Maintainers = "For maintainers"
 func Contents() []Section {
 	return []Section{
 		{"Start", []string{"tutorial", "replication", "guarantees", "limitations", "performance", "index"}},
-		{"Develop", []string{"streams", "consumers", "buckets", "mirrors", "failover", "mqtt", "embedding"}},
+		{"Develop", []string{
+			"streams", "consumers", "buckets", "mirrors", "failover",
+			"mqtt", "mqtt-topics", "mqtt-delivery", "mqtt-leafnodes", "embedding",
+		}},
 		{"Test", []string{"test", "testing-applications", "simulation", "plans", "linearizability"}},
 		{"Deploy", []string{
 			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "permissions",
