@@ -19,6 +19,7 @@ func Contents() []Section {
 			"streams", "consumers", "buckets", "mirrors", "failover",
 			"mqtt", "mqtt-topics", "mqtt-delivery", "mqtt-leafnodes", "embedding",
 		}},
+		{"Develop", []string{"streams", "consumers", "redelivery", "exactly-once", "buckets", "mirrors", "failover", "mqtt", "embedding"}},
 		{"Test", []string{"test", "testing-applications", "simulation", "plans", "linearizability"}},
 		{"Deploy", []string{
 			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "permissions",
