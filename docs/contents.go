@@ -16,10 +16,9 @@ func Contents() []Section {
 	return []Section{
 		{"Start", []string{"tutorial", "replication", "guarantees", "limitations", "performance", "index"}},
 		{"Develop", []string{
-			"streams", "consumers", "buckets", "mirrors", "failover",
+			"streams", "consumers", "redelivery", "exactly-once", "buckets", "mirrors", "failover",
 			"mqtt", "mqtt-topics", "mqtt-delivery", "mqtt-leafnodes", "embedding",
 		}},
-		{"Develop", []string{"streams", "consumers", "redelivery", "exactly-once", "buckets", "mirrors", "failover", "mqtt", "embedding"}},
 		{"Test", []string{"test", "testing-applications", "simulation", "plans", "linearizability"}},
 		{"Deploy", []string{
 			"install", "production", "clusters", "kubernetes", "sizing", "leafnodes", "fleet", "security", "accounts", "permissions",
