@@ -102,6 +102,10 @@ func (l *Workload) streamConfig(i int, description string) []byte {
 	if s.KV {
 		config["discard"], config["deny_delete"], config["allow_rollup_hdrs"] = "new", true, true
 	}
+	if s.KV && l.replicas[i] == 1 && l.plan.Nodes > 1 {
+		// Only an edit, which has the server's metadata, takes a bucket down to one replica.
+		config["metadata"] = map[string]string{"_nats.ver": "2"}
+	}
 	body, err := json.Marshal(config)
 	if err != nil {
 		panic("workload: a stream configuration cannot be encoded: " + err.Error())
