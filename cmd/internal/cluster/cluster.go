@@ -217,7 +217,7 @@ func guide(dir string, cluster *testbed.Cluster) string {
 	line("\nOpen the console at http://%s/, or try this in another terminal:", cluster.Servers[0].Monitor)
 	line("\n  export NATS_URL=%s", cluster.URLs())
 	line("  nats stream add ORDERS --subjects 'orders.>' --replicas %d --defaults", min(len(cluster.Servers), 3))
-	line("  nats pub orders.new hello && nats stream report")
+	line("  nats pub --jetstream orders.new hello && nats stream report")
 	line("  nats --user %s --password %[1]s server list", testbed.SystemUser)
 	line("  nats --user %s --password %[1]s server report jetstream", testbed.SystemUser)
 	line("  kill -9 PID kills one of them; Ctrl-C ends all.\n")

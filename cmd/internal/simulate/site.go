@@ -79,7 +79,7 @@ func simulator(stdout io.Writer) (code, starter []byte, err error) {
 		}
 	}
 	fmt.Fprintln(stdout, "building the simulator for the browser; the first build takes minutes")
-	code, starter, err = buildSimulator()
+	code, starter, err = buildSimulator(stdout)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the simulator for the browser is not installed (releases have it in site or ../share/weir/site, "+
 			"relative to this binary), and it cannot be built: %w", err)
@@ -104,16 +104,18 @@ func installedSimulator(binary string) (code, starter []byte, found bool) {
 }
 
 // buildSimulator builds the simulator with all planted bugs for browsers, and returns it, compressed, with the script that starts it.
-func buildSimulator() (code, starter []byte, err error) {
+func buildSimulator(progress io.Writer) (code, starter []byte, err error) {
 	root, overlay, err := plantedSource()
 	if err != nil {
 		return nil, nil, err
 	}
 	binary := filepath.Join(root, "bin", "simulator.wasm")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-overlay", overlay, "-o", binary, "./cmd/internal/simulate/worker")
+	build := exec.Command("go", "build", "-v", "-trimpath", "-ldflags", "-s -w", "-overlay", overlay, "-o", binary,
+		"./cmd/internal/simulate/worker")
 	build.Dir, build.Env = root, append(os.Environ(), "GOOS=js", "GOARCH=wasm", "CGO_ENABLED=0")
-	if text, err := build.CombinedOutput(); err != nil {
-		return nil, nil, fmt.Errorf("go build: %w\n%s", err, text)
+	build.Stderr = progress // with -v, Go names each package that it compiles
+	if err := build.Run(); err != nil {
+		return nil, nil, fmt.Errorf("go build: %w", err)
 	}
 	goRoot, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {

@@ -141,7 +141,7 @@ func (s *summary) printVerdict(w io.Writer) {
 		{name: "durability", cases: s.trialCuts},
 		{name: "deliveries", cases: s.deliveries},
 		{name: "the safety of Raft", cases: s.elections},
-		{name: "timely answers", cases: s.judged},
+		{name: fmt.Sprintf("timely answers to %d%% of the requests", percent(s.judged, s.requests)), cases: s.judged},
 	} {
 		if check.cases > 0 {
 			checked = append(checked, check.name)

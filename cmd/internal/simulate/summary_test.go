@@ -53,7 +53,7 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	var out strings.Builder
 	total.printDetails(&out)
 	for _, want := range []string{
-		`^No violation was found in 2 runs with 5 faults.\nChecked: linearizability, durability, the safety of Raft, timely answers.\n`,
+		`^No violation was found in 2 runs with 5 faults.\nChecked: linearizability, durability, the safety of Raft, timely answers to \d\d% of the requests.\n`,
 		`\nSimulated \w+ of virtual time in 2 runs:\n`,
 		`\n  injected faults +5\n    power failure 3, kill -9 1, partition 1\n`,
 		`\n  stream histories +2 linearizable by Porcupine, 0 not linearizable, 0 undecided\n`,
