@@ -3,6 +3,7 @@ package session
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -155,6 +156,9 @@ func TestWhatAUserIsNotSentThroughOneProtocolItIsNotSentThroughAny(t *testing.T)
 	checkParity(t, attempts, deliveryExceptions, (*parityServer).deliver)
 }
 
+// noteOfClient matches the entry by which a client's allow list binds in every stream. The rules of a link lack it on purpose.
+var noteOfClient = regexp.MustCompile(` \?\$WEIR:client:[0-9a-f]*`)
+
 // checkParity also fails if an exception is never needed, or if the attempts are all refused or all allowed.
 func checkParity(t *testing.T, attempts []attempt, exceptions []exception, run func(*parityServer, attempt) string) {
 	needed, refusals := make([]bool, len(exceptions)), 0
@@ -170,6 +174,10 @@ func checkParity(t *testing.T, attempts []attempt, exceptions []exception, run f
 				continue
 			}
 			other := run(newParityServer(t, way, a.user), a)
+			client := client
+			if way == auth.LeafNode {
+				client = noteOfClient.ReplaceAllString(client, "")
+			}
 			if other == client {
 				continue
 			}
