@@ -2,7 +2,7 @@
 //
 // No ordinary build imports the package. The command cmd/internal/mutants wraps a call of one of these functions around each chosen piece
 // of the server's source, so that one build serves for all mutants. While a mutant is off, its code does what it did before, and the call
-// only counts. A process runs one simulation on one goroutine, so nothing here is locked.
+// only counts. Nothing here is locked: a simulation runs on one goroutine, and for tests, which run several, nothing is counted.
 package mutant
 
 import (
@@ -28,13 +28,21 @@ type Outcome struct {
 const TooSlow = "too-slow"
 
 var (
-	active []bool
-	counts []Count
+	active  []bool
+	counts  []Count
+	differs func(id int)
 )
 
 // Begin prepares a run of a build with so many mutants, and switches the listed ones on. Before that, all mutants are off.
 func Begin(total int, on []int) {
-	active, counts = make([]bool, total), make([]Count, total)
+	Watch(total, on, func(id int) { counts[id].Differed++ })
+	counts = make([]Count, total)
+}
+
+// Watch is Begin for a process with several goroutines. Instead of counting, the goroutine that meets a mutant calls report whenever the
+// mutant does, or would do, something else than the original.
+func Watch(total int, on []int, report func(id int)) {
+	active, counts, differs = make([]bool, total), nil, report
 	for _, id := range on {
 		active[id] = true
 	}
@@ -46,16 +54,18 @@ func Counts() []Count { return counts }
 // On counts an execution of a mutant's code, and reports whether the mutant is switched on.
 func On(id int) bool {
 	// The initializers of packages run before Begin.
-	if id >= len(counts) {
+	if id >= len(active) {
 		return false
 	}
-	counts[id].Reached++
+	if counts != nil {
+		counts[id].Reached++
+	}
 	return active[id]
 }
 
-func noteDifference(id int, differs bool) {
-	if differs && id < len(counts) {
-		counts[id].Differed++
+func noteDifference(id int, different bool) {
+	if different && id < len(active) {
+		differs(id)
 	}
 }
 

@@ -20,12 +20,13 @@ const mutatedBuild overlay.Overlay = "bin/_mutants"
 
 // program is a build of the command in the directory trial, with mutants.
 type program struct {
-	path    string
-	mutants int
+	path, fingerprint string
+	mutants           int
+	journal           *journal
 }
 
 // build compiles the checkout in the working directory with the mutants. It changes no source file.
-func build(mutants []site) (program, error) {
+func build(mutants []site, j *journal) (program, error) {
 	texts := map[string]string{}
 	for _, m := range mutants {
 		if texts[m.file] != "" {
@@ -42,8 +43,18 @@ func build(mutants []site) (program, error) {
 	if err := mutatedBuild.Write(texts); err != nil {
 		return program{}, err
 	}
-	p := program{path: filepath.Join(string(mutatedBuild), "trial"), mutants: len(mutants)}
-	return p, mutatedBuild.Build("./cmd/internal/mutants/trial", p.path)
+	p := program{path: filepath.Join(string(mutatedBuild), "trial"), mutants: len(mutants), journal: j}
+	err := mutatedBuild.Build("./cmd/internal/mutants/trial", p.path)
+	if err == nil {
+		p.fingerprint, err = fingerprint(p.path)
+	}
+	return p, err
+}
+
+// verdict is what a process has reported, with the processor time that it took.
+type verdict struct {
+	mutant.Outcome
+	Cost time.Duration
 }
 
 // run carries out a trial in a process of its own. An error means that the trial says nothing about its mutants.
@@ -52,22 +63,32 @@ func (p program) run(t trial) (result, error) {
 	for _, id := range t.on {
 		args = append(args, strconv.Itoa(id))
 	}
+	v, err := remembered(p.journal, fmt.Sprint(p.fingerprint, args), func() (verdict, error) { return p.execute(args) })
+	return result{trial: t, Outcome: v.Outcome, cost: v.Cost}, err
+}
+
+func (p program) execute(args []string) (verdict, error) {
 	process := exec.Command(p.path, args...)
 	process.Env = append(os.Environ(), "GOMAXPROCS=1")
 	output, err := process.Output()
 
-	r := result{trial: t}
+	var v verdict
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
-		err = json.Unmarshal(output, &r.Outcome)
+		err = json.Unmarshal(output, &v.Outcome)
 	case errors.As(err, &exit) && bytes.Contains(exit.Stderr, []byte("fatal error: ")):
 		// The simulator turns a panic into a finding, but cannot recover from errors such as a stack overflow.
-		r.Outcome, err = mutant.Outcome{Class: "fatal-error", Detail: string(exit.Stderr)}, nil
+		v.Outcome, err = mutant.Outcome{Class: "fatal-error", Detail: string(exit.Stderr)}, nil
 	}
 	if err != nil {
-		return result{}, fmt.Errorf("%s: %w", process, err)
+		return verdict{}, fmt.Errorf("%s: %w", process, err)
 	}
-	r.cost = (process.ProcessState.UserTime() + process.ProcessState.SystemTime()).Round(time.Millisecond)
-	return r, nil
+	v.Cost = processorTime(process)
+	return v, nil
+}
+
+// processorTime returns what a process that has ended has used.
+func processorTime(process *exec.Cmd) time.Duration {
+	return (process.ProcessState.UserTime() + process.ProcessState.SystemTime()).Round(time.Millisecond)
 }

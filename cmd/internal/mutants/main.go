@@ -39,7 +39,15 @@ func run(seed uint64, count, surveySeeds, groupSeeds int) error {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "SEED=%d has chosen %d of %d possible mutants; building the simulator with them takes minutes\n", seed, count, total)
-	p, err := build(mutants)
+	if err := os.MkdirAll("bin", 0o755); err != nil {
+		return err
+	}
+	j, err := openJournal(fmt.Sprintf("bin/mutants-%d.jsonl", seed))
+	if err != nil {
+		return err
+	}
+	defer j.file.Close()
+	p, err := build(mutants, j)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ var tourRow = regexp.MustCompile(`(?m)^\| \[([a-z/]+\.go)\]`)
 
 // The following code is left out, because it only checks, counts, or words a message, or because no running server executes it.
 var (
+	checkerTrees      = []string{"linearizability/", "sim/"}
 	sparedDirectories = []string{"multirafttest", "testdata"}
 	sparedFileEndings = []string{
 		"_test.go", "32bit.go", "audit.go", "clock/warning.go", "consumer/outcomes.go", "enum_string.go", "salvage.go",
@@ -46,7 +47,9 @@ func filesInScope(checkout fs.FS) ([]string, error) {
 	}
 	var names []string
 	for _, row := range tourRow.FindAllSubmatch(page, -1) {
-		names = append(names, string(row[1]))
+		if name := string(row[1]); !startsWithAny(name, checkerTrees) {
+			names = append(names, name)
+		}
 	}
 
 	visit := func(name string, entry fs.DirEntry, err error) error {
