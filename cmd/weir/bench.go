@@ -37,6 +37,7 @@ const benchHelp = `Compare Weir with nats-server on your own disk, for example:
 
   weir bench --defaults-only --only publish-async,consume                        # two workloads on one server
   weir bench --defaults-only --only publish-async --replicas 3 --sync-delay 2ms  # three servers with slow disks
+  weir bench --only 'load-*' --processors 3                                      # 100 streams at saturation
   sudo weir bench --defaults-only --only window-500-4k --volume-latency 2ms --volume-bandwidth 125 --volume-iops 3000
 
 The command starts Weir and the reference server (nats-server, built from its Go module) in turn on fresh
@@ -47,6 +48,12 @@ the highest round. Long workloads get one round unless --rounds is given. If the
 includes 1, the rounds disagree about which server is better; to see how noisy your machine is, give
 --peer the same binary. In --json, paired_default has the ratios of the table, whereas ratio_default
 is the ratio of the two medians. The columns for syncs and for the lock include the warm-up.
+
+The workloads load-* saturate a server with 100 streams and 50 or 100 connections. Their clients use
+raw sockets, because nats.go would be the limit. Both servers stay up, and each round is divided into
+four short turns, during which the other server is paused unless it is a cluster. A turn lasts until
+all of its requests are answered. With --processors, the clients get the processors that the servers
+do not have, or share them all if none is left. That flag needs the program taskset.
 
 In a measurement of one second, a server that does not sync may never write to the disk. The
 workloads sustained-4k and sustained-64k therefore run longer, but do not wait for unsynced data.
@@ -104,19 +111,20 @@ func (f *benchFlags) command() *cobra.Command {
 		RunE:  func(*cobra.Command, []string) error { return f.run() },
 	}
 	c.Flags().IntVar(&f.Replicas, "replicas", 1, "servers, and replicas of each stream: 1 or 3")
+	c.Flags().IntVar(&f.Processors, "processors", 0, "run the servers on so many processors, and the clients on the others (Linux only; default: all share all)")
 	c.Flags().IntVar(&f.Port, "port", 0, "first port to use (default: any free ones)")
 	c.Flags().IntVar(&f.Streams, "streams", 2_000, "streams of the row about many streams")
 	c.Flags().IntVar(&f.Missed, "missed", 1_000_000, "messages that the follower of the catch-up row misses")
 	c.Flags().StringVar(&f.peer, "peer", "reference", "server to compare with: reference, none, or the path of a nats-server or of another Weir")
 	c.Flags().StringVar(&f.json, "json", "", "also write the rows to this file as a JSON array")
 	c.Flags().StringVar(&f.binary, "weir", "", "measure this binary of Weir (default: the one that runs)")
-	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
+	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas; * stands for any text (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each fsync of all servers: 2ms, for example (Linux only)")
 	c.Flags().DurationVar(&f.Volume.Latency, "volume-latency", 0, "emulate volumes on which each read and write takes this long: 2ms, for example")
 	c.Flags().IntVar(&f.Volume.Bandwidth, "volume-bandwidth", 0, "emulate volumes that allow so many MB a second: 125, for example")
 	c.Flags().IntVar(&f.Volume.IOPS, "volume-iops", 0, "emulate volumes that allow so many operations a second: 3000, for example")
-	c.Flags().BoolVar(&f.TLS, "tls", false, "use TLS for clients and routes; leaves out memory-limit and the workloads of MQTT")
+	c.Flags().BoolVar(&f.TLS, "tls", false, "use TLS for clients and routes; leaves out memory-limit, load-* and the workloads of MQTT")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds for each workload and server (default: %d)", rounds))
 	c.Flags().BoolVar(&f.DefaultsOnly, "defaults-only", false, "leave out the columns \"always\" and \"lazy\", which take most of the time")
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")

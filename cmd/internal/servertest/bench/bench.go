@@ -36,6 +36,8 @@ type Options struct {
 	PeerBinary string
 	// Replicas is how many servers there are, and replicas of each stream.
 	Replicas int
+	// Processors, unless it is 0, is the number of processors that the servers share. The clients get the others, if there are any.
+	Processors int
 	// Port is the first port that may be used; 0 takes any.
 	Port int
 	// Dir is where data directories are made; it decides which disk is measured.
@@ -48,7 +50,7 @@ type Options struct {
 	VolumeCommand []string
 	// TLS encrypts the connections of clients, and the routes.
 	TLS bool
-	// Only limits the run to the works of these names. Empty means all.
+	// Only limits the run to the works of these names, in which * stands for any text. Empty means all.
 	Only []string
 	// Rounds is how often each work is measured on each server. Several rounds are preceded by one more, which is discarded.
 	Rounds int
@@ -170,6 +172,9 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 		return nil, err
 	}
 	r := &run{Options: o, ctx: ctx, root: root, servers: servers}
+	if r.launcher, err = pinProcessors(&o); err != nil {
+		return nil, err
+	}
 	if o.TLS {
 		if r.certificate, err = newCertificate(root); err != nil {
 			return nil, fmt.Errorf("make a certificate for the servers: %w", err)
@@ -178,7 +183,7 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 	var rows []Row
 	var failures []error
 	for _, w := range works {
-		row, err := r.measure(w, r.sample)
+		row, err := r.measureWork(w)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", w.name, err))
 		}
@@ -200,35 +205,60 @@ type run struct {
 	count   int // directories made so far
 
 	certificate *certificate // nil without Options.TLS
+	launcher    []string     // precedes the command of each server; see Options.Processors
+}
+
+// command returns the command that starts a server with these words.
+func (r *run) command(words ...string) []string { return slices.Concat(r.launcher, words) }
+
+// measureWork measures a work on real servers.
+func (r *run) measureWork(w work) ([]Row, error) {
+	if w.load != nil {
+		return r.measureLoad(w)
+	}
+	return r.measure(w, r.sample)
 }
 
 // sample is the sampler of real servers.
 func (r *run) sample(w work, server *contender, round int, limit time.Duration) (s sample, err error) {
+	t, end, err := r.begin(w, server, round, limit)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = end(err) }()
+	return w.drive(t)
+}
+
+// begin starts fresh servers, which are killed after limit. end stops them and removes their data. It takes the error of the measurement,
+// and returns the one to report.
+func (r *run) begin(w work, server *contender, round int, limit time.Duration) (t *trial, end func(error) error, err error) {
 	r.count++
 	dir := filepath.Join(r.root, fmt.Sprintf("%03d", r.count))
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	defer os.RemoveAll(dir)
 	bounded := *r
 	ctx, cancel := context.WithTimeoutCause(r.ctx, limit, fmt.Errorf("it takes longer than %v", limit.Round(time.Second)))
-	defer cancel()
 	bounded.ctx = ctx
-	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax, mqtt: w.mqtt, hub: w.hub, env: w.env}
-	defer func() {
+	t = &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax, mqtt: w.mqtt, hub: w.hub, env: w.env}
+
+	endWatch := func() {}
+	end = func(err error) error {
+		defer os.RemoveAll(dir)
+		defer cancel()
+		endWatch()
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx) // the servers were killed, and all else follows from that
 		}
-		err = errors.Join(err, t.stop())
-	}()
+		return errors.Join(err, t.stop())
+	}
 	if err := t.start(); err != nil {
-		return nil, err
+		return nil, nil, end(err)
 	}
 	if r.Watch != nil {
-		end := r.Watch(t.nodes)
-		defer end()
+		endWatch = r.Watch(t.nodes)
 	}
-	return w.drive(t)
+	return t, end, nil
 }
 
 // figure is one number that a measurement yields.

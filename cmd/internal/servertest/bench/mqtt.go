@@ -67,7 +67,7 @@ func (t *trial) configureMQTT() error {
 			return err
 		}
 		// The shell drops the arguments that name the other configuration file.
-		n.Command = []string{"sh", "-c", `exec "$0" -c "$1"`, t.server.binary, file}
+		n.Command = t.command("sh", "-c", `exec "$0" -c "$1"`, t.server.binary, file)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// sampler measures a work once on a fresh server, and gives up after limit.
+// sampler measures a work once on a server, and gives up after limit.
 type sampler func(w work, server *contender, round int, limit time.Duration) (sample, error)
 
 // turn is one measurement of the server of a column.
@@ -57,7 +57,7 @@ func (r *run) serversFor(w work) [columnCount]*contender {
 	if !w.always || r.DefaultsOnly {
 		servers[alwaysColumn] = nil
 	}
-	if w.unsynced || r.DefaultsOnly {
+	if w.unsynced || w.load != nil || r.DefaultsOnly {
 		servers[lazyColumn] = nil
 	}
 	if w.weirOnly {
@@ -74,6 +74,9 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 	rounds := r.Rounds
 	if w.once && !r.RepeatLong {
 		rounds = 1
+	}
+	if w.load != nil {
+		rounds *= turnsPerRound
 	}
 	servers := r.serversFor(w)
 

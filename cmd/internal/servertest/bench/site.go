@@ -124,7 +124,7 @@ func (t *trial) startLeaf() (*testbed.Server, error) {
 		return nil, err
 	}
 	cluster, err := testbed.New(testbed.Options{
-		Nodes: 1, Dir: t.dir, Addresses: addresses, Command: []string{t.server.binary}, Name: "site", Prefix: "site", Anonymous: true,
+		Nodes: 1, Dir: t.dir, Addresses: addresses, Command: t.command(t.server.binary), Name: "site", Prefix: "site", Anonymous: true,
 		JetStream: "domain: site\n" + t.server.extra, SyncDelay: t.SyncDelay, Env: t.env,
 		Settings: fmt.Sprintf("leafnodes { remotes: [{ url: %q }] }", "nats-leaf://"+t.nodes[0].Leaf),
 	})

@@ -50,29 +50,37 @@ func (t *trial) makeBusyStreams(count int) ([]string, error) {
 		return nil, err
 	}
 
+	names := make([]string, count)
+	return names, t.createStreams(js, count, func(i int) (string, error) {
+		names[i] = "S" + strconv.Itoa(i)
+		return names[i], t.makeUsedStream(js, names[i])
+	})
+}
+
+// createStreams calls create for the numbers below count, and waits for the replicas of the streams whose names it returns.
+func (t *trial) createStreams(js jetstream.JetStream, count int, create func(i int) (name string, err error)) error {
 	// In a cluster of the reference server each new stream waits for an election, so several are made at a time.
 	names := make([]string, count)
 	errs := make([]error, clients)
 	var wait sync.WaitGroup
 	for maker := range clients {
 		wait.Go(func() {
-			for i := maker; i < len(names) && errs[maker] == nil; i += clients {
-				names[i] = "S" + strconv.Itoa(i)
-				errs[maker] = t.makeUsedStream(js, names[i])
+			for i := maker; i < count && errs[maker] == nil; i += clients {
+				names[i], errs[maker] = create(i)
 			}
 		})
 	}
 	wait.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return nil, err
+		return err
 	}
 
 	for _, name := range names {
 		if err := t.awaitReplicas(js, name); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return names, nil
+	return nil
 }
 
 // makeUsedStream makes a stream whose subject is its name. It stores one message, because the first one may have to create files.

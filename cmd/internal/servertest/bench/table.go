@@ -46,6 +46,8 @@ var legend = []struct{ term, meaning string }{
 	{"CPU us", "microseconds of processor time per operation, summed over the servers"},
 	{"syncs", "fsyncs of the write-ahead log per operation, summed over the servers"},
 	{"lock us", "microseconds per operation under the lock of Weir's engine, summed over the servers"},
+	{"load-", "measured in short turns; -wait and -longest-wait are the median and the longest synchronous publish of a turn, by a small client"},
+	{"client-cpu", "microseconds of processor time per operation that the benchmark's own clients have used"},
 	{"floor", "a server in a process of its own that only writes, syncs and answers"},
 	{"steal-time", "the share of the processors' time that the hypervisor took during the measurement; 1 % can decide a 99th percentile"},
 	{"bare", "a loop that only writes and syncs; in parentheses, Weir's rate divided by the rate of that loop"},

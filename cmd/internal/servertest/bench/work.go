@@ -4,6 +4,7 @@ package bench
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 )
@@ -86,6 +87,7 @@ type work struct {
 	name       string
 	about      string
 	drive      func(*trial) (sample, error)
+	load       *load    // if not nil, it takes the place of drive
 	always     bool     // also on the reference with sync always
 	unsynced   bool     // syncs play no part in it, so it is not measured on Weir with unsafe_ack_before_sync
 	once       bool     // a round is long, so there is only one unless Options.RepeatLong is set
@@ -172,9 +174,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, windowWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks, siteWorks)
+		return slices.Concat(works, windowWorks, groupCommitWorks, spreadWorks, loadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks, mqttWorks, siteWorks)
 	}
-	return slices.Concat(clusterWorks, windowWorks, groupCommitWorks, spreadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
+	return slices.Concat(clusterWorks, windowWorks, groupCommitWorks, spreadWorks, loadWorks, applicationWorks, bulkWorks, sustainedWorks, fleetWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
@@ -186,32 +188,25 @@ func Works(replicas int) []string {
 	return lines
 }
 
-// choose returns the works of the given names in the order of the table, all for none.
-func choose(names []string, works []work) ([]work, error) {
-	if len(names) == 0 {
+// choose returns the works that match any of the patterns, in the order of the table, and all for none.
+func choose(patterns []string, works []work) ([]work, error) {
+	if len(patterns) == 0 {
 		return works, nil
 	}
-	var chosen []work
-	for _, w := range works {
-		for _, name := range names {
-			if w.name == name {
-				chosen = append(chosen, w)
-				break
-			}
-		}
+	matches := func(pattern string, w work) bool {
+		matched, _ := path.Match(pattern, w.name) // a malformed pattern matches nothing
+		return matched
 	}
-	for _, name := range names {
-		known := false
-		for _, w := range works {
-			known = known || w.name == name
-		}
-		if !known {
+	for _, pattern := range patterns {
+		if !slices.ContainsFunc(works, func(w work) bool { return matches(pattern, w) }) {
 			var all []string
 			for _, w := range works {
 				all = append(all, w.name)
 			}
-			return nil, fmt.Errorf("no work is called %q; there are: %s", name, strings.Join(all, ", "))
+			return nil, fmt.Errorf("no work is called %q; there are: %s", pattern, strings.Join(all, ", "))
 		}
 	}
-	return chosen, nil
+	return slices.DeleteFunc(slices.Clone(works), func(w work) bool {
+		return !slices.ContainsFunc(patterns, func(pattern string) bool { return matches(pattern, w) })
+	}), nil
 }
