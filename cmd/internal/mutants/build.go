@@ -15,7 +15,7 @@ import (
 	"weir/spec/mutant"
 )
 
-// mutatedBuild gets the rewritten files and the program.
+// mutatedBuild gets the rewritten files, the program and the test binaries.
 const mutatedBuild overlay.Overlay = "bin/_mutants"
 
 // program is a build of the command in the directory trial, with mutants.
@@ -39,6 +39,10 @@ func build(mutants []site, j *journal) (program, error) {
 		if texts[m.file], err = rewrite(m.file, string(source), mutants); err != nil {
 			return program{}, err
 		}
+	}
+	for _, s := range suitesFor(mutants) {
+		name, text := s.switchFile()
+		texts[name] = text
 	}
 	if err := mutatedBuild.Write(texts); err != nil {
 		return program{}, err

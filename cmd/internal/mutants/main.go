@@ -1,8 +1,9 @@
-// Command mutants measures how many random one-line bugs the simulator catches. `make mutants` runs it in the root of the checkout.
+// Command mutants measures how many random one-line bugs the simulator and other tests catch. `make mutants` runs it in the root of the checkout.
 //
 // It draws a sample of small changes to the server's source (scope.go, sites.go), builds the simulator once with each change behind a switch
-// (rewrite.go, build.go), and runs ordinary seeds with the switches on (measure.go, groups.go). Progress goes to the standard error, and
-// the report to the standard output. docs/internals/simulator.md describes the method.
+// (rewrite.go, build.go), and runs ordinary seeds with the switches on (measure.go, groups.go). Other tests then run on the survivors
+// (tests.go, suites.go). Progress goes to the standard error, and the report to the standard output. A measurement that was stopped
+// continues when it is started with the same seed (journal.go). docs/internals/simulator.md describes the method.
 package main
 
 import (
@@ -12,6 +13,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"runtime"
+	"slices"
 )
 
 // seedsPerSample keeps the simulator's seeds of two samples apart.
@@ -22,15 +24,16 @@ func main() {
 	count := flag.Int("mutants", 240, "the number of mutants")
 	surveySeeds := flag.Int("survey", 140, "the number of seeds that first run without mutants")
 	groupSeeds := flag.Int("seeds", 1200, "the number of further seeds, on which the survivors run in groups")
+	withTests := flag.Bool("tests", true, "run other tests on the mutants that the seeds do not catch")
 	flag.Parse()
 
-	if err := run(*seed, *count, *surveySeeds, *groupSeeds); err != nil {
+	if err := run(*seed, *count, *surveySeeds, *groupSeeds, *withTests); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 		os.Exit(1)
 	}
 }
 
-func run(seed uint64, count, surveySeeds, groupSeeds int) error {
+func run(seed uint64, count, surveySeeds, groupSeeds int, withTests bool) error {
 	if count < 1 || surveySeeds < 0 || groupSeeds < 0 {
 		return errors.New("-mutants must be at least 1, and -survey and -seeds must not be negative")
 	}
@@ -56,8 +59,27 @@ func run(seed uint64, count, surveySeeds, groupSeeds int) error {
 	if err := m.measure(seed*seedsPerSample, surveySeeds, groupSeeds); err != nil {
 		return err
 	}
+	if withTests {
+		suites := suitesFor(mutants)
+		tests := make([][]test, len(suites))
+		err := m.stage("building the tests", len(suites), func(i int) (err error) {
+			tests[i], err = p.buildTests(suites[i])
+			return err
+		})
+		if err == nil {
+			err = m.measureTests(mutants, slices.Concat(tests...))
+		}
+		if err != nil {
+			return err
+		}
+	}
+
 	m.report(os.Stdout, mutants)
 	fmt.Printf("\nTo run one mutant again: %s -mutants %d -nodes NODES -seed SEED NUMBER\n", p.path, count)
-	fmt.Printf("SEED=%d: %d seeds caught %d of %d mutants\n", seed, surveySeeds+groupSeeds, m.score(), count)
+	bySeeds, inAll := m.score()
+	fmt.Printf("SEED=%d: %d seeds caught %d of %d mutants\n", seed, surveySeeds+groupSeeds, bySeeds, count)
+	if withTests {
+		fmt.Printf("SEED=%d: with %d other tests, %d of %d mutants were caught\n", seed, len(m.tests), inAll, count)
+	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 	"weir/spec/mutant"
 )
 
-// To run every mutant on every seed would take days. So a measurement has three stages:
+// To run every mutant on every seed would take days. So the seeds run in three stages:
 //
 //  1. The survey runs seeds without mutants, and learns in which of them each mutant would make a difference.
 //  2. Each mutant runs alone on a few of those seeds, which catches most of the mutants that can be caught.
@@ -50,19 +50,22 @@ func (r result) failed() bool { return !r.passed() && r.Class != mutant.TooSlow 
 
 // fate is what a measurement has learnt about one mutant.
 type fate struct {
-	// caught is a seed that has failed with this mutant alone, and passes without it. It is nil for a survivor.
+	// caught is a seed that has failed with this mutant alone, and passes without it. It is nil for a survivor of the seeds.
 	caught *result
+	// failedTest describes a test that has caught a survivor of the seeds, and is otherwise empty.
+	failedTest string
 	// slow is set if the mutant alone has made a run use up its time. It then joins no more groups.
 	slow bool
 	// reached and differed say whether any run has executed the mutant's code, and whether the mutant made a difference there.
 	reached, differed bool
 }
 
-// measurement finds out which mutants the seeds catch.
+// measurement finds out which mutants the seeds catch, and which of the others the tests catch (tests.go).
 type measurement struct {
 	run      func(trial) (result, error)
 	workers  int
 	progress io.Writer
+	tests    []test
 
 	mutex sync.Mutex // guards the following fields, and progress
 	fates []fate
@@ -104,7 +107,8 @@ func (m *measurement) stage(name string, n int, job func(i int) error) error {
 			failure = errors.Join(failure, err)
 			done++
 			if done*reports/n > (done-1)*reports/n {
-				fmt.Fprintf(m.progress, "%s: %d of %d; %d mutants caught\n", name, done, n, m.score())
+				_, caught := m.score()
+				fmt.Fprintf(m.progress, "%s: %d of %d; %d mutants caught\n", name, done, n, caught)
 			}
 		}
 	}
@@ -117,14 +121,17 @@ func (m *measurement) stage(name string, n int, job func(i int) error) error {
 	return failure
 }
 
-// score returns the number of mutants that have been caught.
-func (m *measurement) score() (caught int) {
+// score returns the number of mutants that the seeds have caught, and the number that seeds and tests have caught together.
+func (m *measurement) score() (bySeeds, inAll int) {
 	for _, f := range m.fates {
 		if f.caught != nil {
-			caught++
+			bySeeds++
+		}
+		if f.caught != nil || f.failedTest != "" {
+			inAll++
 		}
 	}
-	return caught
+	return bySeeds, inAll
 }
 
 // try runs a trial, and notes which mutants it has met.

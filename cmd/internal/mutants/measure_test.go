@@ -66,7 +66,8 @@ func TestOnlyAMutantThatFailsASeedByItselfIsCaught(t *testing.T) {
 func TestATrialThatCannotRunEndsTheMeasurement(t *testing.T) {
 	killed := errors.New("killed")
 	m := &measurement{run: func(trial) (result, error) { return result{}, killed }, workers: 4, progress: io.Discard, fates: make([]fate, 1)}
-	if err := m.measure(0, 20, 20); !errors.Is(err, killed) || m.score() != 0 {
-		t.Errorf("the measurement has caught %d mutants, and ended with %v", m.score(), err)
+	err := m.measure(0, 20, 20)
+	if _, caught := m.score(); !errors.Is(err, killed) || caught != 0 {
+		t.Errorf("the measurement has caught %d mutants, and ended with %v", caught, err)
 	}
 }

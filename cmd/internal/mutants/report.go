@@ -9,17 +9,20 @@ import (
 
 // Headings of the report, in its order.
 const (
-	caughtHeading       = "Caught"
+	caughtHeading       = "Caught by a seed"
+	testedHeading       = "Caught by another test"
 	survivedHeading     = "Survived, although they changed what the server did"
 	slowHeading         = "Survived, and made a run too slow to finish"
-	noDifferenceHeading = "Survived, because their code ran only with values for which they make no difference"
-	unreachedHeading    = "Survived, because no seed reached their code"
+	noDifferenceHeading = "Survived, and the seeds ran their code only with values for which they make no difference"
+	unreachedHeading    = "Survived, and no seed reached their code"
 )
 
 func (f fate) heading() string {
 	switch {
 	case f.caught != nil:
 		return caughtHeading
+	case f.failedTest != "":
+		return testedHeading
 	case f.slow:
 		return slowHeading
 	case f.differed:
@@ -31,7 +34,7 @@ func (f fate) heading() string {
 	}
 }
 
-// report lists the mutants by their fates, and then the seeds that fail without a mutant.
+// report lists the mutants by their fates, and then the seeds and tests that fail without a mutant.
 func (m *measurement) report(out io.Writer, mutants []site) {
 	byHeading := map[string][]int{}
 	for id, f := range m.fates {
@@ -41,7 +44,7 @@ func (m *measurement) report(out io.Writer, mutants []site) {
 		return cmp.Or(cmp.Compare(mutants[a].file, mutants[b].file), cmp.Compare(mutants[a].line, mutants[b].line))
 	}
 
-	for _, heading := range []string{caughtHeading, survivedHeading, slowHeading, noDifferenceHeading, unreachedHeading} {
+	for _, heading := range []string{caughtHeading, testedHeading, survivedHeading, slowHeading, noDifferenceHeading, unreachedHeading} {
 		ids := byHeading[heading]
 		if len(ids) == 0 {
 			continue
@@ -52,6 +55,8 @@ func (m *measurement) report(out io.Writer, mutants []site) {
 			fmt.Fprintf(out, "%5d  %s\n", id, mutants[id])
 			if r := m.fates[id].caught; r != nil {
 				fmt.Fprintf(out, "       by -nodes %d -seed %d: %s: %s\n", r.nodes, r.seed, r.Class, oneLine(r.Detail))
+			} else if test := m.fates[id].failedTest; test != "" {
+				fmt.Fprintf(out, "       by %s\n", test)
 			}
 		}
 	}
@@ -61,5 +66,13 @@ func (m *measurement) report(out io.Writer, mutants []site) {
 	}
 	for _, r := range m.broken {
 		fmt.Fprintf(out, "       weir sim --nodes %d --replay %d: %s: %s\n", r.nodes, r.seed, r.Class, oneLine(r.Detail))
+	}
+
+	leftOut := slices.DeleteFunc(slices.Clone(m.tests), func(t test) bool { return t.baseline.Ending == passed })
+	if len(leftOut) > 0 {
+		fmt.Fprintf(out, "\nTests that do not pass without any mutant, and do not count (%d):\n", len(leftOut))
+	}
+	for _, t := range leftOut {
+		fmt.Fprintf(out, "       %s: %s %s\n", t, t.baseline.Ending, t.baseline.Detail)
 	}
 }

@@ -140,7 +140,7 @@ func TestEveryPossibleMutantCompiles(t *testing.T) {
 func TestASeedChoosesItsSampleFromTheFilesInScope(t *testing.T) {
 	file := &fstest.MapFile{Data: []byte(example)}
 	checkout := fstest.MapFS{
-		tourPage:                    {Data: []byte("| [node/core.go](node/core.go) | Is read first. |\n")},
+		tourPage:                    {Data: []byte("| [node/core.go](node/core.go) | Is read first. |\n| [sim/rules.go](sim/rules.go) | Only checks. |\n")},
 		"node/core.go":              file,
 		"node/other.go":             file,
 		"disk/wal/log_test.go":      file,
