@@ -25,7 +25,8 @@ func Contents() []Section {
 			"read-permissions", "authentication", "migrating", "differences",
 		}},
 		{"Operate", []string{
-			"monitoring", "maintenance", "upgrading", "backup", "restore", "replace-server", "lost-majority", "corruption", "troubleshooting",
+			"monitoring", "maintenance", "upgrading", "backup", "restore", "undo", "volume-snapshots",
+			"replace-server", "lost-majority", "corruption", "troubleshooting",
 		}},
 		{"Reference", []string{"options", "examples", "histories", "limits", "metrics"}},
 		{Maintainers, []string{"simulator", "scenarios", "fault-injection"}},

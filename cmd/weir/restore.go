@@ -35,7 +35,8 @@ exist, only max_age and TTLs are turned off, and only if they would remove resto
 --replace-lost reads the backup of a lost stream twice, because it first checks that the restore can succeed. When the command compares a
 working stream with the restore point, the server may log the harmless warning "Backup of stream ... failed: no interest".
 
-The exit code is 1 if a stream is NOT RESTORED or has LOST data. Other warnings leave it at 0. "weir help restore" has the steps.`
+The exit code is 1 if a stream is NOT RESTORED or has LOST data. Other warnings leave it at 0. "weir help restore" has the steps,
+and "weir help undo" those for a purge or a bad deployment.`
 
 func restoreCommand() *cobra.Command {
 	var server connect.Settings

@@ -33,7 +33,7 @@ func (k ProblemKind) Remedy() string {
 		return "The server catches up automatically. Do not stop a healthy server until this one has caught up."
 	case ProblemSetAside:
 		return "Save these messages with weir salvage DIR --to BACKUP, and restore those that the cluster is missing. Then move the " +
-			"quarantined directory out of the data directory. See weir help restore."
+			"quarantined directory out of the data directory. See weir help volume-snapshots."
 	case ProblemSourceFailing:
 		return "Check that the origin exists and can be reached from this account, and that this stream has room for its messages and " +
 			"accepts them. The server keeps trying. See weir help mirrors."

@@ -13,7 +13,7 @@ import (
 	"weir/sim/internal/runbook"
 )
 
-// undoPurge follows "Undoing a purge" in restore.md. With the option kill=N, a first run is killed after N of its steps. No worker is
+// undoPurge follows "Undoing a purge" in undo.md. With the option kill=N, a first run is killed after N of its steps. No worker is
 // started again afterwards, because the consumers live on.
 func (r *run) undoPurge(s step) {
 	purged := r.stream(s.name)
