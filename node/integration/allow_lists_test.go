@@ -5,8 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"weir/model/rules"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
 )
@@ -88,5 +91,89 @@ func TestAStreamCapturesInboxesOnlyForAUserWhoMaySubscribeToThem(t *testing.T) {
 		if info := r.mustAPI("STREAM.INFO.TAP", ""); strings.Contains(info, `"messages":0`) == c.captures {
 			t.Errorf("%+v: the stream is %s", c, info)
 		}
+	}
+}
+
+// pushToInbox creates a consumer of the hub's stream ORDERS that delivers to the inbox of a new connection of the clerk.
+func (f *linkedSites) pushToInbox(r *rig) (received string) {
+	inbox := "_INBOX.push." + r.config.ServerName
+	clerk := f.login(r, "clerk", inbox)
+	f.must(f.hub.rigs[0], "CONSUMER.CREATE.ORDERS", `{"stream_name":"ORDERS","config":{"ack_policy":"none","deliver_subject":"`+inbox+`"}}`)
+	f.runFor(time.Second)
+	return r.read(clerk)
+}
+
+// A withheld delivery uses up an attempt. So a server may withhold only what the stream's leader would refuse to a new request.
+func TestUnlistedDeliveriesAreWithheldOnlyOnceTheUpgradeOfTheirStreamIsFinalized(t *testing.T) {
+	users := usersNamed(t, map[string]auth.PermissionsConfig{"clerk": {Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "orders.open"}}}})
+	coreOnly := func(c *engine.Config) { c.JetStream.Enabled = false }
+	for _, hold := range []rules.Version{rules.Oldest, 0} {
+		f := newLinkedSites(t, users, hold)
+		f.hub.add(func(c *engine.Config) { c.Auth, c.Linked = users, true; coreOnly(c) })
+		f.hub.connect(0, 2)
+		f.hub.connect(1, 2)
+		core := f.hub.rigs[2]
+		core.logged = f.hub.rigs[0].logged
+		f.fillOrders()
+		for name, r := range map[string]*rig{
+			"a site":                     f.addSite(1, users, event.Uplink{User: "admin"}),
+			"a site without JetStream":   f.addSite(2, users, event.Uplink{User: "admin"}, coreOnly),
+			"a server without JetStream": core,
+		} {
+			f.log.Reset()
+			got, binds := f.pushToInbox(r), hold == 0
+			warned := strings.Contains(f.log.String(), "before the upgrade is finalized")
+			if !strings.Contains(got, "<open>") || strings.Contains(got, "<secret>") == binds || warned == binds {
+				t.Errorf("with hold_version %d, the clerk at %s gets %q, and the log has %q", hold, name, got, &f.log)
+			}
+		}
+	}
+}
+
+func TestDeliveriesFromAServerThatIgnoresAllowListsAreNotWithheld(t *testing.T) {
+	const link = 7
+	users := usersNamed(t, map[string]auth.PermissionsConfig{
+		"clerk": {Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "rpc"}, Deny: []string{"orders.secret"}}},
+	})
+	f := newLinkedSites(t, users, 0)
+	f.hub.rigs[0].openLeaf(link, `"user":"admin","pass":"p"`)
+	for _, r := range []*rig{f.hub.rigs[0], f.hub.rigs[1], f.addSite(1, users, event.Uplink{User: "admin"})} {
+		clerk := f.login(r, "clerk", "_INBOX.push")
+		for _, stored := range []string{"orders.open", "orders.secret"} {
+			f.hub.rigs[0].send(link, "LMSG _INBOX.push $JS.ACK.ORDERS.C.1.1.1.1.0@"+stored+" 1\r\nx\r\n")
+		}
+		f.settle()
+		if got := r.read(clerk); !strings.Contains(got, "orders.open") || strings.Contains(got, "orders.secret") {
+			t.Errorf("the clerk at %s gets %q", r.config.ServerName, got)
+		}
+	}
+}
+
+func TestDeliveriesOfAnotherAccountAreNotWithheldBeyondALink(t *testing.T) {
+	const pull = "$JS.API.CONSUMER.MSG.NEXT.ORDERS.*"
+	hubUsers, err := auth.New(auth.Config{Users: []auth.User{{Name: "owner"}, {Name: "link", Password: "p", Account: "GUEST"}}, NoAuthUser: "owner"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := newLinkedSites(t, nil, 0, rightsConfig(t, "GUEST", nil,
+		exports.Account{Name: "$G", Exports: []exports.Export{
+			{Kind: exports.Service, Subject: pull, Responses: exports.Streamed}, {Kind: exports.Stream, Subject: "_INBOX.push"},
+		}},
+		exports.Account{Name: "GUEST", Imports: []exports.Import{
+			{Kind: exports.Service, Account: "$G", Subject: pull, To: "shop.next.*"}, {Kind: exports.Stream, Account: "$G", Subject: "_INBOX.push"},
+		}},
+	), func(c *engine.Config) { c.Auth = hubUsers })
+	users := usersNamed(t, map[string]auth.PermissionsConfig{"clerk": {Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "rpc"}}}})
+	site := f.addSite(1, users, event.Uplink{User: "link"})
+	clerk := f.login(site, "clerk", "_INBOX.push")
+
+	f.hub.expect(0, "$JS.API.STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.*"]}`, `"created"`)
+	f.hub.expect(0, "orders.new", "<new>", `"seq":1`)
+	for name, options := range map[string]string{"PULL": "", "PUSH": `,"deliver_subject":"_INBOX.push"`} {
+		f.hub.expect(0, "$JS.API.CONSUMER.CREATE.ORDERS."+name, `{"stream_name":"ORDERS","config":{"name":"`+name+`"`+options+`}}`, `"created"`)
+	}
+	pulled := f.ask(site, "clerk", "shop.next.PULL", "1")
+	if pushed := site.read(clerk); !strings.Contains(pulled, "<new>") || !strings.Contains(pushed, "<new>") {
+		t.Errorf("the clerk pulls %q, and is pushed %q", pulled, pushed)
 	}
 }

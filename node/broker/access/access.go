@@ -36,7 +36,7 @@ type Host interface {
 	CatalogIndex() uint64
 	// RulesScale returns the argument of readrules.Subscriber.AtScale, which is 0 outside of simulations.
 	RulesScale() consumer.Scale
-	// AllowListsBind reports whether rules.AllowListsBindBySubject is in force. It always is on a server without JetStream.
+	// AllowListsBind reports whether rules.AllowListsBindBySubject is in force in this cluster. It always is if no server has JetStream.
 	AllowListsBind() bool
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
 	CannotCheckReads(account string) string

@@ -143,7 +143,7 @@ func (r *reader) hides(m *subs.Message, queue string) bool {
 	switch {
 	case scope.named:
 		return false
-	case heldToAllowList && (!readrules.Permits(scope.rules, m.Subject) || r.lacksEntry(&scope, m.Subject)):
+	case heldToAllowList && (!readrules.Permits(scope.rules, m.Subject) || r.lacksEntry(&scope, m)):
 		r.user.conn.Table.Guard.Withheld(violations.DeliveryNotAllowed, m.Subject)
 		return true
 	case scope.rules != nil && readrules.Denies(scope.rules, m.Subject):
@@ -153,13 +153,15 @@ func (r *reader) hides(m *subs.Message, queue string) bool {
 	return !r.user.permissions.MayDeliver(m.Subject, queue) && r.rules.DeniesData()
 }
 
-// lacksEntry reports whether the allow list of a client keeps it from a stored subject. Until the upgrade is finalized, that is only logged.
-func (r *reader) lacksEntry(scope *readScope, stored []byte) bool {
-	if !readrules.Lacks(scope.listed, stored) {
+// lacksEntry reports whether the allow list of a client keeps it from a delivery. That is only logged until the upgrades of both this cluster
+// and the consumer's cluster are finalized.
+func (r *reader) lacksEntry(scope *readScope, m *subs.Message) bool {
+	stored := m.Subject
+	if m.ListCheck == subs.ListIgnored || !readrules.Lacks(scope.listed, stored) {
 		return false
 	}
 	conn := &r.user.conn
-	if conn.Host.AllowListsBind() {
+	if m.ListCheck == subs.ListChecked && conn.Host.AllowListsBind() {
 		return true
 	}
 	user := conn.Identity.User
