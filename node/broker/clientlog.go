@@ -26,7 +26,7 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 		wire.MaxSubscriptionsExceeded, wire.ParseError, wire.ProtocolViolation, wire.MessageHeaderViolation,
 		wire.NoRespondersRequiresHeaders, wire.BadClientProtocolVersion,
 		wire.WrongPort, wire.DuplicateLeafNode, wire.ClusterNamesIdentical, wire.MinimumVersionRequired, wire.SessionsUnavailable,
-		wire.ForeignSession:
+		wire.ForeignSession, wire.MessageNotStored:
 		text = reason.String()
 	default:
 		return line

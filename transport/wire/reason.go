@@ -39,6 +39,7 @@ const (
 	DuplicateClientID
 	SessionsUnavailable
 	ForeignSession
+	MessageNotStored
 	reasonEnd
 )
 
@@ -75,6 +76,7 @@ var reasonNames = [reasonEnd]string{
 	DuplicateClientID:             "Duplicate Client ID",
 	SessionsUnavailable:           "MQTT Sessions Unavailable",
 	ForeignSession:                "MQTT Session Not Authorized",
+	MessageNotStored:              "MQTT Message Not Stored",
 }
 
 // String returns the name that monitoring shows for the reason.
