@@ -105,6 +105,8 @@ type Server interface {
 	NextID() ident.Conn
 	// Stopping reports whether the server refuses new sessions because it shuts down. The lock is held.
 	Stopping() bool
+	// ShuttingDown reports whether a shutdown has begun, which is earlier. It does not need the lock.
+	ShuttingDown() bool
 	// WriteDeadline returns the default for Options.WriteDeadline.
 	WriteDeadline() time.Duration
 	// Release takes back a buffer that has been written.

@@ -104,7 +104,8 @@ func jitter(d time.Duration) time.Duration {
 	return d/2 + rand.N(d)
 }
 
-// logDialError logs the first failed attempt as an error and later ones at debug level.
+// logDialError logs the first failed attempt as an error and later ones at debug level. A server that shuts down still dials, because
+// it may have leaderships to hand over. But its failures are no errors, since the other servers are often stopped at the same time.
 func (m *Mesh) logDialError(r *route, attempt int, err error) {
 	if m.context.Err() != nil {
 		return
@@ -115,7 +116,7 @@ func (m *Mesh) logDialError(r *route, attempt int, err error) {
 		m.logError(fmt.Sprintf("Error trying to connect to route %s: %v", r.Address, err))
 		return
 	}
-	if attempt == 1 {
+	if attempt == 1 && !m.server.ShuttingDown() {
 		m.log.Error(line)
 		return
 	}

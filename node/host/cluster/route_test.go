@@ -112,6 +112,18 @@ func meshed(all []*linked) bool {
 	return true
 }
 
+func TestAServerThatHasGoneIsAnErrorUnlessThisOneShutsDownToo(t *testing.T) {
+	for level, shuttingDown := range map[string]bool{"ERROR": false, "DEBUG": true} {
+		b := link(t, who{name: "b", id: 2, boot: 2}, Options{})
+		address := b.mesh.Advertised()
+		a := link(t, who{name: "a", id: 1, boot: 1}, Options{Routes: []Route{{Address: address}}})
+		a.expect("up b")
+		a.shuttingDown.Store(shuttingDown)
+		b.mesh.Stop()
+		a.lines.await(t, "level="+level+` msg="Error trying to connect to route `+address+" (attempt 1)")
+	}
+}
+
 // TestLearnedServersAreForgottenAfterTheirRetries gossips the address of a server that does not exist.
 func TestLearnedServersAreForgottenAfterTheirRetries(t *testing.T) {
 	a := link(t, who{name: "a", id: 1, boot: 1}, Options{Retries: 2})
