@@ -1,5 +1,5 @@
 # Reads the events of `go test -json`. It prints a line for each package as that package ends, and the output of all failed tests at the
-# end, where the reader will look for it.
+# end, where the reader will look for it. If the variable total is the number of packages, each line also says how many have ended.
 
 # text returns a field of the current event, without the escapes of JSON.
 function text(name,    rest, value, escape) {
@@ -40,6 +40,7 @@ action == "build-output" { failures = failures text("Output") }
 action == "output" {
 	line = text("Output")
 	if (test == "" && line ~ /^(ok  |FAIL)\t/) {
+		if (total) printf "%3d of %d  ", ended + 1, total
 		printf "%s", line
 		fflush()
 	}
@@ -57,6 +58,9 @@ action == "fail" && test == "" {
 
 action == "fail" { failures = failures (test == "" ? "" : "=== failed: " package " " test "\n") output[key] }
 
-action ~ /^(pass|fail|skip)$/ { delete output[key] }
+action ~ /^(pass|fail|skip)$/ {
+	delete output[key]
+	if (test == "") ended++
+}
 
 END { if (failures != "") printf "\n== what has failed\n%s", failures }

@@ -159,8 +159,9 @@ func (s *summary) print(w io.Writer, o *Options, servers int) {
 		return
 	}
 
-	fmt.Fprintf(w, "Simulated %s for %s of virtual time, with %s.\n",
-		english.Plural(servers, "server", ""), s.virtual.Round(time.Second), english.Plural(s.operations, "client operation", ""))
+	fmt.Fprintf(w, "Simulated %s for %s of virtual time, with %s and %s.\n",
+		english.Plural(servers, "server", ""), s.virtual.Round(time.Second),
+		english.Plural(s.requests, "request", ""), english.Plural(s.trialCuts, "trial power cut", ""))
 	s.printVerdict(w)
 	// The sentence does not depend on the counts, because only the anomalies with a name are counted.
 	fmt.Fprintln(w, "The checks tolerate some results, such as a request that fails while its server is down;")

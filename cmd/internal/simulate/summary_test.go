@@ -148,7 +148,7 @@ func TestSweepEndsWithAShortSummaryUnlessDetailsAreAskedFor(t *testing.T) {
 	o.Details = true
 	Main(o, &detailed)
 
-	want := regexp.MustCompile(`^Simulated 1 server for \w+ of virtual time, with [\d,]+ client operations.
+	want := regexp.MustCompile(`^Simulated 1 server for \w+ of virtual time, with [1-9][\d,]* requests and [\d,]+ trial power cuts?.
 No violation was found in 1 run with .*
 Checked: .*
 The checks tolerate .*
