@@ -86,7 +86,7 @@ func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
 }
 
 func (q *leafQueue) stepTimers(step deadline.Step, lifetimeStays bool) {
-	q.Session.stepTimers(step, lifetimeStays)
+	q.session.stepTimers(step, lifetimeStays)
 	q.awaited.until = moveDeadline(step, q.awaited.until, StreamPatience)
 }
 

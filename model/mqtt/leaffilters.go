@@ -6,32 +6,44 @@ import (
 	"weir/model/cost"
 )
 
-// A leaf queue (leafqueue.go) has to know what the system at the far end of its link wants, even while the link is down. So the far end
-// sends a list of filters. Each is a subject pattern with a Want, which says whether a stream, a persistent session or only some other
-// subscription wants the messages. A filter arrives as an Interest, and the queue keeps it as a Subscription of its session.
+// This file keeps the filters of a leaf queue, which say what messages the queue takes.
 //
-// The first list of a connection is complete (LeafArgs.Whole), and later lists may have only changes. When the link fails, the queue keeps
-// the filters of streams and persistent sessions, and forgets the others. The messages for those two are called durable.
+// A leaf queue stores MQTT messages for the system at the far end of a leaf connection (a link). It has to know what
+// that system wants even while the link is down, when it cannot ask. So the far end sends a list of filters in advance.
+// A filter is a subject pattern together with a Want, a set of bits that says who is asking. For example, a site may
+// send these to its hub:
+//
+//	pattern      Want             who asks               after the link fails
+//	prices.>     WantedByStream   a stream               kept
+//	commands.*   WantedBySession  a persistent session   kept
+//	status       WantedLive       a clean session        forgotten
+//
+// A message at QoS 1 or 2 that matches one of the first two filters is called durable, because the queue keeps it
+// through an outage.
+//
+// The first list on each link is complete, and later lists may have only the changes. A filter travels as an Interest.
+// The queue stores it as a Subscription of its session, so that the table can match filters like any subscriptions.
 
 // unwanted is the Want of a pattern for which a queue has no filter.
 const unwanted = 0
 
-// Want returns who wants the messages at the far end, if the subscription is a filter of a leaf queue, and otherwise no bits.
+// Want returns who at the far end wants the messages of a filter. It is zero for the subscription of a client.
 func (sub *Subscription) Want() Want { return sub.want }
 
-// applySelectLeaf applies a SelectLeaf, which brings a list of filters and may bring the far end's marks.
+// applySelectLeaf applies the operation SelectLeaf, by which a gateway passes on a list of filters from the far end. It
+// records the filters, and then sends whatever they have unblocked.
 func (q *leafQueue) applySelectLeaf(args *LeafArgs) {
 	hadSlowStreams := q.slow.any()
 	q.setFilters(args)
-	q.updateAwaitedStreams(args.Interests)
-	q.checkMarks(args.Received)
-	q.sendPastSlowStreams(hadSlowStreams, args.Interests)
+	q.updateAwaitedStreams(args.Interests) // a stream that was missing may have been restored
+	q.checkMarks(args.Received)            // the far end may turn out to have lost retained messages
+	q.overtakeSlowStreams(hadSlowStreams, args.Interests)
 }
 
-// setFilters records a list of filters from the far end.
+// setFilters records a list of filters from the far end. A complete list (args.Whole) replaces all former filters.
 func (q *leafQueue) setFilters(args *LeafArgs) {
-	t := q.table
-	q.touch()
+	t := q.session.table
+	q.session.touch()
 	t.meter.Work += cost.Of(len(args.Interests), cost.Visit)
 
 	isFirstList := args.Whole && !q.hasFilters
@@ -45,7 +57,7 @@ func (q *leafQueue) setFilters(args *LeafArgs) {
 	}
 	q.slow.names = args.SlowStreams
 
-	if isFirstList && q.queue.Len() > 0 {
+	if isFirstList && q.session.queue.Len() > 0 {
 		q.dropUnwantedOfOtherLeafNodes()
 	}
 }
@@ -56,7 +68,7 @@ func (q *leafQueue) removeFiltersExcept(list []Interest) {
 	for _, i := range list {
 		listed[i.Pattern] = true
 	}
-	for _, filter := range slices.Clone(q.subscriptions) {
+	for _, filter := range slices.Clone(q.session.subscriptions) {
 		if !listed[filter.Filter.Pattern] {
 			q.setFilter(filter.Filter.Pattern, unwanted)
 		}
@@ -65,59 +77,70 @@ func (q *leafQueue) removeFiltersExcept(list []Interest) {
 
 // setFilter records who wants the messages of a pattern at the far end. With unwanted, it removes the filter.
 func (q *leafQueue) setFilter(pattern string, want Want) {
-	filter := &Subscription{Filter: Filter{Pattern: pattern}, want: want, session: &q.Session}
+	filter := &Subscription{Filter: Filter{Pattern: pattern}, want: want, session: &q.session}
 	if want&wantedDurably != 0 {
 		filter.Options.QoS = 1 // only for operators, who see the filter as a subscription
 	}
 
-	at, existed := q.findSubscription(filter.Filter)
+	at, existed := q.session.findSubscription(filter.Filter)
 	if existed {
-		former := q.subscriptions[at]
+		former := q.session.subscriptions[at]
 		if former.want == want && former.Options == filter.Options {
 			return
 		}
 		former.unindex()
-		q.subscriptions = slices.Delete(q.subscriptions, at, at+1)
+		q.session.subscriptions = slices.Delete(q.session.subscriptions, at, at+1)
 	}
 
-	// The filters may exceed StateBytesMax, because nobody could be told of a refusal. The gateway bounds their number instead.
+	// A client's subscription would be refused if the table is over StateBytesMax. A filter is not, because the far end
+	// could not be told. The gateway bounds the number of filters instead.
 	if want != unwanted {
-		q.subscriptions = slices.Insert(q.subscriptions, at, filter)
+		q.session.subscriptions = slices.Insert(q.session.subscriptions, at, filter)
 		filter.index()
 	}
 }
 
-// dropUnwantedOfOtherLeafNodes is called after the first list of filters. Until then, a hub's queue for a leaf node has taken the messages
-// of all other leaf nodes, which are marked as Sideways. Even one second of their traffic could occupy a slow link for minutes.
+// dropUnwantedOfOtherLeafNodes cleans up a hub's queue for a new site, once the site's first filters have arrived.
+//
+// Until then the hub could not know what the site wants, and has queued everything for it, including the messages of
+// all other sites. Even one second of a large fleet's traffic could occupy a slow link for minutes. So the messages of
+// other sites now leave the queue unless a filter asks for them.
 func (q *leafQueue) dropUnwantedOfOtherLeafNodes() {
-	q.extract(func(m Queued) (drop bool) {
-		needsFilter := Passage(m.Passage)&Sideways != 0 && !m.Retain // all systems are to have the same retained values
-		return needsFilter && !q.hasFilterFor(&m, durableWants(Sideways)|WantedLive)
+	q.session.extract(func(m Queued) (drop bool) {
+		fromOtherLeafNode := Passage(m.Passage)&Sideways != 0
+		if !fromOtherLeafNode || m.Retain { // retained messages go to all systems, with or without a filter
+			return false
+		}
+		return !q.hasFilterFor(&m, durableWants(Sideways)|WantedLive)
 	})
 	q.advance()
 }
 
-// hasFilterFor reports whether the queue has a filter that matches a stored message, and whose Want has at least one bit of wants.
+// hasFilterFor reports whether the queue has a filter that matches a stored message, and whose Want has at least one
+// bit of wants.
 func (q *leafQueue) hasFilterFor(m *Queued, wants Want) bool {
-	return slices.ContainsFunc(q.table.leafs.routesFor(m.Seq), func(r *route) bool { return q.wantIn(r)&wants != 0 })
+	return slices.ContainsFunc(q.session.table.leafs.routesFor(m.Seq), func(r *route) bool { return q.wantIn(r)&wants != 0 })
 }
 
-// wantIn returns the want of this queue's filter in a route, or unwanted. A route has the filters of all queues with one pattern.
+// wantIn returns the Want of this queue's filter in a route, or unwanted if it has none there. A route is the table's
+// index entry for one pattern, and lists the filters of all queues with that pattern.
 func (q *leafQueue) wantIn(r *route) Want {
-	if at := r.find(&q.Session); at < len(r.members) && r.members[at].session == &q.Session {
+	if at := r.find(&q.session); at < len(r.members) && r.members[at].session == &q.session {
 		return r.members[at].want
 	}
 	return unwanted
 }
 
-// isDurable reports whether the far end needs a message of the queue even after an outage, by the filters that the queue has now.
+// isDurable reports whether the far end needs a message of the queue even after an outage, by the filters that the
+// queue has now.
 func (q *leafQueue) isDurable(m *Queued) bool {
 	wants := q.durableWantsFor(m)
 	return wants != unwanted && q.hasFilterFor(m, wants)
 }
 
-// durableWantsFor returns the wants that would make a message of the queue durable. There are none if it was published at
-// QoS 0, or if the message is a retained value that is only resent (leafsync.go).
+// durableWantsFor returns who would have to ask for a queued message to make it durable. Nobody can if the message was
+// published at QoS 0, or if it is a retained value that is only sent again in case the far end lacks it
+// (leafresend.go).
 func (q *leafQueue) durableWantsFor(m *Queued) Want {
 	if isResent(m) || m.PublishedAtQoS0 {
 		return unwanted
@@ -125,5 +148,6 @@ func (q *leafQueue) durableWantsFor(m *Queued) Want {
 	return durableWants(Passage(m.Passage))
 }
 
-// isOwedToStreams reports whether a stream at the far end has to get a message of the queue, provided that the stream has its subject.
+// isOwedToStreams reports whether a queued message is of a kind that streams at the far end get from the queue. It does
+// not check that any stream has asked for the subject.
 func (q *leafQueue) isOwedToStreams(m *Queued) bool { return q.durableWantsFor(m)&WantedByStream != 0 }

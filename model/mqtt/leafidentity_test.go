@@ -164,7 +164,7 @@ func TestQueueWithAnIdentityIsNotRestoredAtVersion17(t *testing.T) {
 }
 
 func TestOnlyANamesakeOfTheHubIsAwaited(t *testing.T) {
-	hub := func(l *LeafLogin) { l.Up, l.Remote = true, 1 }
+	hub := func(l *LeafLogin) { l.IsHub, l.Remote = true, 1 }
 	for name, test := range map[string]struct {
 		next  *LeafLogin
 		waits bool
@@ -207,7 +207,7 @@ func TestImportKeepsItsPassage(t *testing.T) {
 }
 
 func TestImportedValueIsNotResentToItsHub(t *testing.T) {
-	hub := siteLogin(func(l *LeafLogin) { l.Up, l.Remote = true, 1 })
+	hub := siteLogin(func(l *LeafLogin) { l.IsHub, l.Remote = true, 1 })
 	for sender, want := range map[uint64]int{hub.FarSystem(): 0, 0: 1} { // order-free: independent cases
 		f := newFixture()
 		f.do(openSite(hubConn, hub), selectOp(hubConn), awayOp(hubConn))
@@ -239,7 +239,7 @@ func TestImportSkipsOnlyARepetitionThatItHasTaken(t *testing.T) {
 }
 
 func TestImportDoesNotReturnToItsHub(t *testing.T) {
-	hub := func(remote uint64) func(*LeafLogin) { return func(l *LeafLogin) { l.Up, l.Remote = true, remote } }
+	hub := func(remote uint64) func(*LeafLogin) { return func(l *LeafLogin) { l.IsHub, l.Remote = true, remote } }
 	f := newFixture()
 	f.do(openSite(hubConn, siteLogin(hub(1))), openSite(depotConn, siteLogin(hub(2), newName, newDirectory)))
 

@@ -6,20 +6,28 @@ import (
 	"weir/spec/assert"
 )
 
-// A stream at the far end of a link (leafqueue.go) may take messages more slowly than they cross, or not at all. The far end then parks those
-// messages in a queue for the stream (leafparked.go). But one parked queue serves all leaf nodes of a hub, and would overflow while each
-// of them has ample storage. So when the far end sends its filters, which say what subjects it wants, it adds the flag WantedLater to the
-// filters of such a stream. That stream is called slow, and the messages for it stay in the leaf queue here.
+// This file lets a site keep the messages for a stream of its hub that cannot keep up.
 //
-// Suppose that a meter publishes readings for a full stream, and that a till publishes sales for a session. The next reading stays at the
-// front of the queue, and all later messages of the meter wait behind it, so that they keep their order. The sales overtake the queue. When the
-// stream has caught up, the far end sends its filters without WantedLater, and the readings cross.
+// A site sends the MQTT messages of its leaf queue to the hub. If the hub's stream is full or slow, the hub at first
+// stores them in a waiting queue of its own (leafparked.go). But that one queue serves all sites, and would overflow
+// while each site has ample storage. So the hub pushes back: it adds the flag WantedLater to the filters by which it
+// asks for the stream's subjects. The stream is then called slow, and its messages stay in the site's queue.
+//
+// Other messages must not be stuck behind them. They overtake, as long as that keeps the order within each publisher
+// and each topic. For example, a meter publishes readings for the slow stream, and a till publishes sales for a
+// session:
+//
+//	queue:  reading 1, sale 1, reading 2, sale 2
+//	sent:   sale 1, sale 2           while the stream is slow
+//	sent:   reading 1, reading 2     once the hub has sent its filters without WantedLater
 
-// overtakingBytesMax bounds the unacknowledged deliveries that have overtaken a queue while a stream is slow. It may exceed the window,
-// because the queue stands still then, so that they cannot starve it. The excess has its positions, and is sent as the window has room.
+// overtakingBytesMax bounds the unacknowledged messages that have overtaken the queue while a stream is slow. Normally
+// such messages get only a part of the link's window, so that they cannot starve the queue. Now the queue stands still
+// anyway, so the bound is generous. The messages beyond the window are sent as acknowledgements make room.
 const overtakingBytesMax = 16 * LeafWindowBytesMax
 
-// slowStreams is what a connected queue knows of the far end's streams that are far behind. It is zero while the queue is disconnected.
+// slowStreams is what a connected queue knows of the far end's streams that are far behind. It is zero while the queue
+// is disconnected.
 type slowStreams struct {
 	// names is the latest LeafArgs.SlowStreams. Only operators see it.
 	names string
@@ -29,41 +37,43 @@ type slowStreams struct {
 
 func (s *slowStreams) any() bool { return s.filters > 0 }
 
-// countSlow keeps slowStreams.filters up to date when a subscription is added (sign 1) or removed (sign -1). It does nothing for the
-// subscription of a client, because only the filter of a leaf queue can have WantedLater.
+// countSlow keeps slowStreams.filters up to date when a subscription is added (sign 1) or removed (sign -1). It does
+// nothing for the subscription of a client, because only the filter of a leaf queue can have WantedLater.
 func (sub *Subscription) countSlow(sign int) {
 	if sub.want&WantedLater != 0 {
 		q := sub.session.leaf
 		q.slow.filters += sign
-		assert.True(q.slow.filters >= 0, "a filter that ends was counted", q.serial)
+		assert.True(q.slow.filters >= 0, "a filter that ends was counted", q.session.serial)
 	}
 }
 
-// isForSlowStream reports whether a message has to stay in the queue, because the stream for it is slow. It must not be used for a
-// message that has its position already: the far end takes positions in order, so holding one back would hold back all later ones.
+// isForSlowStream reports whether a message has to stay in the queue, because the stream for it is slow. It must not be
+// used for a message that has its position already: the far end takes positions in order, so holding one back would
+// hold back all later ones.
 func (q *leafQueue) isForSlowStream(m *Queued) bool {
 	return q.slow.any() && q.isOwedToStreams(m) && q.hasFilterFor(m, WantedLater)
 }
 
-// sendPastSlowStreams sends what can be sent now that the queue has recorded a list of filters from the far end. hadSlowStreams says
-// whether any stream was slow before that list.
-func (q *leafQueue) sendPastSlowStreams(hadSlowStreams bool, filters []Interest) {
+// overtakeSlowStreams sends what a new list of filters from the far end has unblocked. hadSlowStreams says whether any
+// stream was slow before that list.
+func (q *leafQueue) overtakeSlowStreams(hadSlowStreams bool, filters []Interest) {
 	if hadSlowStreams {
 		q.advance() // a stream may have caught up
 	}
 	isOfSlowStream := func(filter Interest) bool { return filter.Want&WantedLater != 0 }
 	if slices.ContainsFunc(filters, isOfSlowStream) {
-		// The messages of other publishers that are queued already must not wait for that stream. While a stream is slow, all
-		// publishers count as quiet, so this sends each message that can pass without breaking the order of a topic or a publisher.
+		// The messages of other publishers that are queued already must not wait for that stream. While a stream is
+		// slow, all publishers count as quiet, so this sends each message that can pass without breaking the order of a
+		// topic or a publisher.
 		q.sendQuietPublishers()
 	}
 }
 
-// hasRoomToOvertake reports whether the deliveries that have overtaken the queue are below their bound. That bound is usualBytesMax, or
-// overtakingBytesMax while a stream is slow.
+// hasRoomToOvertake reports whether the deliveries that have overtaken the queue are below their bound. That bound is
+// usualBytesMax, or overtakingBytesMax while a stream is slow.
 func (q *leafQueue) hasRoomToOvertake(usualBytesMax int) bool {
 	if q.slow.any() {
-		return q.window.Usage().Overtaking < overtakingBytesMax
+		return q.session.window.Usage().Overtaking < overtakingBytesMax
 	}
-	return q.window.Usage().Overtaking < int64(usualBytesMax)
+	return q.session.window.Usage().Overtaking < int64(usualBytesMax)
 }

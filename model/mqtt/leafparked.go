@@ -9,20 +9,20 @@ import (
 	"weir/model/rules"
 )
 
-// A message that has crossed a link (leafqueue.go) may be meant for a stream of this system that has no room for it. If the far end had to
-// keep the message, that one stream would stop all topics of the link. So the gateway, which is the server with the link, parks the message:
-// it stores it in a queue for that stream, and then acknowledges it to the far end. Later messages for the stream are parked behind it, so
-// that they stay in order.
+// This file stores the messages that have arrived over a leaf connection for a stream that cannot take them.
 //
-// A gateway empties a parked queue as it does the queue of a link, with OpenLeaf and AckLeaf, but gives the messages to the stream. A parked
-// message therefore has two positions:
+// The sender deletes its messages in order, as they are acknowledged. If we waited for a full stream before
+// acknowledging, that one stream would stop all topics of the connection. So the receiving server parks the message
+// instead: it commits the message to a queue for that stream, and acknowledges it. Later messages for the stream are
+// parked behind it. When the stream has room, a server reads the parked queue and gives the messages to the stream.
 //
-//   - The position under which it has crossed the link is saved in its header. The stream skips a position that it has taken before, so it
-//     stores the message once, however often the message is parked or offered.
-//   - Its position in the parked queue serves only for the AckLeaf that removes it from there, once the stream has committed it.
+// The stream must still store each message exactly once. Each message has a position, its number in the sender's queue,
+// and a stream skips any position up to the highest that it has stored. Two things follow:
 //
-// A message must not be parked without the one before it, or the stream would later skip that one. So the header also names the message before
-// it, and the parked queue keeps marks just as a stream does (package marks). If it has no room for 7, it refuses 9 too, because 9 names 7.
+//   - A parked message keeps that position in its header, so it does no harm to park or to offer it twice.
+//   - No message may be parked without the one before it, which its header names too. Suppose that there is no room to
+//     park 7, and then room for 9. If 9 were parked, it would reach the stream first, and the stream would later skip 7.
+//     So the queue refuses 9 as well, and both are offered again.
 
 // parkedPrefix precedes the name of a stream in the id of its parked queue.
 const parkedPrefix = LeafPrefix + "stream/"
@@ -36,13 +36,14 @@ func (q *parkedQueue) listIn(set *leafQueues) *[]*leafQueue { return &set.parked
 func (q *parkedQueue) allowsOvertaking() bool { return false }
 
 // The messages have been acknowledged to the far end, so max_queued does not apply to them.
-func (q *parkedQueue) lengthMax() int { return q.table.leafs.lengthMax() }
+func (q *parkedQueue) lengthMax() int { return q.session.table.leafs.lengthMax() }
 
-// An empty parked queue is not worth keeping. The next Park creates a new one, and is at worst repeated for lack of the marks.
+// An empty parked queue is removed at once. The next message creates a new one, which at worst parks a repetition that
+// the stream then skips.
 func (q *parkedQueue) idleExpiry() uint32 { return 0 }
 
-// OfAccount is part of the LeafLogin.Stream for a stream of another account, which imports the messages from this one, as in
-// "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
+// OfAccount is part of the LeafLogin.Stream for a stream of another account, which imports the messages from this one,
+// as in "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
 const OfAccount = " of account "
 
 // OfImporter reports whether a LeafLogin.Stream names a stream of an importing account.
@@ -51,8 +52,9 @@ func OfImporter(stream string) bool { return strings.Contains(stream, OfAccount)
 // InboxPrefix begins the reply subjects under which a gateway awaits the answers of streams.
 const InboxPrefix = "$MQTT.inbox."
 
-// isBoundedBySenders reports whether a mailbox is a parked queue whose overflow stays at the far ends. Such a queue stops growing well
-// within its share of storage and memory, so it is never the cause of a shortage, and no eviction takes its messages.
+// isBoundedBySenders reports whether a mailbox is a parked queue that makes its senders wait when it grows. Such a
+// queue stays well within its share of storage and memory, so evictions spare it. The queue for a stream of an
+// importing account does not qualify, because another account must not be able to stop the link.
 func (box *mailbox) isBoundedBySenders() bool {
 	if box.session == nil || box.session.leaf == nil {
 		return false
@@ -61,50 +63,66 @@ func (box *mailbox) isBoundedBySenders() bool {
 	return stream != "" && !OfImporter(stream) && box.table.has(rules.MQTTSendersKeepOverflow)
 }
 
-// UnevictableBytes returns the size of the messages in the queues that are bounded by their senders. Replicas may differ in it.
+// UnevictableBytes returns the size of the messages in the queues that are bounded by their senders. Replicas may
+// differ in it.
 func (t *Table) UnevictableBytes() (bytes int64) {
 	for _, q := range t.leafs.parked {
-		if q.isBoundedBySenders() {
-			bytes += q.queue.Bytes() + q.window.Usage().Bytes
+		if q.session.isBoundedBySenders() {
+			bytes += q.session.queue.Bytes() + q.session.window.Usage().Bytes
 		}
 	}
 	return bytes
 }
 
-// park applies a Park, which adds a message to the parked queue of a stream. op.Conn has the queue of the link that the message came over.
+// park applies the operation Park, which adds a message to the parked queue of a stream.
 func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
-	t := set.table
-	keepsMarks := t.has(rules.MQTTSendersKeepOverflow)
-	offer, _, _ := marks.CutHeader(op.Message.Header)
-	if keepsMarks && !set.hasParked(op.Leaf.Stream, offer.After) {
-		return NotParked
+	if !set.table.has(rules.MQTTSendersKeepOverflow) {
+		return set.parkWithoutOrderCheck(g, op)
 	}
 
+	offer, _, _ := marks.CutHeader(op.Message.Header)
+	if !set.hasParked(op.Leaf.Stream, offer.After) {
+		return NotParked // the message before this one was refused
+	}
 	q := set.queueWithRoomFor(g, op)
-	switch {
-	case q == nil && keepsMarks:
+	if q == nil {
 		return NotParked
-	case q == nil:
-		// Without marks, only the end of the connection keeps its later messages from being parked ahead of this one.
-		g.sessions[op.Conn].disconnect()
-		return Refused
-	case keepsMarks && !q.received.Passed(offer.At):
+	}
+	if !q.received.Passed(offer.At) {
 		q.received.Advance(offer.At)
 	}
-
-	stored := t.store(&op.Message, ForeignPublisher)
-	q.enqueue(stored)
-	t.held.Release(stored.Seq) // the reference from store; the queue has taken its own
+	q.storeAndEnqueue(&op.Message)
 	return Done
 }
 
-// hasParked reports whether the queue of a stream has been given the message with a position. That is true of the zero position.
+// parkWithoutOrderCheck is park for the log entries of older releases, whose queues did not remember positions.
+func (set *leafQueues) parkWithoutOrderCheck(g *Gateway, op *Op) Outcome {
+	q := set.queueWithRoomFor(g, op)
+	if q == nil {
+		// Only the end of the connection can keep its later messages from being parked ahead of this one.
+		g.sessions[op.Conn].disconnect()
+		return Refused
+	}
+	q.storeAndEnqueue(&op.Message)
+	return Done
+}
+
+// storeAndEnqueue stores a message that only this queue gets.
+func (q *leafQueue) storeAndEnqueue(m *Message) {
+	t := q.session.table
+	stored := t.store(m, ForeignPublisher)
+	q.enqueue(stored)
+	t.held.Release(stored.Seq) // stored messages count their references, and the queue has taken its own
+}
+
+// hasParked reports whether the queue of a stream has been given the message with a position. That is true of the zero
+// position.
 func (set *leafQueues) hasParked(stream string, at marks.Position) bool {
 	return at.Number == 0 || slices.ContainsFunc(set.parked, func(q *leafQueue) bool { return q.login.Stream == stream && q.received.Passed(at) })
 }
 
-// queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if the Park has to
-// be refused.
+// queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if
+// the Park has to be refused.
 func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 	t, stream := set.table, op.Leaf.Stream
 	hasStorage := !set.storageFull && t.stream.Writable() && t.stream.HasRoom(&op.Message)
@@ -117,9 +135,10 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 		return nil
 	}
 
-	// A full queue normally refuses the message, which then stays at the far end. It takes the message and drops its oldest one in two
-	// cases: the stream of another account must not hold up this account's link, and before rules.MQTTSendersKeepOverflow no queue refused.
-	isFull := q.queue.Len() >= q.kind.lengthMax()
+	// A full queue normally refuses the message, which then stays at the far end. It takes the message and drops its
+	// oldest one in two cases: the stream of another account must not hold up this account's link, and before
+	// rules.MQTTSendersKeepOverflow no queue refused.
+	isFull := q.session.queue.Len() >= q.kind.lengthMax()
 	dropsOldest := OfImporter(stream) || !t.has(rules.MQTTSendersKeepOverflow)
 	if isFull && !dropsOldest {
 		return nil
@@ -140,8 +159,8 @@ type ParkedQueue struct {
 func (t *Table) Parked() iter.Seq[ParkedQueue] {
 	return func(yield func(ParkedQueue) bool) {
 		for _, q := range t.leafs.parked {
-			bytes := q.queue.Bytes() + q.window.Usage().Bytes
-			info := ParkedQueue{Stream: q.login.Stream, Messages: q.messages(), Bound: q.kind.lengthMax(), Bytes: bytes}
+			bytes := q.session.queue.Bytes() + q.session.window.Usage().Bytes
+			info := ParkedQueue{Stream: q.login.Stream, Messages: q.session.messages(), Bound: q.kind.lengthMax(), Bytes: bytes}
 			if info.Messages > 0 && !yield(info) {
 				return
 			}

@@ -24,7 +24,7 @@ const (
 func openOp(conn ident.Conn) Op {
 	login := &LeafLogin{Name: fmt.Sprint("far", conn), System: uint64(conn), Sends: FromLeafNode, Everything: true}
 	if conn == hubConn {
-		login.Up, login.Sends, login.Remote = true, FromHub, 1
+		login.IsHub, login.Sends, login.Remote = true, FromHub, 1
 	}
 	return Op{Kind: OpenLeaf, Conn: conn, Leaf: &LeafArgs{Login: login}}
 }
@@ -406,7 +406,7 @@ func drawLeafOp(t *rapid.T) Op {
 		op := openOp(ident.Conn(rapid.IntRange(int(hubConn), int(depotConn)).Draw(t, "far")))
 		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf, ProbeLeaf}).Draw(t, "open"), conn
 		op.Leaf.Login.Isolated = rapid.IntRange(0, 5).Draw(t, "isolated") == 0
-		if op.Leaf.Login.Up && rapid.Bool().Draw(t, "rebuilt") {
+		if op.Leaf.Login.IsHub && rapid.Bool().Draw(t, "rebuilt") {
 			op.Leaf.Login.System = rebuiltSystem
 		}
 		if rapid.Bool().Draw(t, "known") {

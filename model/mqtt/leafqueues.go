@@ -6,24 +6,30 @@ import (
 
 	"weir/model/cost"
 	"weir/model/mqtt/internal/codec"
-	"weir/model/mqtt/internal/retained"
 	"weir/model/rules"
 	"weir/spec/assert"
 )
 
-// A table has one leaf queue for each system at the far end of a link, and one parked queue for each stream that has had no room for
-// messages from links. This file keeps the set of those queues, hands each operation to its queue, and answers questions about the set.
-// leafqueue.go explains the queues and defines the terms.
+// This file keeps the set of all leaf queues of a session table, and hands each operation from the log to its queue.
+//
+// A leaf queue stores MQTT messages for the system at the far end of a leaf connection (a link). A table also has a
+// parked queue for each local stream that has had no room for messages from links. So a regional hub might have one
+// queue for the central hub above it, 500 for the sites below it, and one for a full stream.
+//
+// Operations come from gateways, which are the servers that have the links. An operation finds its queue in one of two
+// ways. When a link comes up, the gateway describes the far end by a login, and the table searches for the queue or
+// creates it (applyByLogin). From then on the queue belongs to one connection of that gateway, and operations just name
+// the connection (apply).
 
 // noToken is the Notice.Token of an outcome that carries no number.
 const noToken = 0
 
-// leafQueues is the set of all leaf queues of a table. Its lists and its index are derived from Table.mailboxes, and the other fields
-// matter only within one command, so no checkpoint has any of it.
+// leafQueues is the set of all leaf queues of a table. It is not saved in checkpoints: its lists and its index are
+// rebuilt from the table's sessions, and the other fields matter only while one command is applied.
 type leafQueues struct {
 	table *Table
-	// Each queue that has not ended is in exactly one of these lists, which are ordered by age. hubs and leafNodes have the queues of links,
-	// by what their far end is to this system. parked has the queues for streams.
+	// Each queue that has not ended is in exactly one of these lists, which are ordered by age. hubs and leafNodes have
+	// the queues of links, by what their far end is to this system. parked has the queues for streams.
 	hubs, leafNodes, parked []*leafQueue
 	// awaitingFilters has those leafNodes that have never sent a complete list of filters, in any order.
 	awaitingFilters []*leafQueue
@@ -32,22 +38,25 @@ type leafQueues struct {
 
 	// storageFull is Batch.Full of the batch that is being applied.
 	storageFull bool
-	// missedMessage is set by noteMissed, and cleared by each Table.distribute. It makes the outcome of a Publish or an Import Unqueued.
+	// missedMessage says that a queue has wanted the current message, and has not got it for lack of storage. The
+	// publisher's gateway is then told so, by the outcome Unqueued.
 	missedMessage bool
 
-	// These buffers are reused to avoid allocations. recipients is the result of findRecipients, and scratchSubject holds one subject.
+	// These buffers are reused to avoid allocations. recipients is the result of findRecipients, and scratchSubject
+	// holds one subject.
 	recipients     []recipient
 	scratchSubject []byte
 }
 
-// apply applies an operation on a leaf queue, and returns the contents of the Notice for the gateway. op.go describes each kind.
+// apply applies an operation on a leaf queue, and returns the contents of the Notice for the gateway. op.go describes
+// each kind.
 func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	if op.Leaf != nil && op.Leaf.Login != nil {
 		return set.applyByLogin(g, op)
 	}
 
-	// The other operations are for the queue that their connection has. If another connection has taken the queue since, they must have no
-	// effect: the new connection sends and receives all unacknowledged messages again.
+	// If another connection has taken the queue since, this operation comes from a link that has been replaced, and
+	// must have no effect. Nothing is lost by that, because the new link exchanges all unacknowledged messages again.
 	s := g.sessions[op.Conn]
 	if s == nil || s.leaf == nil {
 		return Fenced, noToken
@@ -65,13 +74,14 @@ func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	return Done, noToken
 }
 
-// applyByLogin applies an operation that describes the far end by a login, and so does not depend on a connection that has the queue.
+// applyByLogin applies an operation that describes the far end by a login, and so does not depend on a connection that
+// has the queue.
 func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64) {
 	login := op.Leaf.Login
 	set.table.meter.Work += cost.Of(set.len(), cost.Examine) // finding a queue visits all of them
 
 	switch op.Kind {
-	case OpenLeaf:
+	case OpenLeaf: // connects the queue
 		if g.sessions[op.Conn] != nil { // a connection has at most one queue
 			return Refused, noToken
 		}
@@ -80,7 +90,7 @@ func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64
 			return Refused, noToken
 		}
 		return q.linkUp(g, op.Conn, login)
-	case PrepareLeaf:
+	case PrepareLeaf: // makes sure that the queue exists
 		q := set.find(login)
 		if q == nil && login.Prepares() {
 			q = set.findOrCreate(login, g)
@@ -88,11 +98,11 @@ func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64
 		if q == nil {
 			return Refused, noToken
 		}
-	case IdleLeaf:
-		if q := set.find(login); q != nil && !q.Connected() {
+	case IdleLeaf: // stops a disconnected queue from filling
+		if q := set.find(login); q != nil && !q.session.Connected() {
 			q.applyIdleLeaf()
 		}
-	case ProbeLeaf:
+	case ProbeLeaf: // asks whether a queue is filling
 		if q := set.find(login); q == nil || !q.takesMessages() {
 			return Refused, noToken
 		}
@@ -100,8 +110,8 @@ func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64
 	return Done, noToken
 }
 
-// findOrCreate returns the queue for a login, which it creates if necessary. It returns nil if a new queue would exceed StateBytesMax, or
-// if the cluster's version has no leaf queues yet.
+// findOrCreate returns the queue for a login, which it creates if necessary. It returns nil if a new queue would exceed
+// StateBytesMax, or if the cluster's version has no leaf queues yet.
 func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	t := set.table
 	if q := set.find(login); q != nil {
@@ -120,18 +130,19 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	}
 
 	q := set.create(id, &leafState{login: *login})
-	q.salt = codec.Hash(g.Epoch, q.serial)
-	q.sync.resendValuesFrom(firstSeq) // a new far end may lack any retained value
-	q.expiry, q.leftAt, q.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax
-	q.window.Resize(leafWindowDeliveries, 0) // the bound on bytes is set by linkUp
-	q.name()                                 // registers the id, and calls set.add
+	q.salt = codec.Hash(g.Epoch, q.session.serial)
+	q.resend.resendValuesFrom(firstSeq) // a new far end may lack any retained value
+	q.session.expiry, q.session.leftAt, q.session.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax
+	q.session.window.Resize(leafWindowDeliveries, 0) // the bound on bytes is set by linkUp
+	q.session.name()                                 // registers the id, and calls set.add
 	return q
 }
 
-// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.name, which adds the queue to the set.
+// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.name, which adds the queue
+// to the set.
 func (set *leafQueues) create(id string, state *leafState) *leafQueue {
 	q := newLeafQueue(state)
-	set.table.addMailbox(&q.mailbox, q, id)
+	set.table.addMailbox(&q.session.mailbox, q, id)
 	return q
 }
 
@@ -139,7 +150,7 @@ func (set *leafQueues) create(id string, state *leafState) *leafQueue {
 func (set *leafQueues) add(q *leafQueue) {
 	list := q.kind.listIn(set)
 	at, found := slices.BinarySearchFunc(*list, q, leafQueuesByAge)
-	assert.True(!found, "a leaf queue is listed once", q.serial)
+	assert.True(!found, "a leaf queue is listed once", q.session.serial)
 	*list = slices.Insert(*list, at, q)
 	if list == &set.leafNodes && !q.hasFilters {
 		set.awaitingFilters = append(set.awaitingFilters, q)
@@ -150,12 +161,12 @@ func (set *leafQueues) add(q *leafQueue) {
 func (set *leafQueues) remove(q *leafQueue) {
 	list := q.kind.listIn(set)
 	at, found := slices.BinarySearchFunc(*list, q, leafQueuesByAge)
-	assert.True(found, "a leaf queue is in the list of its kind", q.serial)
+	assert.True(found, "a leaf queue is in the list of its kind", q.session.serial)
 	*list = slices.Delete(*list, at, at+1)
 	set.stopAwaitingFilters(q)
 }
 
-func leafQueuesByAge(a, b *leafQueue) int { return byAge(&a.mailbox, &b.mailbox) }
+func leafQueuesByAge(a, b *leafQueue) int { return byAge(&a.session.mailbox, &b.session.mailbox) }
 
 func (set *leafQueues) stopAwaitingFilters(q *leafQueue) {
 	set.awaitingFilters = slices.DeleteFunc(set.awaitingFilters, func(other *leafQueue) bool { return other == q })
@@ -163,7 +174,7 @@ func (set *leafQueues) stopAwaitingFilters(q *leafQueue) {
 
 // anyAwaitsFilters reports whether a leaf node is connected for the first time, and has yet to send its filters.
 func (set *leafQueues) anyAwaitsFilters() bool {
-	return slices.ContainsFunc(set.awaitingFilters, (*leafQueue).Connected)
+	return slices.ContainsFunc(set.awaitingFilters, func(q *leafQueue) bool { return q.session.Connected() })
 }
 
 // hasLinkQueues reports whether there is a queue for another system, connected or not.
@@ -174,88 +185,18 @@ func (set *leafQueues) len() int { return len(set.hubs) + len(set.leafNodes) + l
 // all returns a new list of all queues.
 func (set *leafQueues) all() []*leafQueue { return slices.Concat(set.hubs, set.leafNodes, set.parked) }
 
-// subjectOf returns the subject of a stored message, which is empty if the message is gone. The result is valid until the next
-// use of scratchSubject.
+// subjectOf returns the subject of a stored message, which is empty if the message is gone. The result is valid until
+// the next use of scratchSubject.
 func (set *leafQueues) subjectOf(seq uint64) []byte {
 	set.scratchSubject = append(set.scratchSubject[:0], set.table.stream.Subject(seq)...)
 	return set.scratchSubject
 }
 
-// routesFor returns the routes that match a stored message. A route has the filters of all leaf queues with one pattern. The slice is
-// valid until the next routes.match.
+// routesFor returns the routes that match a stored message. A route has the filters of all leaf queues with one
+// pattern. The slice is valid until the next routes.match.
 func (set *leafQueues) routesFor(seq uint64) []*route {
 	if subject := set.subjectOf(seq); len(subject) > 0 {
 		return set.routes.match(subject)
 	}
 	return nil
-}
-
-// LeafInfo describes a leaf queue for operators.
-type LeafInfo struct {
-	// Name is that of the far end's cluster or server when the link was last up.
-	Name string
-	// Dialed is set if this system dials the far end. Lasting is set if the far end wants messages while the link is down.
-	Dialed, Lasting bool
-	// Stream is set instead of those three for a parked queue. Its messages have crossed, and wait for room in that stream.
-	Stream string
-	// Bound is the number of waiting messages beyond which the oldest are dropped at present, whatever storage and memory allow.
-	Bound int
-	// Awaited is a subject of a stream that the far end had before it was rebuilt, if messages wait for such a stream.
-	Awaited string
-	// SlowStreams lists the streams of the far end that are so far behind that their messages wait here.
-	SlowStreams string
-}
-
-func (q *leafQueue) leafInfo() *LeafInfo {
-	isDurable := func(filter *Subscription) bool { return filter.want&wantedDurably != 0 }
-	info := &LeafInfo{
-		Name: q.login.Name, Dialed: q.login.isDialed(), Lasting: slices.ContainsFunc(q.subscriptions, isDurable), Stream: q.login.Stream,
-		Bound: q.kind.lengthMax(), SlowStreams: q.slow.names,
-	}
-	if q.awaited.any() {
-		info.Awaited = q.awaited.patterns[0]
-	}
-	return info
-}
-
-// Leafs describes the leaf queues: those for hubs, then those for leaf nodes, and then those for streams.
-func (t *Table) Leafs() (infos []SessionInfo) {
-	for _, q := range t.leafs.all() {
-		infos = append(infos, q.describe())
-	}
-	return infos
-}
-
-// HasLeafQueues reports whether the table has any leaf queue.
-func (t *Table) HasLeafQueues() bool { return t.leafs.len() > 0 }
-
-// HasLeafQueue reports whether the table has a queue for a far end, and whether that queue is disconnected and still takes messages. Only
-// such a queue is changed by an IdleLeaf.
-func (t *Table) HasLeafQueue(login *LeafLogin) (exists, fillsDisconnected bool) {
-	q := t.leafs.find(login)
-	return q != nil, q != nil && !q.Connected() && q.takesMessages()
-}
-
-// Relays reports whether a message that has come over one link may enter the queue of another.
-func (t *Table) Relays() bool {
-	set := &t.leafs
-	takesFromLeafNodes := func(q *leafQueue) bool { return !q.login.Isolated }
-	hasSeveralLinks := len(set.hubs)+len(set.leafNodes) > 1
-	return hasSeveralLinks && (len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes))
-}
-
-// HasClients reports whether the table has a session that is not a leaf queue.
-func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafs.len() }
-
-// ServesOnlyLinks reports whether the table has no session of a client, and no retained message but those that have come over links.
-func (t *Table) ServesOnlyLinks() bool {
-	isRetainedLocally := func(v *retained.Value) bool { return isOwnValue(v) && !v.Removal }
-	return !t.HasClients() && !slices.ContainsFunc(t.retained.Slots(), isRetainedLocally)
-}
-
-// Expendable reports whether the table holds nothing but what links have brought and will bring again, so that a restore may take its place.
-func (t *Table) Expendable() bool {
-	hasBacklog := func(q *leafQueue) bool { return q.charged() > 0 } // values that are only resent are not charged
-	hasOnlyLeafQueues := t.has(rules.MQTTLeafQueues) && t.leafs.hasLinkQueues() && !t.HasClients()
-	return hasOnlyLeafQueues && !slices.ContainsFunc(t.leafs.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
 }

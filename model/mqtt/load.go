@@ -148,9 +148,10 @@ func (l *loader) giveToOwner(s *Session, shared uint32, leaf *leafState) *mailbo
 		return &w.mailbox
 	case leaf != nil:
 		q := newLeafQueue(leaf)
-		q.Session = *s
-		q.owner, q.session, q.leaf = q, &q.Session, q
-		s = &q.Session
+		q.session = *s
+		q.session.owner = q
+		q.adoptSession()
+		s = &q.session
 	}
 
 	for _, sub := range s.subscriptions {

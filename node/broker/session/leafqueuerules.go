@@ -50,7 +50,7 @@ func (q *QueueLink) Login(system uint64) *mqtt.LeafLogin {
 	login := &mqtt.LeafLogin{
 		Name:   strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "?"),
 		System: digest(system, len(l.remote.account), l.remote.account, l.session.identity.User),
-		Up:     l.link.Up, Isolated: q.Isolated(), Rules: q.rules,
+		IsHub:  l.link.Up, Isolated: q.Isolated(), Rules: q.rules,
 	}
 	login.Identity = mqtt.LeafIdentity{
 		Account: digest(l.remote.account), Domain: strings.ToValidUTF8(l.link.Domain[:min(len(l.link.Domain), nameBytesMax)], "?"),

@@ -1,0 +1,160 @@
+package mqtt
+
+import (
+	"maps"
+	"slices"
+)
+
+// This file works out which MQTT messages this system should ask for over its leaf connections (links).
+//
+// The system at the far end of a link keeps a message for us only if we have asked for its subject. We ask on behalf
+// of our own clients, and on behalf of our other links, as far as messages could go on to them. For example, a hub asks
+// the site north for:
+//
+//	pattern    because                                                as
+//	alarms.*   a persistent session at the hub subscribes at QoS 1    WantedBySession
+//	orders.>   a persistent session at the site south has asked       WantedBySession
+//
+// Thousands of clients may subscribe to one pattern, and the far end needs to hear only of the first and the last. So
+// an InterestIndex counts the subscriptions of each pattern, and notes the patterns whose answer may have changed. The
+// Raft leader collects those, and passes them to the servers that have the links.
+
+// lasts reports whether a session outlives its connection.
+func (s *Session) lasts() bool { return s.expiry != 0 }
+
+// InterestIndex counts the subscriptions of clients by their patterns, and notes which patterns change. It is not
+// replicated, and exists only while a leader asks for it.
+type InterestIndex struct {
+	table     *Table
+	byPattern map[string]subscriberCount
+	changed   map[string]bool
+}
+
+// subscriberCount counts the subscriptions to a pattern, and those among them that get messages while their client is
+// offline.
+type subscriberCount struct{ all, lasting int32 }
+
+// Interest returns the index, which it builds if necessary. It stays current until it is closed.
+func (t *Table) Interest() *InterestIndex {
+	if t.interest == nil {
+		t.interest = &InterestIndex{table: t, byPattern: map[string]subscriberCount{}, changed: map[string]bool{}}
+		for _, box := range t.mailboxes.Items() {
+			if box != nil && box.session != nil {
+				t.interest.countAll(box.session, 1)
+			}
+		}
+		clear(t.interest.changed)
+	}
+	return t.interest
+}
+
+// Close frees the index.
+func (x *InterestIndex) Close() { x.table.interest = nil }
+
+// count records that a subscription begins (sign 1) or ends (sign -1). It does nothing if the index is nil.
+func (x *InterestIndex) count(sub *Subscription, sign int32) {
+	if x == nil {
+		return
+	}
+	pattern := sub.Filter.Pattern
+	if sub.session.leaf != nil {
+		x.changed[pattern] = true // the filters of links are not counted, because Asked looks at each of them
+		return
+	}
+
+	before := x.byPattern[pattern]
+	after := subscriberCount{all: before.all + sign, lasting: before.lasting}
+	if sub.session.countedLasting && sub.Options.QoS > 0 {
+		after.lasting += sign
+	}
+	if after.all == 0 {
+		delete(x.byPattern, pattern)
+	} else {
+		x.byPattern[pattern] = after
+	}
+	if before.want() != after.want() {
+		x.changed[pattern] = true
+	}
+}
+
+// countAll is count for all subscriptions of a session. The session remembers whether it was counted as persistent, so
+// that the same numbers can be subtracted after that has changed.
+func (x *InterestIndex) countAll(s *Session, sign int32) {
+	if x == nil {
+		return
+	}
+	if sign > 0 {
+		s.countedLasting = s.lasts()
+	}
+	for _, sub := range s.subscriptions {
+		x.count(sub, sign)
+	}
+}
+
+// recount updates the counts for a session that may have become persistent, or ceased to be. The index may be nil.
+func (x *InterestIndex) recount(s *Session) {
+	if s.countedLasting != s.lasts() {
+		x.countAll(s, -1)
+		x.countAll(s, 1)
+	}
+}
+
+// want returns who wants a pattern with these counts.
+func (c subscriberCount) want() (want Want) {
+	if c.all > 0 {
+		want |= WantedLive
+	}
+	if c.lasting > 0 {
+		want |= WantedBySession
+	}
+	return want
+}
+
+// Changed reports whether TakeChanged would return anything.
+func (x *InterestIndex) Changed() bool { return len(x.changed) > 0 }
+
+// TakeChanged returns the patterns that may be wanted differently since the last call, in ascending order.
+func (x *InterestIndex) TakeChanged() []string {
+	patterns := slices.Sorted(maps.Keys(x.changed))
+	x.changed = map[string]bool{}
+	return patterns
+}
+
+// Patterns returns all patterns that anybody wants, in ascending order.
+func (x *InterestIndex) Patterns() []string {
+	patterns := slices.Sorted(maps.Keys(x.byPattern))
+	for f := range x.table.leafs.routes.byFilter { // order-free: sorted below
+		patterns = append(patterns, f.Pattern)
+	}
+	slices.Sort(patterns)
+	return slices.Compact(patterns)
+}
+
+// Asked returns who wants a pattern from the far end of the leaf queue s.
+func (x *InterestIndex) Asked(s *Session, pattern string) Want {
+	want := x.byPattern[pattern].want()
+	if r := x.table.leafs.routes.byFilter[Filter{Pattern: pattern}]; r != nil {
+		for _, filter := range r.members {
+			want |= s.leaf.relayedWant(filter)
+		}
+	}
+
+	if toLeafNode := !s.leaf.login.IsHub; toLeafNode {
+		// A leaf node sends its hub everything while the link is up, so it has to learn only what to keep during an
+		// outage.
+		want &= wantedDurably
+	}
+	return want
+}
+
+// relayedWant returns what to ask of this queue's far end for the sake of another link's filter.
+func (q *leafQueue) relayedWant(filter *Subscription) Want {
+	other, origin := filter.session.leaf, q.login.Sends
+	if other == q || !other.acceptsOrigin(origin) {
+		return unwanted // no message from our far end could go on to that link
+	}
+	if q.login.Isolated && !other.login.IsHub {
+		return unwanted // an isolated leaf node learns nothing of the other leaf nodes
+	}
+	return filter.want & (durableWants(other.passageFrom(origin)) | WantedLive)
+}

@@ -1,0 +1,175 @@
+package mqtt
+
+import (
+	"slices"
+
+	"weir/model/cost"
+	"weir/model/header"
+	"weir/model/marks"
+	"weir/model/mqtt/internal/retained"
+)
+
+// This file brings the retained messages of another system up to date after an outage of the leaf connection to it.
+//
+// The retained message of a topic is called its value, and linked systems should have the same values. A hub could
+// queue every change for every site that is offline, but only the last value of each topic matters. So a disconnected
+// queue just remembers one number: the sequence in the table's stream from which on the far end may lack values. When
+// the link returns, the queue resends the present values that were stored since then.
+//
+//	sequence 100   the link fails, and the queue remembers 101
+//	101 to 600     a thermostat retains 500 readings, none of which is queued
+//	               the link returns, and the queue sends one message, the value at 600
+//
+// (A retained message that a stream or a persistent session at the far end has asked for is queued in any case.)
+//
+// The far end may also lose values that it has acknowledged, by going back to a backup. So on each new link it reports
+// its marks, which are the highest positions that it has taken from this queue. If they are behind what it has
+// acknowledged, all values are resent. Resending too much is harmless, because the far end keeps whichever value is
+// newer (leafversions.go).
+
+// firstSeq is the lowest sequence of a stream, so resending from it resends all values.
+const firstSeq = 1
+
+// resendState says which retained values the far end of a leaf queue may lack.
+type resendState struct {
+	// resendFrom is the sequence from which on values have to be resent, or 0 if none have to.
+	resendFrom uint64
+	// lastAcked is the position of the last retained message that the far end has acknowledged, or zero.
+	lastAcked marks.Position
+	// awaitsMarks is set from the start of a link until the far end has reported its marks.
+	awaitsMarks bool
+}
+
+// resendValuesFrom notes that the far end may lack the values from a sequence on. It never raises a resendFrom that is
+// set.
+func (s *resendState) resendValuesFrom(seq uint64) {
+	if s.resendFrom == 0 || seq < s.resendFrom {
+		s.resendFrom = seq
+	}
+}
+
+// distrustAcks notes that the far end may have lost values which it has acknowledged, so that all values are resent.
+func (s *resendState) distrustAcks() {
+	s.lastAcked = marks.Position{}
+	s.resendValuesFrom(firstSeq)
+}
+
+// expectMarks is called when the queue gets a new connection, which has yet to report the far end's marks to
+// checkMarks.
+func (s *resendState) expectMarks() {
+	// The previous link may have ended after it had carried messages, but before the marks were checked. That can hide
+	// a loss for good. Suppose that the far end is restored to the mark 5, and so loses the value at 8. It then takes
+	// 9, and the link fails. From now on it reports the mark 9, as if it had everything.
+	missedCheck, anyValueAcked := s.awaitsMarks, s.lastAcked.Number != 0
+	if missedCheck && anyValueAcked {
+		s.distrustAcks()
+	}
+	s.awaitsMarks = true
+}
+
+// checkMarks resends all values if the far end's marks show that it has lost one that it had acknowledged. farMarks is
+// nil if this link has reported the marks before.
+func (q *leafQueue) checkMarks(farMarks *marks.List) {
+	q.resend.awaitsMarks = false
+	if farMarks != nil && !farMarks.Passed(q.resend.lastAcked) {
+		q.resend.distrustAcks()
+		q.resendValues()
+	}
+}
+
+// valuesPerResend bounds the values that one command queues for a far end. The next ones follow when the queue is
+// empty.
+const valuesPerResend = 8 * stepsPerCommand
+
+// resendValues queues the next portion of the values that the far end may lack. The queue must be connected.
+//
+// A far end that has neither MQTT clients nor further links has no use for values, and does not ask for
+// LeafLogin.Everything. It gets none, and resendFrom is kept in case it asks later.
+func (q *leafQueue) resendValues() {
+	if q.resend.resendFrom == 0 || !q.login.Everything {
+		return
+	}
+
+	due := q.valuesToResend()
+	q.resend.resendFrom = 0
+	if len(due) > valuesPerResend {
+		q.resend.resendFrom, due = due[valuesPerResend].Seq, due[:valuesPerResend]
+	}
+	for _, v := range due {
+		// A value from an old release lacks the hashes by which the queue keeps each topic in order.
+		q.session.table.ensureKeys(v.Seq, []byte(v.Subject))
+		q.enqueueResent(v.Seq, Origin(v.Origin))
+	}
+}
+
+// valuesToResend returns the values from resendState.resendFrom on that may go to the far end and are not queued for
+// it, the oldest first.
+func (q *leafQueue) valuesToResend() (due []*retained.Value) {
+	t, from := q.session.table, q.resend.resendFrom
+	if from > t.stream.LastSeq() {
+		return nil
+	}
+
+	queued := map[uint64]bool{}
+	for m := range q.allMessages {
+		if m.Retain && m.Seq >= from {
+			queued[m.Seq] = true
+		}
+	}
+
+	t.meter.Work += cost.Of(len(t.retained.Slots())+q.session.queue.Len(), cost.Examine)
+	for _, v := range t.retained.Slots() {
+		mayBeMissing := v != nil && v.Seq >= from && !queued[v.Seq]
+		if mayBeMissing && q.mayResend(v) {
+			due = append(due, v)
+		}
+	}
+	slices.SortFunc(due, retained.BySequence) // the order of Slots differs between replicas
+	return due
+}
+
+// mayResend reports whether a value may go to the far end at all.
+func (q *leafQueue) mayResend(v *retained.Value) bool {
+	if !q.acceptsOrigin(Origin(v.Origin)) {
+		return false
+	}
+	// A value without a version was stored by a release whose removals left no record. The far end may have removed the
+	// value then, and resending it would bring it back.
+	if v.Version == (Version{}) {
+		return false
+	}
+	t := q.session.table
+	t.scratchTopic = append(t.scratchTopic[:0], v.Subject...)
+	_, mayRetain := q.login.Rules.Permit(t.scratchTopic, &t.leafs.scratchSubject)
+	return mayRetain
+}
+
+// enqueueResent queues a value only because the far end may lack it. That is best-effort: if the queue drops the value,
+// it is resent later.
+func (q *leafQueue) enqueueResent(seq uint64, origin Origin) {
+	q.bestEffort++
+	q.enqueue(Queued{Seq: seq, Retain: true, Initial: true, Passage: uint8(Resync | q.passageFrom(origin))})
+}
+
+// isResent reports whether enqueueResent has queued a message.
+func isResent(m *Queued) bool { return m.Initial }
+
+// removeEverywhere removes a value for an operator, in this system and in all that links reach. Connected queues get
+// the removal at once, and the others when their link is up again. It crosses as a resent value, because nobody has
+// published a message that a stream should store.
+func (set *leafQueues) removeEverywhere(v *retained.Value) {
+	t := set.table
+	const headerOfQoS0 = header.MQTTStart + "0\r\n\r\n"
+	empty := &Message{Subject: []byte(v.Subject), Header: []byte(headerOfQoS0), Retain: true} // in MQTT, an empty payload removes a value
+	removal := t.versions.next(empty, &source{})
+	t.retained.Drop(v)
+
+	stored := t.store(empty, ForeignPublisher)
+	t.retained.Put(v.Subject, stored.Seq, stored.QoS, stored.Expires, removal)
+	for _, q := range slices.Concat(set.hubs, set.leafNodes) {
+		if _, mayRetain := q.login.Rules.Permit(empty.Subject, &set.scratchSubject); mayRetain && q.session.Connected() {
+			q.enqueueResent(stored.Seq, Origin(removal.Origin))
+		}
+	}
+	t.held.Release(stored.Seq) // the reference from store; the retained store and the queues have their own
+}
