@@ -7,41 +7,56 @@ import (
 	"weir/spec/assert"
 )
 
-// Pipeline hands the messages of an Inbox to one destination, which is a stream or the session table. It keeps each message until the
-// destination has committed it, and offers it again after a failure. The destination recognizes a repeated message by its position (package
-// marks). To offer a message is to send it to the destination, and to settle it is to remove it, so that the Inbox may acknowledge it.
+// This file hands the MQTT messages that have arrived over a leaf connection to one destination, which is a stream or
+// the table of MQTT sessions.
 //
-// Waiting for an answer to each message would cost a commit for each. So messages are offered in batches, and several batches may be in
-// flight. Each offer names the message before it (marks.Offer.After), and the destination refuses a message whose predecessor it lacks.
-// Success for the last message of a batch therefore proves success for all earlier ones, and only that last message asks for an answer.
+// The destination has to get each message once and in order, although any attempt may fail or go unanswered. So a
+// pipeline keeps each message until the destination has committed it, and offers (sends) it again after a failure. That
+// is safe because the message has a position, its number in the sender's queue, and the destination skips positions
+// that it already has. A committed message is settled: it leaves the pipeline, and may be acknowledged to its sender.
 //
-// A failure does not say which message has caused it. So the pipeline then offers its first message alone, and doubles the number in flight
-// after each success. For example, if 4, 7 and 9 fail together, it offers 4. If that succeeds, it offers 7 and 9. If these fail, it offers 7,
-// and a further failure can only be due to 7.
+// Waiting for an answer to each message would be slow, so messages are offered in batches, several of which may be in
+// flight. Each offer names the message before it, and the destination refuses a message whose predecessor it lacks.
+// Success for the last message of a batch therefore proves success for all earlier ones, and only the last asks for an
+// answer.
 //
-// The zero value is ready to use.
+// A failure does not say which message has caused it. So the pipeline then offers its first message alone, and doubles
+// the number in flight after each success:
+//
+//	offered    answer
+//	4, 7, 9    failure
+//	4          success
+//	7, 9       failure
+//	7          failure, which can only be due to 7
+
+// Pipeline holds the messages of an Inbox that one destination has yet to commit. The zero value is ready to use.
 type Pipeline struct {
-	// items are the messages that the destination has not confirmed, oldest first. items[:inFlight] have been offered, and await an answer.
+	// items are the messages that the destination has not confirmed, oldest first. items[:inFlight] have been offered,
+	// and await an answer.
 	//
 	//	0 <= inFlight <= len(items)
 	//	inFlight == the sum of batches[i].count
 	items    []*Item
 	inFlight int
 	batches  []batch
-	// inFlightMax bounds inFlight after a failure, and is otherwise 0. Nothing is offered before the monotonic time retryAt.
+	// inFlightMax bounds inFlight after a failure, and is otherwise 0. Nothing is offered before the monotonic time
+	// retryAt.
 	inFlightMax int
 	retryAt     int64
-	// waitingSince is the monotonic time of the last success, or of the first offer if none has succeeded since the pipeline was empty.
+	// waitingSince is the monotonic time of the last success, or of the first offer if none has succeeded since the
+	// pipeline was empty.
 	waitingSince int64
 }
 
 // NoToken is the token of no batch. It accompanies the items that need no answer.
 const NoToken = 0
 
-// recoveredInFlight is the value of Pipeline.inFlightMax from which the last failure is forgotten, and the bound is lifted.
+// recoveredInFlight is the value of Pipeline.inFlightMax from which the last failure is forgotten, and the bound is
+// lifted.
 const recoveredInFlight = 1 << 16
 
-// batch stands for count consecutive items that await one answer. The caller chooses the token, by which it later names the batch.
+// batch stands for count consecutive items that await one answer. The caller chooses the token, by which it later names
+// the batch.
 type batch struct {
 	token uint64
 	count int
@@ -62,7 +77,8 @@ func (p *Pipeline) HasUnoffered() bool { return p.inFlight < len(p.items) }
 // HasInFlight reports whether any batch awaits its answer.
 func (p *Pipeline) HasInFlight() bool { return p.inFlight > 0 }
 
-// WaitingSince returns the monotonic time since which the destination has confirmed nothing although items were offered, or 0.
+// WaitingSince returns the monotonic time since which the destination has confirmed nothing although items were
+// offered, or 0.
 func (p *Pipeline) WaitingSince() int64 { return p.waitingSince }
 
 // Due reports whether Offer would offer anything.
@@ -70,30 +86,29 @@ func (p *Pipeline) Due(now int64) bool {
 	return p.HasUnoffered() && now >= p.retryAt && (p.inFlightMax == 0 || p.inFlight < p.inFlightMax)
 }
 
-// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and NoToken with the
-// others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be true.
+// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and
+// NoToken with the others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be
+// true.
 //
-// The destination could not recognize the repetition of an item without a position. So such an item is offered once, and is then settled.
+// The destination could not recognize the repetition of an item without a position. So such an item is offered once,
+// and is then settled.
 func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uint64)) {
 	assert.True(p.Due(now) && token != NoToken, "a batch is offered when it is due, and has a token")
 	end := len(p.items)
 	if p.inFlightMax != 0 {
 		end = min(end, p.inFlightMax)
 	}
-	// The last item with a position asks for the answer. If the batch has no such item, asking ends up before the batch, and none asks.
-	asking := end - 1
-	for asking >= p.inFlight && !p.items[asking].HasPosition() {
-		asking--
-	}
+	asksForAnswer := p.lastWithPosition(p.inFlight, end)
 
-	// The loop keeps the items with a position in items[:kept], by moving them over the places of the others.
+	// The loop compacts the items as it goes: items[:kept] are those with a position, which stay in flight.
 	kept := p.inFlight
-	for i, it := range p.items[p.inFlight:end] {
+	for i := p.inFlight; i < end; i++ {
+		it := p.items[i]
 		it.After = marks.Position{} // the first item needs no predecessor, because all earlier ones are settled
 		if kept > 0 {
 			it.After = p.items[kept-1].At
 		}
-		if p.inFlight+i == asking {
+		if i == asksForAnswer {
 			offer(it, token)
 		} else {
 			offer(it, NoToken)
@@ -106,14 +121,29 @@ func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uin
 			it.countPipeline(-1)
 		}
 	}
-
 	p.items = slices.Delete(p.items, kept, end)
-	if kept > p.inFlight {
-		p.batches = append(p.batches, batch{token: token, count: kept - p.inFlight})
-		p.inFlight = kept
-		if p.waitingSince == 0 {
-			p.waitingSince = now
+
+	if count := kept - p.inFlight; count > 0 {
+		p.addBatch(batch{token: token, count: count}, now)
+	}
+}
+
+// lastWithPosition returns the index of the last item in items[from:to] that has a position, or -1.
+func (p *Pipeline) lastWithPosition(from, to int) int {
+	for i := to - 1; i >= from; i-- {
+		if p.items[i].HasPosition() {
+			return i
 		}
+	}
+	return -1
+}
+
+// addBatch records that the next items are in flight.
+func (p *Pipeline) addBatch(b batch, now int64) {
+	p.batches = append(p.batches, b)
+	p.inFlight += b.count
+	if p.waitingSince == 0 {
+		p.waitingSince = now
 	}
 }
 
@@ -125,8 +155,8 @@ func (p *Pipeline) find(token uint64) int {
 // Awaits reports whether a batch awaits its answer.
 func (p *Pipeline) Awaits(token uint64) bool { return p.find(token) >= 0 }
 
-// SoleSuspect returns the item that must have caused the failure of a batch, or nil if several items may have. The batch has to be the oldest
-// in flight, and to consist of that item.
+// SoleSuspect returns the item that must have caused the failure of a batch, or nil if several items may have. The
+// batch has to be the oldest in flight, and to consist of that item.
 func (p *Pipeline) SoleSuspect(token uint64) *Item {
 	if p.find(token) == 0 && p.batches[0].count == 1 {
 		return p.items[0]
@@ -134,8 +164,8 @@ func (p *Pipeline) SoleSuspect(token uint64) *Item {
 	return nil
 }
 
-// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores NoToken, and the token of a
-// batch that Rewind or Restart has forgotten.
+// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores NoToken, and the
+// token of a batch that Rewind or Restart has forgotten.
 func (p *Pipeline) Succeeded(token uint64, now int64) {
 	at := p.find(token)
 	if at < 0 {
@@ -156,7 +186,8 @@ func (p *Pipeline) Succeeded(token uint64, now int64) {
 	}
 }
 
-// Skip settles the first item, which the destination will never take. Later items name it as their predecessor, so they are offered again.
+// Skip settles the first item, which the destination will never take. Later items name it as their predecessor, so they
+// are offered again.
 func (p *Pipeline) Skip(now int64) {
 	p.Rewind(now)
 	p.settle(1, now)
@@ -180,7 +211,8 @@ func (p *Pipeline) Rewind(retryAt int64) {
 	p.inFlightMax, p.retryAt = 1, retryAt
 }
 
-// Restart forgets all batches when no item is to blame, as after a change of the destination. All items may be offered again at once.
+// Restart forgets all batches when no item is to blame, as after a change of the destination. All items may be offered
+// again at once.
 func (p *Pipeline) Restart() {
 	p.inFlight, p.batches = 0, nil
 	p.inFlightMax, p.retryAt, p.waitingSince = 0, 0, 0

@@ -5,14 +5,24 @@ import (
 	"strings"
 )
 
-// A hub may have a filter for each of a million devices. No leaf node can be told them all, so beyond a bound the most varied token of the
-// filters becomes a wildcard, and the other end sends a little more than is wanted. "devices.17.command" and "devices.18.command" become
-// "devices.*.command", which still keeps the readings of all devices off the link.
+// This file shortens a list of subject filters that is too long to send over a leaf connection.
+//
+// A hub tells each site which subjects it wants, and may have a filter for each of a million devices. So beyond a
+// bound, the token in which the filters differ most becomes a wildcard, and equal filters merge:
+//
+//	devices.17.command
+//	devices.18.command    -->    devices.*.command
+//	devices.19.command
+//	devices.all           -->    devices.all
+//
+// The site then sends a little more than is wanted, but never less, and "devices.17.reading" still stays off the link.
+// If the list is still too long, another token is widened, and as a last resort everything becomes ">".
 //
 // Nothing counts the filters that a widened filter stands for, so it stays until Filters.Reset.
 
-// column names the token at one index in all patterns of one shape. A shape is a first token and a number of tokens. In the example above,
-// the column is {first: "devices", index: 1, tokens: 3}. A pattern of another shape, such as "devices.all", is not affected by it.
+// column names the token at one index in all patterns of one shape. A shape is a first token and a number of tokens. In
+// the example above, the column is {first: "devices", index: 1, tokens: 3}. A pattern of another shape, such as
+// "devices.all", is not affected by it.
 type column struct {
 	// first is the first token of those patterns. It is empty if index is 0.
 	first         string
@@ -42,7 +52,8 @@ type widening struct {
 	total bool
 }
 
-// apply returns a pattern with wildcards in the widened columns. isMerged reports whether other patterns may have the same result.
+// apply returns a pattern with wildcards in the widened columns. isMerged reports whether other patterns may have the
+// same result.
 func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 	if w.total {
 		return ">", true
@@ -57,7 +68,9 @@ func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 			tokens[index], isMerged = "*", true
 		}
 	}
-	// The first token is a part of the other columns, so those are looked up before and after it has become a wildcard.
+	// A column is named by the first token of its patterns, and that token may itself be widened. A column may have
+	// been chosen before that, as "devices", or afterwards, as "*". So the first loop works from the back and ends with
+	// the first token, and the second loop tries the others again.
 	for index := len(tokens) - 1; index >= 0; index-- {
 		widen(index)
 	}
@@ -67,17 +80,36 @@ func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 	return strings.Join(tokens, "."), isMerged
 }
 
-// extend widens one more column, given the present patterns, which are results of apply. It chooses the column with the most distinct tokens,
-// because that merges the most patterns. A tie goes to the column with more bytes, and then to the earlier one.
+// extend widens one more column. patterns are the present ones, to which the widening so far has been applied.
 func (w *widening) extend(patterns []string) {
-	type variety struct {
-		tokens map[string]bool
-		bytes  int
+	c, found := mostVariedColumn(patterns)
+	w.total = !found || len(w.columns) == columnsMax
+	if w.total {
+		return
 	}
+	if w.columns == nil {
+		w.columns = map[column]bool{}
+	}
+	w.columns[c] = true
+}
+
+// variety describes the tokens in one column: the distinct ones, and the total length of all.
+type variety struct {
+	tokens map[string]bool
+	bytes  int
+}
+
+// exceeds reports whether widening this column would save more than widening the other.
+func (v *variety) exceeds(other *variety) bool {
+	return cmp.Or(cmp.Compare(len(v.tokens), len(other.tokens)), cmp.Compare(v.bytes, other.bytes)) > 0
+}
+
+// mostVariedColumn returns the column with the most distinct tokens, because widening that one merges the most
+// patterns. A tie goes to the column with more bytes, and then to the one that got there first. found is false if no
+// column can be widened.
+func mostVariedColumn(patterns []string) (best column, found bool) {
 	varieties := map[column]*variety{}
-	// widest is the best column so far, and most is its variety.
-	var widest column
-	most := variety{}
+	bestVariety := &variety{}
 	for _, pattern := range patterns {
 		tokens := strings.Split(pattern, ".")
 		for index, token := range tokens {
@@ -89,21 +121,12 @@ func (w *widening) extend(patterns []string) {
 				varieties[c] = &variety{tokens: map[string]bool{}}
 			}
 			v := varieties[c]
-			v.tokens[token], v.bytes = true, v.bytes+len(token)
-			isMoreVaried := cmp.Or(cmp.Compare(len(v.tokens), len(most.tokens)), cmp.Compare(v.bytes, most.bytes)) > 0
-			if isMoreVaried || c == widest {
-				widest, most = c, *v
+			v.tokens[token] = true
+			v.bytes += len(token)
+			if v.exceeds(bestVariety) {
+				best, bestVariety = c, v
 			}
 		}
 	}
-
-	foundNone := most.bytes == 0
-	w.total = foundNone || len(w.columns) == columnsMax
-	if w.total {
-		return
-	}
-	if w.columns == nil {
-		w.columns = map[column]bool{}
-	}
-	w.columns[widest] = true
+	return best, bestVariety.bytes > 0
 }

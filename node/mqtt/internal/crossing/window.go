@@ -7,24 +7,26 @@ import (
 	"weir/model/mqtt"
 )
 
-// The window is the number of bytes that a sender may have in flight, which means sent over the link and not acknowledged.
+// This file is the flow control for MQTT messages on a leaf connection (a link). The window is the number of bytes that
+// the sender may have in flight, which means sent and not yet acknowledged.
 //
-// The messages that a sender has in flight delay all other traffic on the link, such as requests and PINGs. A window that is too large thus
-// stalls a slow link, and one that is too small wastes a fast link. So the window is sized to what the link has lately carried in one round
-// trip plus delayTarget. At 32 kB/s and a round trip of 100 ms, that is 32 kB/s * 0.6 s = 19 kB. On a fast link, the window reaches
-// mqtt.LeafWindowBytesMax after a few round trips.
+// The messages that a sender has in flight delay all other traffic on the link, such as requests and PINGs. A window
+// that is too large thus stalls a slow link, and one that is too small wastes a fast link. So the window is sized to
+// what the link has lately carried in one round trip plus delayTarget. At 32 kB/s and a round trip of 100 ms, that is
+// 32 kB/s * 0.6 s = 19 kB. On a fast link, the window reaches mqtt.LeafWindowBytesMax after a few round trips.
 
 const (
 	// delayTarget is how long the window may delay other traffic.
 	delayTarget = 500 * time.Millisecond
-	// growthMax is how many times the window may exceed what one round trip has carried. A modem may pass a short burst at once.
+	// growthMax is how many times the window may exceed what one round trip has carried. A modem may pass a short burst
+	// at once.
 	growthMax = 4
 	// decayDivisor lets an ack that comes in time shrink the window by an eighth at most.
 	decayDivisor = 8
 )
 
-// Window tracks the messages that a sender has in flight, matches acks with them, and computes the size of the window. The session table
-// enforces that size. The zero value is ready to use.
+// Window tracks the messages that a sender has in flight, matches acks with them, and computes the size of the window.
+// The session table enforces that size. The zero value is ready to use.
 type Window struct {
 	// inFlight are the messages that are sent and not acknowledged, in ascending order of their numbers.
 	inFlight []sentMessage
@@ -50,10 +52,14 @@ func (w *Window) Sent(at marks.Position, bytes int, now int64) {
 	w.inFlight = append(w.inFlight, sentMessage{at: at, bytes: size, sentAt: now, ackedBefore: w.ackedBytes})
 }
 
-// Settle handles an ack. It returns the number of the last message that the ack covers, or 0 if it covers none that is in flight. An ack
-// for a run that was not sent here covers nothing: it may belong to an earlier queue, whose numbers mean other messages.
+// Settle handles a cumulative ack, and resizes the window. It returns the number of the last message that the ack
+// covers, or 0 if it covers none that is in flight.
+//
+// A position is a number within a run, which names one sequence of numbers. An ack for a run that was not sent here
+// covers nothing: it may belong to an earlier queue, whose numbers mean other messages.
 func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
-	// The ack covers the messages up to the last that has its run and at most its number, including earlier ones of other runs.
+	// The ack covers the messages up to the last that has its run and at most its number, including earlier ones of
+	// other runs.
 	count := 0
 	for i := 0; i < len(w.inFlight) && w.inFlight[i].at.Number <= through.Number; i++ {
 		if w.inFlight[i].at.Run == through.Run {
@@ -77,12 +83,14 @@ func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 	return last.at.Number
 }
 
-// resize computes the window from one measurement: carried bytes were acknowledged while one message took its round trip.
+// resize computes the window from one measurement: carried bytes were acknowledged while one message took its round
+// trip.
 func (w *Window) resize(carried int64, took time.Duration) {
 	if w.shortestTrip == 0 || took < w.shortestTrip {
 		w.shortestTrip = took
 	}
 
+	// At the measured rate, the link carries carriedInTarget within the delay that we allow ourselves.
 	target := w.shortestTrip + delayTarget
 	carriedInTarget := carried * int64(target/time.Microsecond) / int64(took/time.Microsecond)
 	fitting := min(carriedInTarget, growthMax*carried+mqtt.LeafWindowBytesMin)

@@ -9,24 +9,27 @@ import (
 	"weir/node/multiraft"
 )
 
-// A leaf queue keeps messages for the far end of a link (a leaf connection), and grows for as long as that link is down. Without a bound it
-// would fill the storage, and then the server would refuse the publishes of all clients. So the leader evicts the oldest messages of leaf
-// queues before that can happen.
+// This file keeps leaf queues from filling the storage.
 //
-// The bound is a share of the room, which is the storage that is either free or taken by queued messages. The queues of clients are full
-// from half of the room on (mqtt.StorageBound). Leaf queues lose messages earlier, as soon as all queues together exceed a third of the room.
+// A leaf queue keeps MQTT messages for the far end of a link (a leaf connection), and grows for as long as that link is
+// down. Without a bound it would fill the storage, and then the server would refuse the publishes of all clients. So
+// the leader evicts the oldest messages of leaf queues before that can happen.
 //
-// For example, with a storage limit of 30 GB, leaf queues may hold 10 GB. If other streams then grow to 24 GB, the room is 6 GB, and the
-// leaf queues shrink to 2 GB.
+// The bound is a share of the room, which is the storage that is either free or taken by queued messages. The queues of
+// clients are full from half of the room on (mqtt.StorageBound). Leaf queues lose messages earlier, as soon as all
+// queues together exceed a third of the room.
 //
-// Only configured limits count. A full disk evicts nothing, because another program may have filled the disk, and would take whatever the
-// queues gave up.
+// For example, with a storage limit of 30 GB, leaf queues may hold 10 GB. If other streams then grow to 24 GB, the room
+// is 6 GB, and the leaf queues shrink to 2 GB.
+//
+// Only configured limits count. A full disk evicts nothing, because another program may have filled the disk, and would
+// take whatever the queues gave up.
 
 const (
 	// Leaf queues lose messages when all queues exceed 1/leafRoomShare of the room.
 	leafRoomShare = 3
-	// Leaf queues may keep 1/leafSparedShare of the room, however much the queues of clients hold. An eviction also frees
-	// 1/leafSparedShare of the bound beyond the excess, so that the next message does not need another eviction.
+	// Leaf queues may keep 1/leafSparedShare of the room, however much the queues of clients hold. An eviction also
+	// frees 1/leafSparedShare of the bound beyond the excess, so that the next message does not need another eviction.
 	leafSparedShare = 16
 	// leafPlanPause is the least time between a plan that has found nothing to evict and the next plan.
 	leafPlanPause = 100 * time.Millisecond
@@ -34,13 +37,15 @@ const (
 
 // leafEvictions paces the evictions from the leaf queues of one session stream.
 type leafEvictions struct {
-	// proposed is set from the proposal of an eviction until it is applied. A second plan would count the same excess again.
+	// proposed is set from the proposal of an eviction until it is applied. A second plan would count the same excess
+	// again.
 	proposed bool
 	// planAt is the monotonic time before which no eviction is planned.
 	planAt int64
 }
 
-// upkeepLeafQueues does the periodic work for leaf queues. It notices the changes that no operation of a gateway causes.
+// upkeepLeafQueues does the periodic work for leaf queues. It notices the changes that no operation of a gateway
+// causes.
 func (ls *ledStream) upkeepLeafQueues() {
 	table := ls.group.Stream.MQTT()
 	if !table.HasLeafQueues() {
@@ -59,7 +64,8 @@ func (ls *ledStream) upkeepLeafQueues() {
 	}
 }
 
-// evictFromLeafQueues proposes an eviction if the queues exceed their share of storage or of memory. incomingBytes are about to be stored.
+// evictFromLeafQueues proposes an eviction if the queues exceed their share of storage or of memory. incomingBytes are
+// about to be stored.
 func (ls *ledStream) evictFromLeafQueues(incomingBytes int64) {
 	l, evictions, table := ls.leader, &ls.leafEvictions, ls.group.Stream.MQTT()
 	mayPlan := !evictions.proposed && l.Step.Mono >= evictions.planAt
@@ -83,21 +89,23 @@ func (ls *ledStream) evictFromLeafQueues(incomingBytes int64) {
 			l.upkeepAt = 0 // more may have arrived meanwhile, so the next step measures again
 		})
 	case plan.Steps > 0:
-		// Planning has cost work and gained nothing. The pause grows with that work, so that planning cannot occupy the server.
+		// Planning has cost work and gained nothing. The pause grows with that work, so that planning cannot occupy the
+		// server.
 		evictions.planAt = l.Step.Mono + max(int64(leafPlanPause), int64(plan.Steps)*int64(pausePerStep))
 	}
 }
 
-// lacksStorageForLeafQueues reports whether a batch has to be refused because of its messages that no client's session wants, which have so
-// many bytes. A leaf queue may want them. Such a message would otherwise be acknowledged beyond the storage limit, and be evicted at once.
+// lacksStorageForLeafQueues reports whether a batch of publishes has to be refused for the sake of leaf queues. bytes
+// is the size of its messages that no client's session wants, but that a leaf queue may. Without storage for them, they
+// would be acknowledged and then evicted at once.
 func (ls *ledStream) lacksStorageForLeafQueues(bytes uint64) bool {
 	groups, table := ls.leader.Groups, ls.group.Stream.MQTT()
 	mayBeQueued := bytes > 0 && table.HasLeafQueues() && groups.Version().Has(rules.MQTTStoresOrRefuses)
 	return mayBeQueued && !groups.HasStorageFor(ls.group, bytes)
 }
 
-// leafRoom returns the storage that is free or taken by queued messages, under the tightest limit of the server, the account and the
-// session stream.
+// leafRoom returns the storage that is free or taken by queued messages, under the tightest limit of the server, the
+// account and the session stream.
 func (ls *ledStream) leafRoom() int64 {
 	queued, room := ls.group.Stream.MQTT().QueueStorage(), int64(math.MaxInt64)
 	ofServer, ofAccount := ls.leader.Groups.Room(ls.group)
@@ -111,9 +119,11 @@ func (ls *ledStream) leafRoom() int64 {
 	return room
 }
 
-// leafStorageExcess returns how many bytes of storage the leaf queues should give up, and how many they may keep in any case.
+// leafStorageExcess returns how many bytes of storage the leaf queues should give up, and how many they may keep in any
+// case. incomingBytes are about to be stored.
 func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int64) {
-	// Parked messages have a bound of their own (parked.go). They take from the room as they will once their stream has stored them.
+	// Messages that wait for a full stream of this system are not evicted, and have a bound of their own (parked.go).
+	// They count as if their stream had already stored them: not as queued, but as taken from the room.
 	table := ls.group.Stream.MQTT()
 	parked := table.UnevictableBytes()
 	queued, room := table.QueueStorage()-parked, max(ls.leafRoom()-parked, 0)
@@ -125,8 +135,8 @@ func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int6
 	return queued + incomingBytes - bound + margin, room / leafSparedShare
 }
 
-// leafMemoryExcess is leafStorageExcess for the memory of the queues, which has a bound only under a memory limit. Leaf queues lose
-// messages a margin below the bound at which the queues of clients are full.
+// leafMemoryExcess is leafStorageExcess for the memory of the queues, which has a bound only under a memory limit. Leaf
+// queues lose messages a margin below the bound at which the queues of clients are full.
 func (ls *ledStream) leafMemoryExcess() (excess, spared int64) {
 	if ls.leader.Step.Budget <= 0 {
 		return 0, 0

@@ -9,19 +9,23 @@ import (
 	"weir/node/mqtt/internal/gatewaywire"
 )
 
-// If a stream does not take a message that has crossed a link (a leaf connection), the receiving server parks the message: it stores the
-// message in a queue for that stream in the session table, and acknowledges it to the sender (leafqueue/streams.go). The sender then deletes
-// its copy, so a queue of parked messages must never overflow. The leader prevents that by slowing the inflow in three stages:
+// This file keeps the queues of parked MQTT messages from overflowing.
+//
+// If a stream does not take a message that has crossed a link (a leaf connection), the receiving server parks the
+// message: it stores the message in a queue for that stream in the session table, and acknowledges it to the sender
+// (leafqueue/parking.go). The sender then deletes its copy, so a queue of parked messages must never overflow. The
+// leader prevents that by slowing the inflow in three stages:
 //
 //	the queue has used   it is     and then
 //	1/4 of its bound     long      the gateways ask the senders to keep the stream's messages, until the queue is empty
 //	2/4 of its bound     stalled   the gateways park no more, so a link that still brings such messages waits
 //	3/4 of its bound     overfull  the leader refuses to park, and the senders repeat those messages later
 //
-// The last stage is needed because the gateways learn of the others one commit late, and many links may each bring a window meanwhile.
+// The gateways are the servers with the links. They learn of a stage one commit late, and meanwhile each of many links
+// may bring a burst of messages. That is why the leader itself has to refuse in the last stage.
 //
-// The queues of all streams share one bound equally. For example, with 1,200 MB of room, leaf queues may hold 400 MB (leafroom.go). The
-// queue of a single stream is then long from 100 MB on, and each of two queues from 50 MB on.
+// The queues of all streams share one bound equally. For example, with 1,200 MB of room, leaf queues may hold 400 MB
+// (leafroom.go). The queue of a single stream is then long from 100 MB on, and each of two queues from 50 MB on.
 
 // The stages, in quarters of a queue's bound.
 const (
@@ -49,7 +53,8 @@ func (ls *ledStream) measureParked() (changed bool) {
 
 	for queue := range table.Parked() {
 		quarters := ls.quartersUsed(queue, int64(len(next.All)))
-		// A long queue stays long until it is empty. Otherwise the filters at all senders would change with every few messages.
+		// A long queue stays long until it is empty. Otherwise the filters at all senders would change with every few
+		// messages.
 		isLong := quarters >= longQuarters || slices.Contains(parked.latest.Long, queue.Stream)
 		if isLong && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
 			next.Long = append(next.Long, queue.Stream)
@@ -66,8 +71,9 @@ func (ls *ledStream) measureParked() (changed bool) {
 	return true
 }
 
-// quartersUsed returns how many whole quarters of its bound a queue has used. A queue has bounds on its length, its storage and its memory,
-// and the nearest counts. queueCount is the number of queues that share the storage and the memory.
+// quartersUsed returns how many whole quarters of its bound a queue has used. A queue has bounds on its length, its
+// storage and its memory, and the nearest counts. queueCount is the number of queues that share the storage and the
+// memory.
 func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
 	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
 	if ls.group.Account != nil {
@@ -95,9 +101,11 @@ func parkedFor(op *mqtt.Op) string {
 	return ""
 }
 
-// overfillsParked reports whether so many more bytes would make the queue of a stream overfull. stream is a result of parkedFor.
+// overfillsParked reports whether so many more bytes would make the queue of a stream overfull. stream is a result of
+// parkedFor.
 func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
-	// A refusal holds up the whole link. A stream of an importing account must not be able to do that, so its queue drops messages instead.
+	// A refusal holds up the whole link. A stream of an importing account must not be able to do that, so its queue
+	// drops messages instead.
 	if stream == "" || mqtt.OfImporter(stream) {
 		return false
 	}
@@ -119,8 +127,9 @@ func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
 	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
 }
 
-// addParked tells the gateway which streams have parked messages, if that has changed. It must precede the confirmation of the operations
-// that have parked them. Otherwise the gateway would take a stream's queue for empty, and let later messages overtake the parked ones.
+// addParked tells the gateway which streams have parked messages, if that has changed. It must precede the confirmation
+// of the operations that have parked them. Otherwise the gateway would take a stream's queue for empty, and let later
+// messages overtake the parked ones.
 func (a *attachment) addParked() {
 	if a.stream.group.Stream.MQTT() == nil {
 		return

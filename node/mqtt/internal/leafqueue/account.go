@@ -13,8 +13,22 @@ import (
 	"weir/spec/assert"
 )
 
-// Account is what one account has on this server for all its links and its readers of parked messages. Above all, that is the gateway,
-// through which they submit operations to the account's session table. doc.go defines these terms.
+// This file has the state that all leaf connections (links) of one account share on one server.
+//
+// The queues of an account's links are stored in its session table, a state machine that Raft replicates and whose
+// leader may be on another server. A server talks to that leader through one gateway for each account. The gateway
+// submits operations in order, and reports each outcome once it is committed.
+//
+// So if a hub's server has 300 links of the account FLEET, it has one Account and one gateway for them all:
+//
+//	link north --+
+//	link south --+--> Account FLEET --> gateway --> leader of FLEET's session table
+//	link ...   --+
+//
+// Each link uses its queue through a hold (hold.go). The Account counts the holds and their operations, and passes on
+// what the gateway reports for all of them: a new leader, room for more operations, or the loss of the table.
+
+// Account is what the links of one account share on this server.
 type Account struct {
 	ends *Ends
 	name string
@@ -23,21 +37,24 @@ type Account struct {
 	// assessment says whether the account can have queues, and which messages its streams want; see readiness.go.
 	assessment
 
-	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. They are never nil for an
-	// account that has a hold. imports gives the sessions the messages that come from outside any queue.
+	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. They are
+	// never nil for an account that has a hold. imports is the way to the account's MQTT sessions for messages that are
+	// in no link's queue, such as those at QoS 0.
 	gateway *gateway.Gateway
 	imports *imports.Queue
 
-	// activeHolds counts the holds that have a queue or have asked for one. pendingOps counts the unconfirmed operations of all holds, and
-	// pendingFilterOps those among them that may change which messages a queue takes.
+	// activeHolds counts the holds that have a queue or have asked for one. pendingOps counts the unconfirmed
+	// operations of all holds, and pendingFilterOps those among them that may change which messages a queue takes.
 	//
 	//	0 <= pendingFilterOps <= pendingOps
 	activeHolds                  int
 	pendingOps, pendingFilterOps int
-	// parked names the streams that have parked messages. The leader reports a change before it confirms the operation that has caused it,
-	// so parked is never older than the last confirmed operation.
+	// parked names the streams that could not take messages from links, so that those now wait in the table
+	// (parking.go). The leader reports a change before it confirms the operation that has caused it, so parked is never
+	// older than the last confirmed operation.
 	parked gatewaywire.ParkedStreams
-	// blocked are the ends that wait until the gateway takes or confirms messages, each once. They may be of accounts that export to this one.
+	// blocked are the links that wait for this account's gateway to have room, or to confirm messages. A link of
+	// another account can be among them, if this account imports its messages.
 	blocked []*end
 }
 
@@ -51,7 +68,8 @@ func (es *Ends) account(name string) *Account {
 	return a
 }
 
-// Bind gives an account its new gateway and its queue of imports. The gateway's owner passes the gateway's events on to the result.
+// Bind gives an account its new gateway and its queue of imports. The gateway's owner passes the gateway's events on to
+// the result.
 func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
 	a := es.account(g.Account.Name())
 	assert.True(a.gateway == nil, "an account gets one gateway")
@@ -59,10 +77,14 @@ func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
 	return a
 }
 
-// Unbind forgets an account that has a gateway. It returns false, and changes nothing, while a link or a hold may still refer to it.
+// Unbind forgets an account that has a gateway. It returns false, and changes nothing, while a link or a hold may still
+// refer to it.
 func (es *Ends) Unbind(name string) bool {
 	a := es.accounts[name]
-	if len(a.links)+len(a.blocked)+a.activeHolds+a.pendingOps > 0 || slices.Contains(es.unlinked, a) {
+	hasLinks := len(a.links) > 0 || len(a.blocked) > 0
+	hasHolds := a.activeHolds > 0 || a.pendingOps > 0
+	awaitsCleanup := slices.Contains(es.unlinked, a)
+	if hasLinks || hasHolds || awaitsCleanup {
 		return false
 	}
 	delete(es.accounts, name)
@@ -80,7 +102,8 @@ func (a *Account) withGateway() *Account {
 // Busy counts the holds that have a queue or have asked for one, and the unconfirmed operations of all holds.
 func (a *Account) Busy() (holds, operations int) { return a.activeHolds, a.pendingOps }
 
-// Attached is called when a leader of the session table has accepted the gateway, at the start and after each change of leader.
+// Attached is called when a leader of the session table has accepted the gateway, at the start and after each change of
+// leader.
 func (a *Account) Attached() {
 	a.parked = gatewaywire.ParkedStreams{} // the new leader reports them anew
 	a.ends.ReviewSoon()                    // Account.assess may have waited for the attachment
@@ -99,7 +122,8 @@ func (a *Account) block(e *end) {
 	}
 }
 
-// Unblocked is called when the gateway has confirmed operations, or may take messages again. It lets the blocked ends try again.
+// Unblocked is called when the gateway has confirmed operations, or may take messages again. It lets the blocked ends
+// try again.
 func (a *Account) Unblocked() {
 	for _, e := range a.blocked {
 		e.schedule()
@@ -107,13 +131,14 @@ func (a *Account) Unblocked() {
 	a.blocked = nil
 }
 
-// Abandon is called when the table no longer knows this gateway, as after the session stream has been replaced. All holds of this server
-// have then lost their queues, and the abandoned operations will never be confirmed.
+// Abandon is called when the table no longer knows this gateway, as after the session stream has been replaced. All
+// holds of this server have then lost their queues, and the abandoned operations will never be confirmed.
 func (a *Account) Abandon(abandoned iter.Seq[gateway.Abandoned]) {
 	for h := range a.gateway.Conns[*hold]() {
 		h.lose()
 	}
-	// The gateway lists only the holds that have a queue or have asked for one. Any other hold may still wait for an operation.
+	// The gateway lists only the holds that have a queue or have asked for one. Any other hold may still wait for an
+	// operation.
 	for op := range abandoned {
 		if h, isOfHold := op.From.(*hold); isOfHold {
 			h.abandonOperation()

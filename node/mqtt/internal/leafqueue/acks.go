@@ -8,11 +8,23 @@ import (
 	"weir/node/mqtt/internal/imports"
 )
 
-// The sessions of an importing account get a message from a link after the table of the link's own account has committed it (receiver.go).
-// If the server failed before the importer's table had committed the message too, only the far end could bring it again. So the ack waits
-// for the importers. An importer must not stop the link, so that wait is short (imports.Fence). doc.go defines the terms.
+// This file delays the acknowledgements on a leaf connection until importing accounts have the messages too.
+//
+// The system at the far end deletes a message from its queue when we acknowledge it. Usually we do that as soon as the
+// link's own account has committed the message. But another account may import the subject, and its MQTT sessions are
+// in a separate Raft group, which gets the message a moment later. Suppose that FLEET has the link, and that ANALYTICS
+// imports from FLEET:
+//
+//  1. Message 7 arrives, and FLEET's session table commits it.
+//  2. The server hands the message to ANALYTICS.
+//  3. ANALYTICS's session table commits it.
+//
+// If we acknowledged after step 1 and crashed before step 3, ANALYTICS would never get the message. So the ack waits
+// for step 3. One account must not be able to stop the link of another, however, so the ack waits for two seconds at
+// most.
 
-// pendingAcks holds the acks of a receiver until the importers have their messages. Without importers, an ack leaves at once.
+// pendingAcks holds the acks of a receiver until the importers have their messages. Without importers, an ack leaves at
+// once.
 type pendingAcks struct {
 	// importers are the accounts that have been given messages since the last ack was added, each once.
 	importers []*Account
@@ -20,14 +32,16 @@ type pendingAcks struct {
 	waiting []pendingAck
 }
 
-// pendingAck has the fields of a frame Ack, and the imports that have to be committed before it is sent.
+// pendingAck is an acknowledgement that has not been sent yet. It covers all messages through a position in the far
+// end's queue, of which the link's permissions have kept out the number forbidden.
 type pendingAck struct {
 	through   marks.Position
 	forbidden uint64
 	awaited   []awaitedImports
 }
 
-// awaitedImports stands for the messages that an importer had been given when an ack was added.
+// awaitedImports stands for the messages that an importing account had been given when an ack was added. The fence
+// holds until the account has committed them, or the two seconds are over.
 type awaitedImports struct {
 	importer *Account
 	fence    imports.Fence
@@ -49,12 +63,13 @@ func (p *pendingAcks) add(through marks.Position, forbidden uint64) {
 	p.importers, p.waiting = p.importers[:0], append(p.waiting, ack)
 }
 
-// sendDue sends the acks that need not wait any longer. This is the only place that sends an ack, after which the far end deletes the messages.
+// sendDue sends the acks that need not wait any longer. This is the only place that sends an ack, after which the far
+// end deletes the messages.
 func (p *pendingAcks) sendDue(e *end) {
 	sent := 0
 	for _, ack := range p.waiting {
 		if importer := ack.missingImporter(); importer != nil {
-			importer.block(e)
+			importer.block(e) // the link is flushed again when that account has committed something
 			break
 		}
 		e.send(&crossing.Frame{Kind: crossing.Ack, Through: ack.through, Forbidden: ack.forbidden})

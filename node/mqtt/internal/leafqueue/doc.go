@@ -1,6 +1,13 @@
 // Package leafqueue carries acknowledged MQTT messages across the links between Weir systems, exactly once and in order.
 // That holds for durable messages, which a stream or a persistent session at the far end has asked for, and until they expire.
 //
+// A typical user has sites with sensors, each with a small server that dials a central hub over a poor connection. A sensor publishes a
+// reading, gets its PUBACK from the site, and forgets the reading. The site must then get it into the hub's stream once, even if the
+// connection is down for a week, and whichever servers crash on the way:
+//
+//	sensor --> queue at the site --> sender ==link==> receiver --> stream and MQTT sessions at the hub
+//	           deletes the reading <------------ack-------------- have committed the reading
+//
 // # Terms
 //
 // A system is a single server or a cluster. A link is a leaf connection between two systems, of which one is the leaf node (or spoke) and
@@ -18,7 +25,7 @@
 //	primary         the one server of a leaf cluster whose link carries the queues
 //	greeting        the frame by which an end describes itself (crossing.Hello)
 //	live message    the ordinary NATS message of a publish, which crosses at once and outside the queue
-//	parked message  a message that has crossed, and waits in the table because its stream takes nothing at present (streams.go)
+//	parked message  a message that has crossed, and waits in the table because its stream takes nothing at present (parking.go)
 //	importer        another account that imports subjects from the account of a link
 //
 // A link that cannot have queues, as to nats-server, sends copies of the messages instead, which are lost while the link is down.
@@ -31,7 +38,7 @@
 //     is sent all unacknowledged messages again (hold.take).
 //  3. The far end acknowledges a message only when every destination has committed it (receiver.flush, crossing.Inbox). The destinations are
 //     the session table, the tables of importers, and the streams that capture the subject. If a stream takes nothing, the message is
-//     committed to a queue for that stream instead (streams.go), which hands it on by the same rules (parked.go).
+//     committed to a queue for that stream instead (parking.go), which hands it on by the same rules (parked.go).
 //
 // # Why no message arrives twice
 //
@@ -41,7 +48,7 @@
 //  5. Each destination stores the highest number that it has taken of each run, in the same commit as the message, and skips any message
 //     up to that number (package marks). This needs no memory in the link, and no time window.
 //  6. Skipping by the highest number is right only if a destination takes messages in order. So each offer names its predecessor, and is
-//     refused without it (crossing.Pipeline). For the same reason, no message bypasses a parked one (streams.go).
+//     refused without it (crossing.Pipeline). For the same reason, no message bypasses a parked one (parking.go).
 //  7. NATS subscribers at the far end get a live message at once, outside the queue. The link marks that message as queued, so that the
 //     sessions and streams there ignore it, and wait for the queue (end.queueMode).
 //
@@ -77,19 +84,23 @@
 //
 // # Files
 //
-//	ends.go       all links of a server, and when their work is done
-//	account.go    what the links of one account share; readiness.go finds out whether the account can have queues, and what it wants
-//	end.go        one link: its lifecycle, and the frames that arrive
-//	review.go     whether a link takes, creates or releases its queue
-//	hold.go       a server's exclusive use of a queue
-//	sender.go     messages to the far end; filters.go exchanges the filters that select them
-//	receiver.go   messages from the far end; acks.go lets their acks wait for importers
-//	streams.go    hands those messages to streams; importers.go for the streams of importing accounts
-//	parked.go     hands parked messages to their stream
-//	live.go       keeps messages at QoS 0 in order with those of the queue
-//	stay.go       a link to a server of the hub that has no JetStream
-//	unqueued.go   imported messages for which the queues have no storage
-//	drain.go      lets a stopping server wait for its queues
+//	ends.go            all links of a server, and when their work is done
+//	account.go         what the links of one account share
+//	readiness.go       whether the account can have queues
+//	end.go             one link and its lifecycle; frames.go reads and writes its frames
+//	greeting.go        what the two ends tell each other about themselves
+//	review.go          whether a link uses a queue or sends copies; queuestate.go has the operations for that
+//	hold.go            a server's exclusive use of a queue; backoff.go paces its attempts
+//	filters.go         what each end wants from the other; catalogfilters.go has what its streams want
+//	sender.go          messages to the far end
+//	receiver.go        messages from the far end; acks.go lets their acks wait for importers
+//	totable.go         hands those messages to the session table
+//	streams.go         hands them to streams, whose answers are in answers.go; importers.go is for other accounts
+//	parking.go         parks the messages for a stream that takes nothing; parked.go hands them to the stream later
+//	livesend.go        keeps messages at QoS 0 in order with those of the queue, as livereceive.go does at the other end
+//	nojetstream.go     a link to a server of the hub that has no JetStream
+//	unqueued.go        imported messages for which the queues have no storage
+//	drain.go           lets a stopping server wait for its queues
 //
 // Package crossing has the protocol between the two ends. docs/internals/protocols.md describes the whole design.
 package leafqueue

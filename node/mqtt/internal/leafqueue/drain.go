@@ -1,17 +1,23 @@
 package leafqueue
 
-// A server that stops without another to take over publishes the wills of its clients (node/mqtt/stop.go), and those wills may enter the
-// queues of links. They would wait there until the restart, so the server stays up for a moment until the far ends have acknowledged them.
-// It cannot wait for empty queues, because other publishers may keep them filled. It waits for the messages that were in the queues at one
-// moment. Giving up early only delays the wills, since the queues keep them.
+// This file lets a stopping server send its last MQTT messages over its leaf connections.
+//
+// When a site's only server shuts down, it publishes the last wills of its clients, such as "device 17 is offline"
+// (node/mqtt/stop.go). A will that the hub wants enters the site's queue for the hub. If the server exited at once, the
+// will would stay in that queue, and the hub would learn that the device is offline only when the site comes back.
+//
+// So the server waits a moment for the hub's acknowledgements. It cannot wait for the queue to be empty, because other
+// publishers may keep filling it. Instead it notes the last sequence of the stream that stores the queued messages, say
+// 4,200, and waits until the queue has nothing up to 4,200. Giving up early loses nothing, since the queue is on disk.
 
-// Drain is the wait for one link to have its queue acknowledged up to a sequence of the session stream.
+// Drain is the wait for one link's far end to acknowledge all queued messages up to lastSeq.
 type Drain struct {
 	end     *end
 	lastSeq uint64
 }
 
-// Drains returns a Drain for each link that may have a queue. They cover all messages that this server has seen committed so far.
+// Drains returns a Drain for each link that may have a queue. They cover all messages that this server has seen
+// committed so far.
 func (es *Ends) Drains() (drains []Drain) {
 	for _, e := range es.all {
 		g := e.account.sessionStream()

@@ -8,27 +8,38 @@ import (
 	"weir/node/mqtt/internal/gatewaywire"
 )
 
-// While a link is down, a queue keeps only the messages that the far end has asked for. It asks by filters, each of which is a pattern of
-// subjects and the kind of its readers (mqtt.Interest). So each end sends its filters to the other, which stores them in its queue:
+// This file exchanges the filters by which two linked systems tell each other what MQTT messages they want.
 //
-//	leader of the session table --event Wanted--> ownFilters --frame Wanted--> farFilters --operation SelectLeaf--> the far end's queue
+// While a leaf connection is down, a site queues only the messages that its hub has asked for in advance, and the same
+// holds in the other direction. A filter is a subject pattern, together with who wants it: a stream, a persistent
+// session, or just some subscriber.
 //
-// The leader knows only the filters of the sessions, so ownFilters adds those for the streams in the catalog. doc.go defines the terms.
+// Suppose that a persistent session at the hub subscribes to "alarms.*". The filter takes this way:
+//
+//	hub    1. The leader of the session table, which knows all subscriptions, tells the server with the link.
+//	       2. ownFilters adds the subjects of the hub's streams, and sends what has changed in a frame Wanted.
+//	site   3. farFilters receives the frame, and submits an operation SelectLeaf to the site's session table.
+//	       4. The queue for the hub stores the filter. From now on it keeps alarms, even through an outage.
+//
+// Each end of a link has both halves.
 
 // ownFilters tells the far end what this system wants.
 type ownFilters struct {
 	end     *end
 	filters crossing.Filters
-	// complete is set once the leader has listed all filters of the sessions. Nothing is sent before, because the far end would replace its
-	// filters by a partial list, and miss messages.
+	// complete is set once the leader has listed all filters of the sessions. Nothing is sent before, because the far
+	// end would replace its filters by a partial list, and miss messages.
 	complete bool
-	// fromCatalog is the slice Account.catalogFilters as it was when it was last added to filters. Setting it to nil has it added again.
+	// fromCatalog is the list of filters for streams (Account.catalogFilters) that was last added to filters. Setting
+	// it to nil has the list added again.
 	fromCatalog []mqtt.Interest
-	// received says how far the table has taken the far end's messages (crossing.Frame.Received). It is nil once a frame has carried it.
+	// received has the highest positions that our table has taken from the far end's queue. It travels with the first
+	// list of filters, so that the far end notices if we have lost data, and is nil afterwards.
 	received *marks.List
 }
 
-// handleEvent handles the leader's event Wanted, which has either a part of the complete list of filters, or later changes to that list.
+// handleEvent handles the leader's event Wanted, which has either a part of the complete list of filters, or later
+// changes to that list.
 func (f *ownFilters) handleEvent(ev *gatewaywire.Event) {
 	if ev.BeginsList {
 		f.filters.Reset()
@@ -80,16 +91,19 @@ func (f *ownFilters) sendChanges() {
 	}
 }
 
-// isSameSlice reports whether two slices are the same memory, or both empty.
+// isSameSlice reports whether two slices are the same memory, or both empty. Account.catalogFilters is replaced
+// whenever it changes, so this detects a change without comparing a thousand filters for each link.
 func isSameSlice(a, b []mqtt.Interest) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
 // farFilters passes the filters of the far end on to this system's queue.
 type farFilters struct {
+	// hold is the way to the queue, and selection has all filters that the far end has sent.
 	hold      *hold
 	selection crossing.Selection
-	// missedChange is set if a change could not be submitted. Only the complete list can then bring the queue up to date.
+	// missedChange is set if a change could not be submitted. Only the complete list can then bring the queue up to
+	// date.
 	missedChange bool
 }
 
@@ -121,11 +135,12 @@ func (f *farFilters) submitAll() {
 	}
 }
 
-// maySubmit reports whether the hold has asked for the queue, and has room for another change. A far end may change its filters faster than
-// the log commits them, so skipping changes keeps the pending operations bounded.
+// maySubmit reports whether the hold has asked for the queue, and has room for another change. A far end may change its
+// filters faster than the log commits them, so skipping changes keeps the pending operations bounded.
 func (f *farFilters) maySubmit() bool { return f.hold.state != released && !f.hold.hasFilterBacklog() }
 
-// submit gives filters to the queue. args is nil if the selection has no current filters, and the queue then keeps those that it has.
+// submit gives filters to the queue. args is nil if the selection has no current filters, and the queue then keeps
+// those that it has.
 func (f *farFilters) submit(args *mqtt.LeafArgs) {
 	if args != nil {
 		f.hold.submit(&mqtt.Op{Kind: mqtt.SelectLeaf, Leaf: args})

@@ -12,22 +12,28 @@ import (
 	"weir/node/multiraft"
 )
 
-// A message that has crossed a link is parked if its stream takes nothing at present (streams.go). The far end has then deleted it, so this
-// system has to get it into the stream, even if the link is gone. The server that leads the session table does that, with one reader for
-// each queue of parked messages.
+// This file moves parked MQTT messages into their stream.
 //
-// A reader works like the receiver of a link (receiver.go), with the queue in the place of the far end. A parked message has two positions:
+// If a message arrives over a leaf connection while its stream is full, it is parked: it is committed to a queue for
+// that stream in the replicated session table, and acknowledged (parking.go). The sender then deletes it, so from now
+// on this system has to get it into the stream, even if the link is gone. The server that leads the session table does
+// that, with one parkedReader for each such queue.
 //
-//	crossing.Item.At    its position in the far end's queue. The stream is offered this one, and skips a repetition by it.
-//	crossing.Item.Ack   its position in the queue of parked messages. The reader acknowledges this one, which deletes the message.
+// The reader takes the queue, offers its messages to the stream, and deletes each one once the stream has committed it.
+// A message has two numbers meanwhile. Suppose that the site north sent it as number 907, and that it was the third to
+// be parked:
 //
-// The reader acknowledges a message only after the stream has committed it. doc.go defines the terms.
+//	Item.At    north's 907   The stream is offered this position, and skips the message if it already has 907.
+//	Item.Ack   3             The reader acknowledges this position to the parked queue, which deletes the message.
+//
+// If the leader crashes between those two steps, the next leader offers 907 again, and the stream skips it.
 
 // parkedReader moves the parked messages of one stream into that stream.
 type parkedReader struct {
 	// queueName names the queue; see parkedQueueName.
 	queueName string
-	// hold owns the queue. Its deliveries wait in inbox until a pipeline of streams has settled them.
+	// hold makes this reader the only user of the queue. The queue's messages wait in inbox, and a pipeline in streams
+	// offers them to the stream until it has committed them.
 	hold    hold
 	inbox   crossing.Inbox
 	streams streamPipelines
@@ -35,8 +41,8 @@ type parkedReader struct {
 	scheduled bool
 }
 
-// ReadParked makes sure that a queue of parked messages in a session stream has a reader. The leader of that stream calls it again and
-// again for as long as the queue has messages. The reader ends by itself.
+// ReadParked makes sure that a queue of parked messages in a session stream has a reader. The leader of that stream
+// calls it again and again for as long as the queue has messages. The reader ends by itself.
 func (es *Ends) ReadParked(sessions *multiraft.Group, queueName string) {
 	a := es.account(sessions.Account.Name()).withGateway()
 	if slices.ContainsFunc(es.readers, func(r *parkedReader) bool { return r.hold.account == a && r.queueName == queueName }) {
@@ -87,23 +93,26 @@ func (r *parkedReader) flush() {
 
 	if r.hold.state == released {
 		r.hold.take(&mqtt.LeafLogin{Stream: r.queueName})
-	} else if r.hold.mayRoute() {
+	} else if r.hold.canDeliver() {
 		r.moveMessages()
 	}
-	es.ReviewAfter(gateway.WatchInterval) // a stream does not say when it has room again, and a review schedules the reader
+	// A stream does not say when it has room again, so the reader polls. Each review of the server's links flushes it.
+	es.ReviewAfter(gateway.WatchInterval)
 }
 
-// moveMessages offers the delivered messages to their stream, and deletes from the queue those that the stream has committed.
+// moveMessages offers the delivered messages to their stream, and deletes from the queue those that the stream has
+// committed.
 func (r *parkedReader) moveMessages() {
 	for _, it := range r.inbox.TakeUnrouted() {
 		// A message that no stream captures any more enters no pipeline, and is thus deleted.
-		if g := r.streamFor(it); g != nil {
+		if g := r.resolveAndRewrite(it); g != nil {
 			r.streams.pipelineTo(g).Add(it)
 		}
 	}
 	r.streams.offer()
 	if through, _ := r.inbox.TakeSettled(); through.Number != 0 {
-		// The messages cross no link that they could clog, so the queue may deliver as many as it ever does.
+		// The ack also sets how many bytes the queue may deliver ahead. There is no slow link to protect, so it asks
+		// for the most.
 		args := &mqtt.LeafArgs{Through: through.Number, WindowBytes: mqtt.LeafWindowBytesMax}
 		r.hold.submit(&mqtt.Op{Kind: mqtt.AckLeaf, Leaf: args})
 	}
@@ -122,8 +131,8 @@ func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 		return
 	}
 
-	// parkBatch has saved the position in the far end's queue in the header. A message that has expired has no header, and only needs
-	// its ack.
+	// parkBatch has saved the position in the far end's queue in the header. A message that has expired has no header,
+	// and only needs its ack.
 	d, it := &ev.Delivery, crossing.Item{Ack: ev.Crossing.At}
 	if offer, hdr, found := marks.CutHeader(d.Header); found {
 		it.At, it.Message = offer.At, mqtt.Message{Subject: d.Subject, Header: hdr, Payload: d.Payload}
@@ -133,7 +142,8 @@ func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 	r.schedule()
 }
 
-// lost implements holder. It empties the inbox, because the next take may find a new queue, in which the same numbers mean other messages.
+// lost implements holder. It empties the inbox, because the next take may find a new queue, in which the same numbers
+// mean other messages.
 func (r *parkedReader) lost() {
 	r.streams.restart()
 	r.inbox, r.streams.all = crossing.Inbox{}, nil

@@ -2,13 +2,11 @@ package leafqueue
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"weir/model/meta"
 	"weir/model/mqtt"
 	"weir/model/rules"
-	"weir/model/subject"
 	"weir/node/event"
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
@@ -17,14 +15,26 @@ import (
 	"weir/spec/splitmix"
 )
 
-// A queue lives in the account's session stream, so an account can have queues only if it has that stream or may create it. The far end has
-// to know that, and also which messages the account's streams want. Each review finds both out once for all links of the account.
-// doc.go defines the terms.
+// This file finds out whether an account can keep queues of MQTT messages for its leaf connections (links).
+//
+// The queues are stored in the account's session stream, the stream that also holds its MQTT sessions. So an account
+// can have queues only if it has that stream, or may create it. Both ends of a link have to know this of each other,
+// because they use queues only if both can. Each end therefore sends a greeting (crossing.Hello) with one of three
+// answers:
+//
+//	Starting   The server has just started, and does not know its streams yet.
+//	Able       The account has its session stream, or may create it.
+//	Unable     It cannot, for a reason that operators are shown, such as "the account has no JetStream".
+//
+// The answer is the same for all links of the account, and can change at any time, as when an operator deletes the
+// stream. So it is computed anew, by Account.assess, whenever the server reviews its links.
 
 const (
-	// creationTimeout is how long links try to create the session stream before they tell their far ends that it cannot be created.
+	// creationTimeout is how long links try to create the session stream before they tell their far ends that it cannot
+	// be created.
 	creationTimeout = 10 * time.Second
-	// recreationDelay is how long links leave a deleted session stream alone. An operator may have deleted it in order to restore it.
+	// recreationDelay is how long links leave a deleted session stream alone. An operator may have deleted it in order
+	// to restore it.
 	recreationDelay = time.Minute
 )
 
@@ -32,20 +42,22 @@ const (
 type assessment struct {
 	// hello is the greeting of the account's links, apart from the fields that depend on the link.
 	hello crossing.Hello
-	// catalogFilters are the filters for the account's streams, mappings and importers. The slice is replaced only when its content changes,
-	// so a link can notice a change without comparing the content.
+	// catalogFilters are the filters for the account's streams, mappings and importers. The slice is replaced only when
+	// its content changes, so a link can notice a change without comparing the content.
 	catalogFilters []mqtt.Interest
 	// slowStreams lists, for operators, the streams whose filters ask the far ends to keep their messages queued.
 	slowStreams string
-	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream was found deleted.
-	// Both are 0 while the stream exists.
+	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream
+	// was found deleted. Both are 0 while the stream exists.
 	creationAskedAt, foundDeletedAt int64
-	// restored is nil or caches comesFromBackup. It is valid while the session stream has the Raft group restoredOf, which is 0 for none.
+	// restored caches the result of comesFromBackup, or is nil. The cache is valid for as long as the session stream is
+	// the Raft group restoredOf, which is 0 if there is no such stream.
 	restored   *bool
 	restoredOf ident.Group
 }
 
-// assess brings the account's assessment up to date. While the catalog may be out of date, the readiness stays what it was.
+// assess brings the account's assessment up to date. While this server's catalog of streams may be out of date, the
+// readiness stays what it was.
 func (a *Account) assess() {
 	es := a.ends
 	if !es.hasJetStream() || es.tenants.Account(a.name).Limits() == nil {
@@ -54,6 +66,8 @@ func (a *Account) assess() {
 		return
 	}
 
+	// The far end knows a single server by its own id, and a cluster by the id of its catalog, which is 0 until the
+	// cluster has formed.
 	system := es.ID
 	if es.clustered {
 		system = es.Groups.CatalogID()
@@ -62,7 +76,8 @@ func (a *Account) assess() {
 	if knowsSystem {
 		a.hello.System = splitmix.Mix(uint64(system))
 	}
-	// Without clients and further links, only streams want messages, and the filters name all of those.
+	// If only streams read MQTT messages here, their subjects say exactly what we need. Clients and further links can
+	// subscribe to something new at any moment, so for their sake we ask for everything while the link is up.
 	a.hello.WantsEverything = a.hello.WantsEverything || es.listensForClients() || a.hasClients() || a.mayRelay()
 	a.hello.KeepsOverflow = es.Groups.Version().Has(rules.MQTTSendersKeepOverflow)
 
@@ -77,14 +92,14 @@ func (a *Account) mayTrustCatalog() bool {
 	if groups.Recovering() > 0 {
 		return false
 	}
-	// A starting server waits until its streams are ready. But it serves clients as soon as their gateway is attached, and their messages
-	// need the queues from then on.
+	// A starting server waits until its streams are ready. But it serves clients as soon as their gateway is attached,
+	// and their messages need the queues from then on.
 	servesClients := a.gateway != nil && a.gateway.IsAttached()
 	return a.hello.Readiness != crossing.Starting || servesClients || groups.Ready()
 }
 
-// assessStreams is the part of assess that depends on the catalog: whether the account has its session stream or may create it, and what
-// its other streams want.
+// assessStreams is the part of assess that depends on the catalog: whether the account has its session stream or may
+// create it, and what its other streams want.
 func (a *Account) assessStreams() {
 	stream, hadStream := a.sessionStream(), a.hello.HasSessionStream
 	a.hello.Readiness, a.hello.Reason, a.hello.HasSessionStream = crossing.Able, "", stream != nil
@@ -103,14 +118,15 @@ func (a *Account) assessStreams() {
 	a.updateCatalogFilters()
 }
 
-// comesFromBackup reports whether any stream of the account has been restored. That need not be the session stream, which may be nil,
-// because a backup can be older than that stream.
+// comesFromBackup reports whether any stream of the account has been restored. That need not be the session stream,
+// which may be nil, because a backup can be older than that stream.
 func (a *Account) comesFromBackup(sessions *multiraft.Group) bool {
 	var id ident.Group
 	if sessions != nil {
 		id = sessions.ID
 	}
-	// WasRestored parses JSON, which is too slow for each review. The answer matters only until a queue begins, and that takes sessions.
+	// WasRestored parses JSON, which is too slow for each review. The far end needs the answer only to find our queue,
+	// so it is enough to ask again when the session stream is created or replaced.
 	if a.restored == nil || id != a.restoredOf {
 		a.restoredOf, a.restored = id, new(slices.ContainsFunc(a.ends.Groups.Catalog().Streams(a.name), (*meta.Stream).WasRestored))
 	}
@@ -125,7 +141,8 @@ func (a *Account) setUnable(reason string) {
 // listensForClients reports whether the configuration has an mqtt block.
 func (es *Ends) listensForClients() bool { return es.Broker.Sessions().MQTT != (event.MQTT{}) }
 
-// hasClients reports whether MQTT clients use the account, as far as this server knows. They may connect to other servers of the cluster.
+// hasClients reports whether MQTT clients use the account, as far as this server knows. They may connect to other
+// servers of the cluster.
 func (a *Account) hasClients() bool {
 	// Each connection of the gateway is either a client or a hold.
 	if a.gateway != nil && a.gateway.ConnCount() > a.activeHolds {
@@ -141,8 +158,8 @@ func (a *Account) mayRelay() bool {
 		return true
 	}
 
-	// The answer is needed before the second queue exists, so the links count too. A link is isolated if its far end must not
-	// get the messages of other leaf nodes.
+	// The table knows only the queues that exist, and the answer is needed before the second one does. So the links
+	// count too. A link is isolated if its far end must not get the messages of other leaf nodes.
 	var linksWithQueues int
 	var anyNotIsolated, isHub bool
 	for _, e := range a.links {
@@ -156,8 +173,8 @@ func (a *Account) mayRelay() bool {
 	return anyNotIsolated && (linksWithQueues > 1 || otherServersMayHaveLinks)
 }
 
-// whyNoSessionStream returns the reason why links may not create the account's session stream, or "" if they may. These reasons
-// bind only links: an MQTT client may still have the stream created.
+// whyNoSessionStream returns the reason why links may not create the account's session stream, or "" if they may. These
+// reasons bind only links: an MQTT client may still have the stream created.
 func (a *Account) whyNoSessionStream() string {
 	es := a.ends
 	limits, refusal := es.tenants.Account(a.name).Limits().For(es.Replicas())
@@ -190,50 +207,4 @@ func (a *Account) createSessionStream() {
 	}
 	a.withGateway().gateway.FindStream()
 	a.ends.ReviewAfter(gateway.CreateInterval)
-}
-
-// updateCatalogFilters computes catalogFilters and slowStreams from the account's streams, its subject mappings and its importers.
-func (a *Account) updateCatalogFilters() {
-	es := a.ends
-	var filters []mqtt.Interest
-	add := func(want mqtt.Want, patterns ...string) {
-		for _, pattern := range patterns {
-			if !strings.HasPrefix(pattern, gateway.ReservedPrefix) {
-				filters = append(filters, mqtt.Interest{Pattern: pattern, Want: want})
-			}
-		}
-	}
-
-	var slow []string
-	for _, stream := range es.Groups.Catalog().Streams(a.name) {
-		want := mqtt.WantedByStream
-		if slices.Contains(a.parked.Long, stream.Name) {
-			// So much is parked for the stream that further messages had better wait at their senders.
-			want, slow = want|mqtt.WantedLater, append(slow, stream.Name)
-		}
-		add(want, stream.Config.Subjects...)
-	}
-	a.slowStreams = strings.Join(slow, ", ")
-
-	// The far end knows neither the mappings nor the importers of this account, so it is asked for all that may reach a reader through them.
-	core := es.Broker.Account(a.name)
-	add(mqtt.WantedByStream|mqtt.WantedLive, core.MappedPatterns()...)
-	for _, importer := range core.Importers() {
-		// There is the imported pattern in this account, and Here what the importer calls it. An importer with MQTT sessions may want all of
-		// it. Any other importer wants only what its streams capture.
-		if hasSessions := es.Groups.Named(importer.Account.Name(), gateway.StreamName) != nil; hasSessions {
-			add(mqtt.WantedByStream|mqtt.WantedLive, importer.Names.There())
-			continue
-		}
-		for _, stream := range es.Groups.Catalog().Streams(importer.Account.Name()) {
-			for _, captured := range stream.Config.Subjects {
-				if imported, overlaps := subject.Intersection(captured, importer.Names.Here()); overlaps {
-					add(mqtt.WantedByStream, string(importer.Names.AppendThere(nil, []byte(imported))))
-				}
-			}
-		}
-	}
-	if !slices.Equal(filters, a.catalogFilters) {
-		a.catalogFilters = filters
-	}
 }

@@ -10,25 +10,32 @@ import (
 	"weir/node/mqtt/internal/gatewaywire"
 )
 
-// A hub may have servers without JetStream, and a link to such a server cannot have queues. A leaf node that has a queue therefore rejects
-// each of those servers once: it closes the link before any message has crossed, and dials the hub's next address.
+// This file handles a site whose leaf connection (link) reaches a hub's server that has no JetStream.
 //
-// If a rejected server answers again, there may be no better one, so the leaf node stays, and the link sends copies. The hub's queue for the
-// leaf node must then be made idle, which means that it takes no more messages. Otherwise it would send the same messages again when the
-// leaf node next reaches a server with JetStream. The server without JetStream cannot submit operations, so the request takes three steps:
+// Such a server cannot keep queues of MQTT messages, so on that link messages would be lost in every outage. Other
+// servers of the hub may do better. So a site that has a queue rejects each such server once: it closes the link before
+// any message has crossed, and dials the hub's next address. If a rejected server answers again, there seems to be no
+// better one, and the site stays. For example:
 //
-//	leaf node --frame Idle--> server without JetStream --message Idle--> leader of the session table --operation IdleLeaf--> the queue
+//	dials hub-1, which has no JetStream    rejects it
+//	dials hub-2, which is down
+//	dials hub-1 again                      stays, and messages cross directly, without queues
 //
-// doc.go defines the terms.
+// The hub's queue for the site must then be made idle, which means that it takes no more messages. Otherwise it would
+// send the same messages again when the site next reaches hub-2. hub-1 cannot write to the session table that holds the
+// queue, so the request is passed on:
+//
+//	site --frame Idle--> hub-1 --broadcast--> leader of the session table --operation IdleLeaf--> the queue
 
 const (
-	// rejectedServersMax ends the search if each dial of one address reaches a different server, as behind a load balancer.
+	// rejectedServersMax ends the search if each dial of one address reaches a different server, as behind a load
+	// balancer.
 	rejectedServersMax = 8
-	// idleInterval is the time between two frames of the kind Idle. The frame is repeated because it has no effect while the session table
-	// has no leader, or while the previous link still holds the queue.
+	// idleInterval is the time between two frames of the kind Idle. The frame is repeated because it has no effect
+	// while the session table has no leader, or while the previous link still holds the queue.
 	idleInterval = time.Second
-	// idleForwardInterval limits how often a leaf node can make the hub's server broadcast. It is shorter than idleInterval, so that a frame
-	// is not ignored just because its predecessor was delayed.
+	// idleForwardInterval limits how often a leaf node can make the hub's server broadcast. It is shorter than
+	// idleInterval, so that a frame is not ignored just because its predecessor was delayed.
 	idleForwardInterval = idleInterval / 2
 )
 
@@ -55,19 +62,16 @@ func (e *end) remoteKey() remoteKey {
 	return remoteKey{account: e.account.name, remote: e.loginWithoutSystem().Remote}
 }
 
-// loginWithoutSystem describes the far end only by what the connection knows. Unlike end.login, it needs no greeting, and a server without
-// JetStream could not name its system anyway.
-func (e *end) loginWithoutSystem() *mqtt.LeafLogin { return e.link.Login(crossing.UnknownSystem) }
-
-// rejectFarServer reports whether to close a new link to a server without JetStream, so that another server is dialed. It records
-// the rejection, so call it once for each link.
+// rejectFarServer reports whether to close a new link to a server without JetStream, so that another server is dialed.
+// It records the rejection, so call it once for each link.
 func (e *end) rejectFarServer() bool {
 	key := e.remoteKey()
 	hasDialed := key.remote != 0
 	return hasDialed && e.mayHaveQueue() && e.ends.rejectedServers.reject(key, e.link.FarServer())
 }
 
-// forgetRejectedServers lets the search begin anew after the next outage. It is called for a link that can use its queue.
+// forgetRejectedServers lets the search begin anew after the next outage. It is called for a link that can use its
+// queue.
 func (e *end) forgetRejectedServers() {
 	if len(e.ends.rejectedServers) > 0 { // this usually saves the cost of remoteKey, which computes digests
 		delete(e.ends.rejectedServers, e.remoteKey())
@@ -77,7 +81,8 @@ func (e *end) forgetRejectedServers() {
 // mayHaveQueue reports false only if this system is known to have no queue for the remote of a dialed link.
 func (e *end) mayHaveQueue() bool {
 	if own := e.account.hello; !own.HasSessionStream {
-		// A starting server does not know its streams yet. It is likely to have a queue if it serves MQTT clients or relays messages.
+		// A starting server does not know its streams yet. It is likely to have a queue if it serves MQTT clients or
+		// relays messages.
 		return own.Readiness == crossing.Starting && own.WantsEverything
 	}
 	table := e.account.localTable()
@@ -107,8 +112,8 @@ func (e *end) askHubToIdleQueue() {
 	e.ends.ReviewAfter(time.Duration(e.nextIdleAt - now))
 }
 
-// forwardIdle handles the frame Idle at the hub's server without JetStream. That server does not know the leader of the session table, so
-// it tells all other servers.
+// forwardIdle handles the frame Idle at the hub's server without JetStream. That server does not know the leader of the
+// session table, so it tells all other servers.
 func (e *end) forwardIdle() {
 	es := e.ends
 	if es.hasJetStream() || es.Step.Mono < e.nextIdleAt {

@@ -1,0 +1,211 @@
+package crossing
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"weir/model/fields"
+	"weir/model/marks"
+	"weir/model/mqtt"
+)
+
+// This file encodes the frames by which two Weir systems exchange MQTT messages over a leaf connection. frames.go says
+// what the frames mean.
+//
+// The frames of one direction form a stream of bytes, which the connection carries in pieces, so a frame may exceed
+// max_payload. Each frame is laid out as
+//
+//	length (uvarint) | kind (1 byte) | the fields of that kind
+//
+// A reader ignores kinds that it does not know, and fields beyond those that it knows, so that a later release can add
+// both. The most frequent frame is Message, whose fields are
+//
+//	flags | [run] | number | publisher | [version] | expiry | subject | header | payload
+//
+// The run and the number are the message's position in the sender's queue. The run takes eight bytes and seldom
+// changes, so it is sent only when it does. Only a retained message has a version.
+
+// The flags of a Message, which take the lower half of one byte.
+const (
+	flagRetain = 1 << iota
+	flagUnshared
+	// flagNewRun says that the run of the position follows. Without this flag, the run is that of the previous message
+	// with a position.
+	flagNewRun
+	flagForbidden
+)
+
+// passageShift puts the mqtt.Passage of a Message into the upper half of the byte with its flags.
+const passageShift = 4
+
+// Writer encodes the frames of one connection. The zero value is ready to use.
+type Writer struct {
+	// Bytes are the frames that its owner has yet to send.
+	Bytes []byte
+	// run is the run of the last message with a position. head is scratch space for a frame without its payload.
+	run  uint64
+	head []byte
+}
+
+// Add appends a frame to Bytes.
+func (w *Writer) Add(f *Frame) {
+	w.head = append(w.head[:0], byte(f.Kind))
+	var payload []byte
+	switch f.Kind {
+	case Greeting:
+		w.addHello(&f.Hello)
+	case Wanted:
+		w.head = mqtt.AppendInterests(w.head, f.Interests)
+		w.head = fields.AppendBool(w.head, f.Complete)
+		w.head = mqtt.AppendReceived(w.head, f.Received)
+		if f.SlowStreams != "" {
+			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), textBytesMax)])
+		}
+	case Message:
+		w.addItem(&f.Item)
+		payload = f.Item.Payload
+	case Ack:
+		w.head = binary.AppendUvarint(f.Through.Append(w.head), f.Forbidden)
+	}
+	w.Bytes = binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload)))
+	w.Bytes = append(append(w.Bytes, w.head...), payload...)
+}
+
+// addHello appends the fields of a Greeting to w.head.
+func (w *Writer) addHello(h *Hello) {
+	w.head = append(w.head, byte(h.Readiness))
+	w.head = fields.AppendText(w.head, h.Reason[:min(len(h.Reason), textBytesMax)])
+	w.head = binary.AppendUvarint(w.head, h.System)
+	for _, flag := range [...]bool{h.HasSessionStream, h.WantsEverything, h.IsPrimary, h.JetStreamElsewhere, h.Restored, h.KeepsOverflow} {
+		w.head = fields.AppendBool(w.head, flag)
+	}
+	w.head = h.Continuity.Append(w.head)
+}
+
+// addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
+func (w *Writer) addItem(it *Item) {
+	flags := byte(it.Passage) << passageShift
+	if it.Retain {
+		flags |= flagRetain
+	}
+	if it.Unshared {
+		flags |= flagUnshared
+	}
+	if it.Forbidden {
+		flags |= flagForbidden
+	}
+	if it.HasPosition() && it.At.Run != w.run {
+		w.run = it.At.Run
+		w.head = binary.LittleEndian.AppendUint64(append(w.head, flags|flagNewRun), w.run)
+	} else {
+		w.head = append(w.head, flags)
+	}
+
+	w.head = binary.AppendUvarint(w.head, it.At.Number)
+	w.head = binary.LittleEndian.AppendUint32(w.head, it.Publisher)
+	if it.Retain {
+		w.head = it.Version.Append(w.head)
+	}
+	w.head = binary.AppendUvarint(w.head, uint64(it.Expiry))
+	w.head = fields.AppendBytes(w.head, it.Subject)
+	w.head = fields.AppendBytes(w.head, it.Header)
+	w.head = binary.AppendUvarint(w.head, uint64(len(it.Payload)))
+}
+
+// ErrMalformed is the error for frames that cannot be decoded, or are too large.
+var ErrMalformed = errors.New("malformed frame of the queue for MQTT messages")
+
+// Reader decodes the frames of one connection. The zero value is ready to use.
+type Reader struct {
+	// rest has the bytes that are not decoded yet. Items alias the bytes before them, so it is only ever appended to.
+	rest []byte
+	// run is the last run that a message has named; see flagNewRun.
+	run uint64
+}
+
+// Add adds a piece of the stream, which it copies.
+func (r *Reader) Add(piece []byte) { r.rest = append(r.rest, piece...) }
+
+// Next decodes the next frame, and reports false if that is not complete yet. A frame of more than bytesMax is
+// malformed. The slices of the frame stay valid.
+func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
+	size, n := binary.Uvarint(r.rest) // n is negative if the size overflows, and 0 if its bytes have not all arrived
+	switch {
+	case n < 0 || size > uint64(bytesMax):
+		return false, ErrMalformed
+	case n == 0 && len(r.rest) == 0:
+		r.rest = nil // an idle link keeps no buffer
+		return false, nil
+	case n == 0 || size > uint64(len(r.rest)-n):
+		return false, nil
+	}
+
+	body := fields.NewReader(slices.Clip(r.rest[n : n+int(size)]))
+	r.rest = r.rest[n+int(size):]
+	*f = Frame{Kind: Kind(body.Byte())}
+	switch f.Kind {
+	case Greeting:
+		f.Hello = readHello(&body)
+	case Wanted:
+		readWanted(&body, f)
+	case Message:
+		r.readItem(&body, &f.Item)
+	case Ack:
+		f.Through, f.Forbidden = marks.ReadPosition(&body), body.Uvarint()
+	}
+	if body.Failed() {
+		return false, ErrMalformed
+	}
+	return true, nil
+}
+
+// readHello decodes the output of addHello.
+func readHello(body *fields.Reader) Hello {
+	h := Hello{
+		Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), System: body.Uvarint(),
+		HasSessionStream: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
+	}
+	if body.Len() > 0 { // Weir 0.14.0 ends the frame here
+		h.Restored, h.KeepsOverflow, h.Continuity = body.Bool(), body.Bool(), mqtt.ReadContinuity(body)
+	}
+	if h.Readiness > Unable || len(h.Reason) > textBytesMax {
+		body.Fail()
+	}
+	return h
+}
+
+// readWanted decodes the fields of a frame of the kind Wanted.
+func readWanted(body *fields.Reader, f *Frame) {
+	f.Interests, f.Complete, f.Received = mqtt.ReadInterests(body), body.Bool(), mqtt.ReadReceived(body)
+	if body.Len() > 0 { // an empty SlowStreams is left out
+		f.SlowStreams = string(body.Bytes())
+	}
+	if len(f.SlowStreams) > textBytesMax {
+		body.Fail()
+	}
+}
+
+// readItem decodes the output of addItem, and the payload behind it.
+func (r *Reader) readItem(body *fields.Reader, it *Item) {
+	flags := body.Byte()
+	it.Retain, it.Unshared, it.Passage = flags&flagRetain != 0, flags&flagUnshared != 0, mqtt.Passage(flags>>passageShift)
+	it.Forbidden = flags&flagForbidden != 0
+	if flags&flagNewRun != 0 {
+		r.run = body.Fixed64()
+	}
+	if number := body.Uvarint(); number != 0 {
+		it.At = marks.Position{Run: r.run, Number: number}
+	}
+
+	const publisherBytes = 4
+	if publisher := body.Take(publisherBytes); len(publisher) == publisherBytes {
+		it.Publisher = binary.LittleEndian.Uint32(publisher)
+	}
+	if it.Retain {
+		it.Version = mqtt.ReadVersion(body)
+	}
+	it.Expiry = uint32(body.Uvarint())
+	it.Subject, it.Header, it.Payload = body.Bytes(), body.Bytes(), body.Bytes()
+	it.Ack = it.At
+}

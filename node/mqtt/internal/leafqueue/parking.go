@@ -1,0 +1,168 @@
+package leafqueue
+
+import (
+	"slices"
+	"time"
+
+	"weir/model/mqtt"
+	"weir/node/mqtt/internal/crossing"
+	"weir/node/mqtt/internal/gateway"
+)
+
+// This file keeps one full stream from stopping a whole leaf connection.
+//
+// The sender of MQTT messages gets cumulative acknowledgements, so one message that its stream does not take would hold
+// up all later ones, of every topic. The receiver therefore parks the messages for such a stream: it commits them to a
+// queue for that stream in the replicated session table, and may then acknowledge them. parked.go moves them on when
+// the stream has room.
+//
+// While any message is parked for a stream, all later ones have to be parked too. A stream recognizes repetitions by
+// the highest number that it has stored. If 7 were parked and 8 went to the stream directly, the stream would later
+// skip 7.
+//
+// Under steady traffic, the parked queue might then never be empty, and the detour would last for ever. So the pipeline
+// to the stream takes a short break now and then:
+//
+//	0 s       The stream refuses 7. The pipeline parks 7 and all that follows.
+//	3 s       The stream has room again, and works off the queue, to which new messages keep coming.
+//	5 s       The pipeline holds new messages back for up to 250 ms.
+//	5.1 s     The queue is empty, and the pipeline publishes to the stream directly again.
+
+// pipelineState says where a streamPipeline sends its messages: to the stream, to its parked queue, or nowhere.
+//
+//	direct      --the stream refuses, is silent, or has parked messages-->  parking
+//	parking     --parkingTime has passed-->                                 catchingUp
+//	catchingUp  --catchUpTime has passed-->                                 parking
+//
+// Both later states return to direct as soon as no message is parked for the stream.
+type pipelineState uint8
+
+const (
+	direct pipelineState = iota
+	parking
+	catchingUp
+)
+
+// parkingTime and catchUpTime are how long the states parking and catchingUp last at most.
+const (
+	parkingTime = 5 * time.Second
+	catchUpTime = 250 * time.Millisecond
+)
+
+// enter moves the pipeline to a state.
+func (p *streamPipeline) enter(state pipelineState) {
+	// The stream and the table each answer only for their own batches, so whatever is in flight to one is offered anew
+	// to the other.
+	if state == direct || p.state == direct {
+		p.forgetTokens()
+		p.Restart()
+	}
+	p.state, p.enteredAt, p.parkAnswered = state, p.now(), false
+}
+
+// updateState makes the transitions of pipelineState that depend on time, or on the leader's report of parked messages.
+func (p *streamPipeline) updateState() {
+	if p.state == direct {
+		p.updateDirect()
+	} else {
+		p.updateParking()
+	}
+}
+
+// updateDirect is updateState for the state direct.
+func (p *streamPipeline) updateDirect() {
+	isSilent := p.WaitingSince() != 0 && p.since(p.WaitingSince()) >= answerTimeout
+	if p.owner.mayPark {
+		if isSilent || p.streamHasParked() {
+			p.enter(parking)
+		}
+		return
+	}
+
+	// These messages come from the parked queue, so they cannot be parked again. They are offered once more when the
+	// latest attempt has had its own time for an answer.
+	if isSilent && len(p.tokens) > 0 && p.since(p.awaitingSince) >= answerTimeout {
+		p.retry(p.now())
+	}
+}
+
+// updateParking is updateState for the states parking and catchingUp, which only the pipelines of a link reach.
+func (p *streamPipeline) updateParking() {
+	switch {
+	case p.hasCaughtUp():
+		p.enter(direct)
+	case p.state == parking && p.since(p.enteredAt) >= parkingTime:
+		p.enter(catchingUp)
+	case p.state == catchingUp && p.since(p.enteredAt) >= catchUpTime:
+		p.enter(parking)
+	}
+}
+
+// hasCaughtUp reports whether a pipeline that has been parking may publish to its stream again.
+func (p *streamPipeline) hasCaughtUp() bool {
+	if p.state == parking && !p.parkAnswered {
+		return false // the parked queue is empty only because our first message has not reached it yet
+	}
+	if p.HasUnoffered() && !p.Due(p.now()) {
+		// The table has refused to park, and the pipeline is waiting to try again. Without this wait, it would turn
+		// from the full stream to the full table and back without end.
+		return false
+	}
+	return !p.streamHasParked() && !p.HasInFlight()
+}
+
+// streamHasParked reports whether the leader has reported parked messages for the stream, from this link or any other.
+func (p *streamPipeline) streamHasParked() bool {
+	return slices.Contains(p.owner.hold.account.parked.All, p.queueName)
+}
+
+// parkOrRetryLater handles a stream that takes nothing at present.
+func (p *streamPipeline) parkOrRetryLater() {
+	if p.owner.mayPark {
+		p.enter(parking)
+	} else {
+		p.retry(p.now() + int64(gateway.WatchInterval))
+	}
+}
+
+// hasRoomToPark reports whether the gateway and the stream's queue take more messages. If not, the whole link waits.
+func (p *streamPipeline) hasRoomToPark() bool {
+	linkAccount := p.owner.hold.account
+	// An importing account must not be able to stop the link. The queue of its stream drops the oldest messages instead
+	// of stalling.
+	isStalled := !p.isOfImporter() && slices.Contains(linkAccount.parked.Stalled, p.queueName)
+	return linkAccount.gateway.HasRoomForImports() && !isStalled
+}
+
+// parkBatch submits the next batch to the stream's queue of parked messages.
+func (p *streamPipeline) parkBatch() {
+	ps := p.owner
+	args := &mqtt.LeafArgs{Stream: p.queueName}
+	p.Offer(p.now(), p.account.ends.batches.newToken(), func(it *crossing.Item, token uint64) {
+		if !it.HasPosition() {
+			return // a message at QoS 0 is not worth keeping
+		}
+		// The header keeps the position, so that the stream can still tell a repetition when a parkedReader offers the
+		// message. It also names the message before this one, without which the table does not park it.
+		ps.header = it.Offer.AppendHeader(ps.header[:0], it.Header)
+		m := mqtt.Message{Subject: it.Subject, Header: ps.header, Payload: it.Payload, QoS: 1, Expiry: it.Expiry}
+		ps.hold.submitOffer(&mqtt.Op{Kind: mqtt.Park, Message: m, Leaf: args}, token)
+	})
+}
+
+// parkConfirmed handles the table's answer to a batch for the queue of parked messages with a name. The outcome of the
+// batch's last message stands for all, because the table parks no message without the one before it.
+func (ps *streamPipelines) parkConfirmed(queueName string, outcome mqtt.Outcome, token uint64) {
+	at := slices.IndexFunc(ps.all, func(p *streamPipeline) bool { return p.queueName == queueName })
+	if at < 0 || !ps.all[at].Awaits(token) {
+		return
+	}
+
+	p := ps.all[at]
+	p.parkAnswered = true
+	if outcome == mqtt.Done {
+		p.Succeeded(token, p.now())
+	} else {
+		p.retry(p.now() + int64(gateway.WatchInterval))
+	}
+}
