@@ -47,9 +47,10 @@ func (sub *Subscription) countSlow(sign int) {
 	}
 }
 
-// isForSlowStream reports whether a message has to stay in the queue, because the stream for it is slow. It must not be
-// used for a message that has its position already: the far end takes positions in order, so holding one back would
-// hold back all later ones.
+// isForSlowStream reports whether a message has to stay in the queue, because the stream for it is slow.
+//
+// It applies only to messages that have never been sent. Once sent, a message has a number, and the far end takes
+// numbers in order. Holding that message back would hold back all later ones too.
 func (q *leafQueue) isForSlowStream(m *Queued) bool {
 	return q.slow.any() && q.isOwedToStreams(m) && q.hasFilterFor(m, WantedLater)
 }

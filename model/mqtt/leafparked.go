@@ -30,6 +30,7 @@ const parkedPrefix = LeafPrefix + "stream/"
 // parkedQueue is the leaf queue for a stream of this system. Its login has only LeafLogin.Stream.
 type parkedQueue struct{ leafQueue }
 
+// The next four methods implement leafKind, and are what makes a parked queue differ from the queue of a link.
 func (q *parkedQueue) listIn(set *leafQueues) *[]*leafQueue { return &set.parked }
 
 // A stream gets its messages in the order in which they have crossed.

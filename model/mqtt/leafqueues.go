@@ -33,7 +33,8 @@ type leafQueues struct {
 	hubs, leafNodes, parked []*leafQueue
 	// awaitingFilters has those leafNodes that have never sent a complete list of filters, in any order.
 	awaitingFilters []*leafQueue
-	// routes indexes the filters of all leaf queues. The subscriptions of clients are in Table.routes.
+	// routes indexes the filters of all leaf queues. A filter is a subject pattern for which a far end has asked. The
+	// subscriptions of clients are in Table.routes.
 	routes routes
 
 	// storageFull is Batch.Full of the batch that is being applied.
@@ -130,6 +131,8 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	}
 
 	q := set.create(id, &leafState{login: *login})
+	// The salt goes into the positions of the queue's messages, so that a far end never confuses them with those of an
+	// earlier queue.
 	q.salt = codec.Hash(g.Epoch, q.session.serial)
 	q.resend.resendValuesFrom(firstSeq) // a new far end may lack any retained value
 	q.session.expiry, q.session.leftAt, q.session.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax

@@ -96,7 +96,7 @@ func (q *leafQueue) publishReceived(op *Op) Outcome {
 		src.verdict = t.versions.compareReceived(m, &op.Crossing)
 	}
 	if src.verdict == needlessResend {
-		return Repeated
+		return Repeated // the far end has sent the value only in case we lack it, and we do not
 	}
 
 	matches := t.routes.match(m.Subject)
@@ -114,6 +114,8 @@ func (q *leafQueue) publishReceived(op *Op) Outcome {
 	}
 
 	t.distribute(m, matches, &src)
+
+	// The outcome tells the receiving server what to pass on to accounts that import the subject.
 	switch {
 	case src.verdict == onlyNewVersion:
 		return Repeated

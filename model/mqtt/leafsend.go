@@ -61,6 +61,7 @@ func runOf(g *Gateway) uint32 { return uint32(codec.Hash(g.Epoch)) >> (32 - wind
 // enqueue adds a stored message to the queue. If the message need not wait, it goes into the window at once.
 func (q *leafQueue) enqueue(m Queued) {
 	t := q.session.table
+	// The meter counts the work of a log entry, and touch marks the session as changed, for checkpoints and digests.
 	t.meter.Work += cost.Examine
 	t.meter.Steps++
 	q.session.touch()
@@ -103,7 +104,8 @@ func (q *leafQueue) hasUnknownPublisher() bool {
 	return q.session.queue.KeyCounts()[held.FormerPublisher] > 0
 }
 
-// noNumber is what window.NextNumber returns while the packet id for the next delivery is still in use.
+// noNumber is what window.NextNumber returns if no new delivery can be made yet. A number implies an MQTT packet id,
+// and an older delivery may still be using that id.
 const noNumber = 0
 
 // The values for the second argument of trySend.
@@ -241,8 +243,8 @@ func (t *Table) CrossingOf(s *Session, d *Delivery, subject []byte) Crossing {
 	return c
 }
 
-// HasThrough reports whether a delivery of a leaf queue, or the first of its waiting messages, has a sequence of seq or
-// less.
+// HasThrough reports whether a leaf queue still has a message that was stored at or before seq, and that the far end
+// has not acknowledged. Of the messages that wait, it looks only at the first.
 func (s *Session) HasThrough(seq uint64) bool {
 	firstWaits := s.queue.Len() > 0 && s.queue.Front().Seq <= seq
 	return firstWaits || slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Seq <= seq })

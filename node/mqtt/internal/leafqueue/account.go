@@ -68,8 +68,8 @@ func (es *Ends) account(name string) *Account {
 	return a
 }
 
-// Bind gives an account its new gateway and its queue of imports. The gateway's owner passes the gateway's events on to
-// the result.
+// Bind is called by the MQTT service when it has created the gateway of an account, and its queue of imports. From then
+// on, the service reports the gateway's events to the returned Account, by Attached, Parked, Unblocked and Abandon.
 func (es *Ends) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
 	a := es.account(g.Account.Name())
 	assert.True(a.gateway == nil, "an account gets one gateway")
@@ -131,8 +131,9 @@ func (a *Account) Unblocked() {
 	a.blocked = nil
 }
 
-// Abandon is called when the table no longer knows this gateway, as after the session stream has been replaced. All
-// holds of this server have then lost their queues, and the abandoned operations will never be confirmed.
+// Abandon is called when the table no longer knows this server's gateway, for example because an operator has replaced
+// the table by a backup. All links of the account on this server have then lost their queues, and their pending
+// operations will never be confirmed.
 func (a *Account) Abandon(abandoned iter.Seq[gateway.Abandoned]) {
 	for h := range a.gateway.Conns[*hold]() {
 		h.lose()

@@ -95,6 +95,7 @@ func (e *end) mayHaveQueue() bool {
 
 // askHubToIdleQueue sends the frame Idle if it is due. Each review of a link without queues calls it.
 func (e *end) askHubToIdleQueue() {
+	// Each server of a site has a link, and one of them, the primary, speaks for all.
 	speaksForLeafNode := e.ownHello.IsPrimary && e.ownHello.HasSessionStream
 	// A server that has JetStream names its system even if it is Unable, and makes its queue idle by itself.
 	hubLacksJetStream := e.link.Agreed() && e.farHello.Readiness == crossing.Unable && e.farHello.System == crossing.UnknownSystem

@@ -131,8 +131,8 @@ func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 		return
 	}
 
-	// parkBatch has saved the position in the far end's queue in the header. A message that has expired has no header,
-	// and only needs its ack.
+	// The position in the original sender's queue was saved in the message's header when it was parked. A message that
+	// has expired since then comes without a header, and only has to be deleted.
 	d, it := &ev.Delivery, crossing.Item{Ack: ev.Crossing.At}
 	if offer, hdr, found := marks.CutHeader(d.Header); found {
 		it.At, it.Message = offer.At, mqtt.Message{Subject: d.Subject, Header: hdr, Payload: d.Payload}

@@ -26,15 +26,15 @@ import (
 // No new queue begins in the fourth case because the far end may fail to create its stream, and would then never fetch
 // the messages. queuestate.go has the operations behind these steps.
 
-// review greets the far end if necessary, takes the next step towards the queue that the link should have, and sets the
-// link's mode.
+// review is one review of this end. It tells the far end of any change here, takes the next step from the table above,
+// and then tells the connection whether to send copies.
 func (e *end) review() {
 	if e.isClosed() {
 		return
 	}
 	own := e.greet()
 	if e.state == ungreeted {
-		return
+		return // nothing can be decided before the far end has described itself
 	}
 
 	obstacle := e.whyNoQueues()
@@ -52,11 +52,13 @@ func (e *end) review() {
 // reviewOwnSide takes the next step for a link that may have queues. First this system needs its session stream. own is
 // this end's greeting.
 func (e *end) reviewOwnSide(own crossing.Hello) {
+	// Without a session stream there can be no queue. A server that is still starting may have one, and not know it
+	// yet.
 	if own.Readiness == crossing.Able && !own.HasSessionStream {
 		e.queue.state = absent
 	}
-	// A leaf node that listens for MQTT clients may get its first client during an outage, so it needs the queue
-	// beforehand. So does any other server that has dialed the link.
+	// A site that listens for MQTT clients may get its first client during an outage, so it needs the queue beforehand.
+	// A site is the leaf node (the spoke) of its link, or the end that has dialed.
 	expectsClients := (e.link.Spoke() || e.link.Dialed()) && e.ends.listensForClients()
 	if usesMQTT := own.HasSessionStream || e.farHello.HasSessionStream || expectsClients; !usesMQTT {
 		e.releaseQueue()
@@ -88,7 +90,7 @@ func (e *end) reviewFarSide() {
 	switch e.queue.state {
 	case filling:
 		e.useQueue()
-	case assumed:
+	case assumed: // an earlier link may have left a queue, so the end asks the table
 		e.probeQueue()
 	case probing, absent: // the end waits for the outcome of its probe, or for the far end's session stream
 	}
@@ -102,6 +104,7 @@ func (e *end) queueMode(own crossing.Hello, obstacle string) (_ session.QueueMod
 		return session.KeepsNothing, obstacle
 	}
 	if e.queue.state != absent {
+		// The reason is empty unless the link's permissions keep every message out of the queue.
 		return session.KeepsAll, e.link.SendsNothing()
 	}
 	if own.HasSessionStream && !e.farHello.HasSessionStream {

@@ -34,6 +34,7 @@ func (r *receiver) offerToTable() {
 		return
 	}
 
+	// Messages at QoS 0 that have been waiting for the previous batch go ahead of this one (livereceive.go).
 	r.live.releaseThroughLog(a)
 	r.toTable.Offer(now, a.ends.batches.newToken(), func(it *crossing.Item, token uint64) {
 		if it.HasPosition() {
@@ -107,10 +108,13 @@ func (r *receiver) exportToImporters(op *mqtt.Op, result gateway.Result) {
 		m.Retain = false // the topic has a newer retained message, which this one must not replace at the importers
 	}
 	if r.end.ImportsCrossOn() {
+		// The importers may have links of their own. Arrival lets them recognize a repetition, and keeps the message
+		// from returning to the hub that has sent it.
 		m.Crosses = true
 		m.Arrival = mqtt.Arrival{Passage: op.Crossing.Passage & mqtt.Onward, Hub: r.hub, At: op.Crossing.At, Repeated: isRepeated}
 	}
 
+	// The sender gets its acknowledgement only once the importers have committed the message too (acks.go).
 	es := r.end.ends
 	for _, importer := range es.host.Export(r.end.account.gateway.Core, m) {
 		if a := es.accounts[importer.Account.Name()]; a != nil && a.imports != nil {
