@@ -72,8 +72,11 @@ func (r *router) routeToMember(g *Group, m *Message) bool {
 		return true
 	case len(g.Remotes) > 0 && !m.Near:
 		return r.routeElsewhere(g, m)
-	default:
-		return r.routeToLinks(g, m, false)
+	case r.routeToLinks(g, m, false):
+		return true
+	case len(g.Remotes) > 0 && m.Chosen:
+		// The hub has named the group to this server alone, whose members have left meanwhile or may not have the message.
+		return r.routeElsewhere(g, m)
 	}
 	return false
 }

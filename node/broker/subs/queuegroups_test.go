@@ -111,6 +111,8 @@ func TestQueueMembersInAClusterAreEquallyLikely(t *testing.T) {
 		{"no local member", []int{0, 4, 1}, Message{From: 7}, 0, "[0 80 20]"},
 		{"more than a slice", []int{GroupsMax, 3 * GroupsMax, GroupsMax}, Message{From: 7}, 0, "[20 60 20]"},
 		{"a hub has chosen the server", []int{1, 3, 1}, Message{From: 7, Near: true}, 0, "[100 0 0]"},
+		{"the members that it has chosen have left", []int{0, 4, 1}, Message{From: 7, Near: true, Chosen: true, Groups: []byte("q")}, 0, "[0 80 20]"},
+		{"it has not chosen the group here", []int{0, 4, 1}, Message{From: 7, Near: true, Chosen: true}, 0, "[0 0 0]"},
 		{"a client waits for a full route", []int{1, 3, 1}, Message{From: 7}, id(1), "[20 60 20]"},
 		{"the server avoids it", []int{2, 5, 3}, Message{}, id(1), "[40 0 60]"},
 	} {
