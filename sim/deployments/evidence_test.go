@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/sim/internal/evidence"
 	"weir/spec/gate"
 )
 
@@ -28,6 +29,14 @@ func forgetBreaks(l *ledger) {
 		m.connection.down = nil
 	}
 }
+
+func forgetFaults(l *ledger) {
+	forgetBreaks(l)
+	l.faults = nil
+}
+
+// inventSessions makes it seem that the hub has had the stream of the sessions long before the story.
+func inventSessions(l *ledger) { l.sessionsAt("hub").began = l.judged.Add(-time.Hour) }
 
 // forgetWaiting makes it seem that no site has kept a message for long.
 func forgetWaiting(l *ledger) {
@@ -57,7 +66,7 @@ func eachEntry(change func(*entry)) func(*ledger) {
 	}
 }
 
-// tamperings has one for some of the stories in testdata/excused, by the name of the story.
+// tamperings has one for each story in testdata/excused that needs an exception, and for some others, by the name of the story.
 var tamperings = map[string]tampering{
 	"resumed-session-has-too-many-filters": {"admitted", forgetLimits},
 	"device-uses-up-subscriptions-of-link": {"heard", forgetLimits},
@@ -75,7 +84,64 @@ var tamperings = map[string]tampering{
 	"restored-input-is-processed-twice":    {"processed-once", eachEntry(func(e *entry) { e.undone = false })},
 	"pinned-site-restores-without-skip":    {"delivered", func(l *ledger) { l.restores[0].withoutSkip = false }},
 	"restore-brings-message-back":          {"delivered", eachEntry(func(e *entry) { e.gaps = nil })},
+	"too-many-filters":                     {"admitted", forgetLimits},
+	"limits-refuse-and-remove":             {"stored", forgetLimits},
+	"link-at-limit-misses-stream":          {"acknowledged", forgetLimits},
+	"link-at-limit-loses-puback":           {"acknowledged", forgetLimits},
+	"link-at-limit-loses-answer":           {"answered", forgetLimits},
+	"link-at-limit-stops-source":           {"copied", forgetLimits},
+	"value-outlives-forgotten-removal":     {"retained", forgetBreaks},
+	"forgotten-removal-hides-value":        {"retained", forgetBreaks},
+	"both-sides-retain":                    {"retained", forgetBreaks},
+	"broken-connection-loses-deliveries":   {"delivered", forgetBreaks},
+	"crash-passes-no-ack-stream":           {"stored", forgetBreaks},
+	"ordered-consumer-stalls-at-limit":     {"delivered", forgetBreaks},
+	"outage-loses-core-message":            {"heard", forgetBreaks},
+	"power-cut-takes-unsynced-messages":    {"kept", forgetBreaks},
+	"restart-forgets-memory":               {"kept", forgetBreaks},
+	"no-leader-answers":                    {"acknowledged", forgetFaults},
+	"queue-group-misses-delivery":          {"delivered", forgetFaults},
+	"link-without-queue-keeps-nothing":     {"stored", inventSessions},
+	"post-without-sessions-fails":          {"acknowledged", inventSessions},
+	"restore-goes-back":                    {"kept", eachEntry(func(e *entry) { e.undone = false })},
+	"link-waits-behind-full-subject":       {"stored-promptly", eachEntry(func(e *entry) { e.subject = "other" })},
+	"abandoned-fetch-takes-delivery":       {"delivered", func(l *ledger) { l.receivers[0].timeouts = nil }},
+	"worker-takes-job-from-late-copy":      {"copied", func(l *ledger) { clear(l.receivers[0].got) }},
+	"undo-does-not-fit":                    {"answered", func(l *ledger) { l.streams[0].entries = l.streams[0].entries[3:] }},
+	"pinned-site-opens-unlisted-stream":    {"read-by-right", func(l *ledger) { l.upgraded["hub"] = l.streams[0].created }},
 
+	"inbox-alone-opens-streams": {"read-by-right", func(l *ledger) {
+		l.rights["bob"][0].step = step{"user", "bob", map[string]string{"subscribe.allow": "[b.x]"}}
+	}},
+	"disk-has-only-just-got-room": {"stored", func(l *ledger) {
+		s := l.streams[0]
+		s.entries = slices.Insert(s.entries, 1, &entry{life: moment(l.faults[0].to.Add(time.Millisecond))})
+	}},
+	"source-has-not-found-restored-origin": {"stored", func(l *ledger) {
+		forgetBreaks(l)
+		l.restores = nil
+	}},
+	"link-drops-denied-removal":       {"dropped-for-cause", func(l *ledger) { l.messages[0].subject = "a.x" }},
+	"leaderless-site-gets-everything": {"carried-for-receiver", func(l *ledger) { l.connection("depot", evidence.Servers).down = nil }},
+	"source-stops-at-full-subject": {"copied", func(l *ledger) {
+		for _, e := range l.streams[1].entries {
+			e.subject = "other"
+		}
+	}},
+	"former-hub-refuses-publish": {"acknowledged", func(l *ledger) {
+		for _, m := range l.messages {
+			m.refusal = ""
+		}
+	}},
+	"offline-session-stops-publishers": {"acknowledged", func(l *ledger) {
+		for _, e := range l.sessionsAt("hub").entries {
+			e.bytes = 0
+		}
+	}},
+	"offline-session-is-evicted": {"dropped-for-cause", func(l *ledger) {
+		d := l.drops[0]
+		d.left = append(d.left, evidence.Queue{Name: "other", Bytes: l.heldBefore(d).bytes * 3 / 2})
+	}},
 	"restored-callout-site-misses-its-queue": {"stored", forgetWaiting},
 	"qos-0-passes-queue-at-full-stream": {"stored-in-order", func(l *ledger) {
 		queued := l.sessionsAt("hub").copies

@@ -96,11 +96,12 @@ func (v *verdict) cannotCopy(s *stream, m *message, p period) bool {
 	return v.neverCopies(s, m, p) || v.full(s, m, p) || v.storage(s.site, s.inMemory(), p).lacks(coming)
 }
 
-// diskWasFull reports whether a message was sent while a disk of a stream's site was full, and the stream has stored nothing for the rest
-// of that time.
+// diskWasFull reports whether a message was sent while a disk of a stream's site was full, or before its server had noticed the new room.
+// The stream has then stored nothing between the sending and the end of the fault, whichever came first.
 func (v *verdict) diskWasFull(s *stream, m *message) bool {
 	return slices.ContainsFunc(v.faults, func(f fault) bool {
-		return f.name == "disk-full" && f.site == s.site && f.contains(m.sent) && s.lastStored(f.to).Before(m.sent)
+		idle := period{earliest(m.sent, f.to), latest(m.sent, f.to)}
+		return f.name == "disk-full" && f.site == s.site && f.widened(0, election).contains(m.sent) && s.lastStored(idle.to).Before(idle.from)
 	})
 }
 

@@ -83,7 +83,11 @@ func (v *verdict) forbiddenAt(d *drop) int {
 	}
 	n := 0
 	for _, e := range v.sessionsAt(d.site).entries {
-		if e.message != nil && e.life.overlaps(moment(d.at).widened(transit, 0)) && forbidden(e.message) {
+		// An empty message has no payload that names it, so only its subject tells which it can be.
+		isForbidden := func(m *message) bool {
+			return (e.message == m || (e.message == nil && m.clears() && strings.HasSuffix(e.subject, m.subject))) && forbidden(m)
+		}
+		if e.life.overlaps(moment(d.at).widened(transit, 0)) && slices.ContainsFunc(v.messages, isForbidden) {
 			n++
 		}
 	}

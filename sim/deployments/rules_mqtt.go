@@ -23,7 +23,13 @@ func (v *verdict) judgeMQTT() {
 		for _, site := range m.carriedTo {
 			v.concernMessage(m, site, nil)
 			// A new queue takes everything until the other end has said what it wants, and so does a link that has only just come up.
-			justUp := slices.ContainsFunc(v.connection(site, evidence.Link).down, func(down period) bool { return soonAfter(moment(down.to)).contains(m.sent) })
+			// A cluster that has restarted needs a leader for that.
+			justUp := slices.ContainsFunc(v.connection(site, evidence.Link).down, func(down period) bool {
+				if v.servers(site) > 1 && slices.ContainsFunc(v.connection(site, evidence.Servers).down, down.overlaps) {
+					return moment(down.to).widened(0, election).contains(m.sent)
+				}
+				return soonAfter(moment(down.to)).contains(m.sent)
+			})
 			v.demand("carried-for-receiver", v.wantedBeyond(m, site) || v.precedesQueue(m, site) || justUp || v.rebuiltOnTheWay(m, site),
 				"%v has crossed the link to %s, where nobody wants it", m, site)
 		}
@@ -273,7 +279,7 @@ func (v *verdict) judgeTopic(topic string, values []*message) {
 		}
 		for _, m := range values {
 			if v.concernMessage(m, site, nil); v.mustRetain(m, site) {
-				v.demand("retained", v.endsOn(last, m, values) || v.replacedOnTheWay(m, site, values) || v.lostRemoval(m, site),
+				v.demand("retained", v.endsOn(last, m, values) || v.replacedOnTheWay(m, site, values) || v.outlivedRemoval(last, m, site, values),
 					"%s retains %v in place of %v", site, last, m)
 			}
 		}
@@ -329,6 +335,15 @@ func (v *verdict) mayFollow(later, earlier *message) bool {
 		}
 	}
 	return !storedBy.Before(earlier.sent)
+}
+
+// outlivedRemoval reports whether a site ends on a value because a removal is forgotten, which is the message or may have replaced it. Either
+// that site has missed the removal, or the value's own site has, and an outage has held the value back.
+func (v *verdict) outlivedRemoval(last, m *message, site string, values []*message) bool {
+	return last != nil && slices.ContainsFunc(values, func(removal *message) bool {
+		return (removal == m || v.mayFollow(removal, m)) &&
+			(v.lostRemoval(removal, site) || (last.site != site && !v.calm(last, site) && v.lostRemoval(removal, last.site)))
+	})
 }
 
 // lostRemoval reports whether a message has removed a value during an outage, and so many removals have followed that it is forgotten. A

@@ -99,6 +99,9 @@ func (v *verdict) judgeBucket() {
 
 // disturbed reports whether an outage was in the way of a request, or a fault has closed the connections of its site's clients.
 func (v *verdict) disturbed(q *request) bool {
+	if slices.Contains(operatorVerbs, q.verb) {
+		return false // an operator waits until the faults are over, and the outage that its command causes is no reason to fail
+	}
 	waiting := period{q.asked, latest(q.asked, q.answered)}
 	disconnected := func(f fault) bool {
 		return f.name == "disconnect" && f.site == q.site && f.widened(transit, transit).overlaps(waiting)

@@ -120,7 +120,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	underLimits := slices.ContainsFunc(v.configsDuring(s, waiting), func(c step) bool { return !c.removesOnAck() })
 	refuses := v.neverTakes(s, m, waiting) || (m.site != s.site && underLimits && v.subjectFull(s, m, waiting))
 	// No ack covers a will or the stream of another account, so nothing waits for room there. Only a link waits for a stream with no_ack.
-	unanswered := s.ever("no_ack") && (m.site == s.site || v.site(s.site).has("pinned"))
+	unanswered := s.ever("no_ack") && m.site == s.site
 	unrefusable := m.has("will") || unanswered || s.account() != m.account()
 	heldBack, arriving := m.site != s.site && v.heldBack(m, s.site, way), soonAfter(m.underWay())
 	if heldBack {
@@ -131,6 +131,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	mayBeDropped := heldBack && v.droppedBehind(m, s.site)
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || noRoom)) ||
+		v.except(noAckIsLossy, unanswered && way.broken(m.underWay())) ||
 		(heldBack && v.expiredOnTheWay(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
 		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
@@ -149,9 +150,13 @@ func (v *verdict) judgeUnacknowledged(s *stream, m *message) {
 			v.brokeWhileWaiting(m, s.site, way) ||
 			v.except(limitsLoseCore, m.site != s.site && v.linkLacksSubscription(s.site, period{s.created, m.sent}))
 	}
+	// The way back needs the subscription to the publisher's inbox, and the way there does not.
+	ackIsLost := func() bool {
+		return v.except(limitsLoseCore, m.site != s.site && (duplicate || v.has(s, m)) && v.linkLacksSubscription(m.site, moment(m.first().sent)))
+	}
 	switch {
 	case answers(s, m):
-		v.demand("acknowledged", m.duplicateIn[s.name] || excused(), "%s has not acknowledged %v: %q", s.name, m, m.refusal)
+		v.demand("acknowledged", m.duplicateIn[s.name] || excused() || ackIsLost(), "%s has not acknowledged %v: %q", s.name, m, m.refusal)
 	case !m.scheduled():
 		v.demand("stored", v.has(s, m) || duplicate || excused() || (m.has("retain") && v.lostOnTheWay(s, m, s.site)),
 			"%s has not stored %v", s.name, m)
@@ -230,7 +235,7 @@ func (v *verdict) selectsThroughout(s, origin *stream, m *message, p period) boo
 
 // follows reports whether an origin has known at a time that a mirror or source reads it. A restart or a restore can make it forget that.
 func (v *verdict) follows(s, origin *stream, t time.Time) bool {
-	idle := period{s.lastStored(t), t}
+	idle := period{v.lastCopied(s, origin, t), t}
 	known := v.outages(origin.site, s.site).learned(s.declaredBefore(t))
 	if s.isRemote(origin) {
 		known = v.outages(origin.site, s.site).learned(known.Add(renewalTime))
@@ -261,6 +266,19 @@ func (s *stream) lastStored(before time.Time) time.Time {
 	for _, e := range slices.Backward(s.entries) {
 		if e.life.from.Before(before) && !e.undone {
 			return e.life.from
+		}
+	}
+	return s.created
+}
+
+// lastCopied is lastStored for the messages of one origin. What has come from another shows nothing about this one.
+func (v *verdict) lastCopied(s, origin *stream, before time.Time) time.Time {
+	if len(originsOf(s.config())) == 1 && !s.ever("subjects") {
+		return s.lastStored(before)
+	}
+	for _, e := range slices.Backward(origin.entries) {
+		if copied := v.copiedIn(s, origin, e).from; copied.Before(before) {
+			return copied
 		}
 	}
 	return s.created

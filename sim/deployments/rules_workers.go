@@ -315,7 +315,7 @@ func (v *verdict) judgeRead(who client, asked time.Time, s *stream, m *message) 
 	}
 	if v.demand("stored-by-right", len(ways) > 0, "%s had %v, which nothing allows to get there", s.name, m) {
 		// At a pinned site, an allow list still binds in a stream of that site which captures subjects that the list mentions.
-		pinned := v.site(s.site).has("pinned") || v.site(who.site).has("pinned")
+		pinned := v.pinnedSince(s.site, latest(asked, m.sent)) || v.pinnedSince(who.site, latest(asked, m.sent))
 		formerRule := pinned && (who.site != s.site || s.hasInputs() || !v.alwaysMentions(who.user, s))
 		user = user || v.except(rulesAreSilent, silent) || v.except(promisesWait, unlisted && formerRule)
 		v.demand("read-by-right-of-link", link, "%v has read %v from %s, although its link is denied that subject", who, m, s.name)

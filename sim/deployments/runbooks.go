@@ -101,6 +101,9 @@ func (r *run) backupOf(site string) runbook.Backup {
 	return runbook.Backup(filepath.Join(r.dir, "backup-"+site))
 }
 
+// operatorVerbs are those of the steps that run a command.
+var operatorVerbs = []string{"backup", "restore", "unpurge", "rebuild"}
+
 // command runs a command of weir at a site, and records its outcome as that of a step.
 func (r *run) command(s step, site string, run func(context.Context, *nats.Conn) error) bool {
 	who := client{site: site, user: "admin"}
@@ -251,6 +254,29 @@ func (r *run) finalize(s step) {
 	if r.site(s.name).has("pinned") {
 		runbook.Finalize(r.cluster(s.name))
 	}
+}
+
+// noteVersions records which of the pinned sites have finished their upgrades.
+func (r *run) noteVersions() {
+	for _, site := range r.sites() {
+		if !r.site(site).has("pinned") {
+			continue
+		}
+		finalized := runbook.Version(r.cluster(site)) == rules.Latest
+		r.record(func() {
+			if !finalized {
+				delete(r.upgraded, site) // a standby can be pinned although the hub no longer was
+			} else if r.upgraded[site].IsZero() {
+				r.upgraded[site] = time.Now()
+			}
+		})
+	}
+}
+
+// pinnedSince reports whether a site can have been at the previous cluster version at a time, or later.
+func (l *ledger) pinnedSince(site string, t time.Time) bool {
+	upgraded, finalized := l.upgraded[site]
+	return l.site(site).has("pinned") && (!finalized || t.Before(upgraded))
 }
 
 // rewind makes a history what a restore point has of it. What has changed while the backup ran may be in it or not.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -42,11 +41,7 @@ func (r *run) undoPurge(s step) {
 		nc.Close()
 	}
 	succeeded := r.command(s, site, func(ctx context.Context, nc *nats.Conn) error {
-		_, err := r.backupOf(site).UndoPurge(ctx, nc, point.number, purged.name, 0)
-		if err != nil && purged.ever("max_msgs", "max_bytes") && strings.Contains(err.Error(), "raise the limit") {
-			return nil // the manual says so
-		}
-		return err
+		return second(r.backupOf(site).UndoPurge(ctx, nc, point.number, purged.name, 0))
 	})
 	r.record(func() {
 		r.connection(site, operating).set(true)

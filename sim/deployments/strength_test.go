@@ -120,6 +120,9 @@ func TestEveryExceptionIsNeededAndEveryLimitReached(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			v := mustPass(t, c.story)
 			runs = append(runs, v)
+			if _, tampered := tamperings[c.name]; len(v.excepted) > 0 && !tampered {
+				t.Error("the story needs an exception, so it needs a row in tamperings that takes the evidence away")
+			}
 			for e := range v.excepted {
 				needed[e] = true
 			}
