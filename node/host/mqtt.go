@@ -53,22 +53,13 @@ func (c *connection) Packets(id ident.Conn, packets []mqttwire.Packet) {
 		result = h.authenticate(id, func(b *broker.Broker) *auth.AuthResult { return b.ConsiderMQTT(id, first) })
 	}
 	for {
-		packets = packets[h.passPackets(id, packets, result):]
+		packets = packets[h.passClient(c.Conn, event.Input{Kind: event.Packets, Conn: id, Packets: packets, Judgement: result}):]
 		if len(packets) == 0 {
 			return
 		}
 		h.log.drive()     // the rest may have to wait for its turn
 		runtime.Gosched() // let other goroutines take the lock
 	}
-}
-
-// passPackets passes packets to the node and returns how many. A throttled account gets only a few at a time.
-func (h *Host) passPackets(id ident.Conn, packets []mqttwire.Packet, result *auth.AuthResult) int {
-	h.mesh.AwaitClosed()
-	h.lockForBatch(len(packets))
-	packets = packets[:h.takeTurn(id, len(packets), packets[0].Type == mqttwire.CONNECT)]
-	h.stepClient(len(packets), event.Input{Kind: event.Packets, Conn: id, Packets: packets, Judgement: result})
-	return len(packets)
 }
 
 // Malformed implements tcp.MQTTHandler.

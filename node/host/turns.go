@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"weir/node/engine"
+	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 )
 
 // turns throttles accounts that use much engine time, so that others are served promptly. It is inactive while all clients share one
@@ -73,28 +75,41 @@ func (h *Host) workFor(account string, admitted bool) {
 	t.admitted = admitted
 }
 
-// takeTurn waits until the client's account may use the engine and returns how many of its n operations to run now. connects says that the
-// first is a CONNECT. Host.mu is held, and released while waiting.
-func (h *Host) takeTurn(id ident.Conn, n int, connects bool) int {
-	t := &h.turns
+// takeTurn waits until the account of a client may use the engine, and returns how many operations of its input to run now. Host.mu is held,
+// and released while waiting.
+func (h *Host) takeTurn(in *event.Input) int {
+	if n := h.turnAtOnce(in); n > 0 {
+		return n
+	}
+	h.awaitTurn(h.node.Engine().Broker().AccountOf(in.Conn))
+	return min(operationsOf(in), sharedOpsMax)
+}
+
+// turnAtOnce is takeTurn, but returns 0 instead of waiting.
+func (h *Host) turnAtOnce(in *event.Input) int {
+	n := operationsOf(in)
 	if !h.node.Engine().Shared() {
 		return n
 	}
-	if connects {
+	if in.Kind == event.Ops && isConnect(in.Ops[0]) || in.Kind == event.Packets && in.Packets[0].Type == mqttwire.CONNECT {
 		return 1 // later operations may belong to another account
 	}
-	if account := h.node.Engine().Broker().AccountOf(id); h.awaitTurn(account) || t.shares.Shared(account, (*clock)(h).Now().Mono) {
+
+	switch account := h.node.Engine().Broker().AccountOf(in.Conn); {
+	case account != "" && h.rest(account) > 0:
+		return 0
+	case h.turns.shares.Shared(account, (*clock)(h).Now().Mono):
 		return min(n, sharedOpsMax)
 	}
 	return n
 }
 
-// awaitTurn waits until an account may use the engine and reports whether it had to wait. Host.mu is held, and released while waiting. Only
-// one reader per account competes at a time.
-func (h *Host) awaitTurn(account string) (rested bool) {
+// awaitTurn waits until an account may use the engine. Host.mu is held, and released while waiting. Only one reader per account
+// competes at a time.
+func (h *Host) awaitTurn(account string) {
 	t := &h.turns
 	if account == "" || h.rest(account) == 0 {
-		return false
+		return
 	}
 	queue := t.queues[account]
 	if queue == nil {
@@ -110,13 +125,12 @@ func (h *Host) awaitTurn(account string) (rested bool) {
 	for !h.phase().Draining() {
 		rest := min(h.rest(account), until-(*clock)(h).Now().Mono)
 		if rest <= 0 {
-			return true
+			return
 		}
 		h.mu.Unlock()
 		time.Sleep(min(time.Duration(rest), restMax))
 		h.mu.Lock()
 	}
-	return true
 }
 
 // takeRoutingTurn is takeTurn for a reader that holds Host.mu in shared mode, to route messages without the engine.

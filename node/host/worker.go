@@ -323,8 +323,7 @@ func (w *worker) execute(batch []event.Op) (unflushed touched) {
 		for i := range completions {
 			inputs = append(inputs, event.Input{Kind: event.Done, Done: completions[i]})
 		}
-		h.mu.Lock()
-		conns := h.advance(inputs...) // unlocks h.mu
+		conns := h.passCompletions(inputs)
 		h.unfinished.end(n)
 
 		if isLog && len(batch) == 0 {

@@ -91,6 +91,9 @@ type Server interface {
 	sync.Locker
 	// Step passes inputs to the engine and flushes Mesh.TakeTouched. It is called with the lock held and releases it.
 	Step(in ...event.Input)
+	// Receive is Step for the frames of a session. It is called without the lock, and returns once the frames have been handled. admit is
+	// called first, under the lock and perhaps on another goroutine. It may change the input, or drop it by returning false.
+	Receive(in *event.Input, admit func(*event.Input) bool)
 	// Borrower returns who uses the reader of a session with that server between two reads, or nil.
 	Borrower(peer ident.Server) tcp.Borrower
 	// Hello returns the introduction of this server. The lock is held.

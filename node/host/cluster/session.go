@@ -74,28 +74,28 @@ const framesMax = 512
 func (m *Mesh) run(s *session) {
 	defer m.traffic.track(s)()
 
-	in := make([]event.Input, 1)
+	var stillArriving, replaced bool
+	admit := func(in *event.Input) bool {
+		if replaced = m.sessions[s.hello.ID] != s; replaced {
+			return false
+		}
+		in.Frames = m.consumeGossip(in.Frames)
+		return len(in.Frames) > 0 || stillArriving
+	}
+
+	var in event.Input
 	var parsed []*pb.Message
 	s.conn.Lend(m.server.Borrower(s.hello.ID))
 	err := s.conn.Run(func(frames []byte) {
 		defer func() { clear(parsed) }()
-		for more := true; more; more = len(frames) > 0 {
-			stillArriving := len(frames) == 0
+		for more := true; more && !replaced; more = len(frames) > 0 {
+			stillArriving = len(frames) == 0
 			var first []byte
 			first, frames = peerwire.Cut(frames, framesMax)
 			clear(parsed)
 			parsed = raftwire.ParseFrames(parsed[:0], first) // it copies the entries, which should not happen under the lock
-			m.server.Lock()
-			if m.sessions[s.hello.ID] != s {
-				m.server.Unlock() // the session has been replaced
-				return
-			}
-			if first = m.consumeGossip(first); len(first) == 0 && !stillArriving {
-				m.server.Unlock()
-				continue
-			}
-			in[0] = event.Input{Kind: event.FromPeer, Peer: s.hello.ID, Frames: first, Parsed: parsed}
-			m.server.Step(in...)
+			in = event.Input{Kind: event.FromPeer, Peer: s.hello.ID, Frames: first, Parsed: parsed}
+			m.server.Receive(&in, admit)
 		}
 	})
 	m.log.Info(fmt.Sprintf("%s - Router connection closed: %s - Remote: %s", s.name(), closeReason(err), s.hello.Name))

@@ -34,12 +34,12 @@ const (
 )
 
 // readerKind says what the partner of each publisher does.
-type readerKind int
+type readerKind string
 
 const (
-	noReaders readerKind = iota // an operation is a stored message
-	consumers                   // an operation is a message that has been stored, delivered and acked
-	getters                     // an operation is a put or a get
+	noReaders readerKind = ""          // an operation is a stored message
+	consumers readerKind = "consumers" // an operation is a message that has been stored, delivered and acked
+	getters   readerKind = "getters"   // an operation is a put or a get
 )
 
 // load describes a workload.

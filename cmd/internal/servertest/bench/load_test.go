@@ -90,7 +90,7 @@ func TestLoadCountsWhatTheServerHasDone(t *testing.T) {
 		// The first put of each key has no gets, and the gets may be two windows behind.
 		missingGets := stored + getsPerPut*(stored-2*loadSubjects) - operations
 		if readers == consumers && operations != stored || readers == getters && (missingGets < 0 || missingGets > getsPerPut*2*int(r.window)) {
-			t.Errorf("readers of kind %d: %d operations for %d stored messages", readers, operations, stored)
+			t.Errorf("with %s: %d operations for %d stored messages", readers, operations, stored)
 		}
 	}
 }
