@@ -102,6 +102,7 @@ var tamperings = map[string]tampering{
 	"no-leader-answers":                    {"acknowledged", forgetFaults},
 	"queue-group-misses-delivery":          {"delivered", forgetFaults},
 	"link-without-queue-keeps-nothing":     {"stored", inventSessions},
+	"empty-point-is-not-restored":          {"answered", inventSessions},
 	"post-without-sessions-fails":          {"acknowledged", inventSessions},
 	"restore-goes-back":                    {"kept", eachEntry(func(e *entry) { e.undone = false })},
 	"link-waits-behind-full-subject":       {"stored-promptly", eachEntry(func(e *entry) { e.subject = "other" })},

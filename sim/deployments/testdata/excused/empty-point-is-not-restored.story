@@ -1,0 +1,4 @@
+# A restore point without streams cannot be restored.
+
+backup hub
+rebuild hub
