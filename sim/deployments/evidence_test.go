@@ -38,6 +38,9 @@ func forgetFaults(l *ledger) {
 // inventSessions makes it seem that the hub has had the stream of the sessions long before the story.
 func inventSessions(l *ledger) { l.sessionsAt("hub").began = l.judged.Add(-time.Hour) }
 
+// antedateUpdate makes it seem that the first stream was updated long before the story.
+func antedateUpdate(l *ledger) { l.streams[0].declared[1] = moment(l.judged.Add(-time.Hour)) }
+
 // forgetWaiting makes it seem that no site has kept a message for long.
 func forgetWaiting(l *ledger) {
 	for _, site := range l.sites() {
@@ -159,10 +162,9 @@ var tamperings = map[string]tampering{
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},
-	"source-learns-of-retention-late": {"copied", func(l *ledger) {
-		origin := l.streams[0]
-		origin.entries = slices.Insert(origin.entries, 0, &entry{life: moment(origin.declared[1].to.Add(time.Millisecond))})
-	}},
+	"source-learns-of-retention-late":   {"copied", antedateUpdate},
+	"limit-overtakes-renewed-mirror":    {"copied", antedateUpdate},
+	"clean-session-misses-late-backlog": {"heard", func(l *ledger) { l.connection("hub", evidence.Servers).down = nil }},
 	"link-without-mqtt-keeps-nothing": {"stored", func(l *ledger) {
 		for _, site := range l.sites() {
 			l.sessionsAt(site).began = l.streams[0].created

@@ -245,3 +245,16 @@ func (l *ledger) linkWasDown(a, b string, p period) bool {
 		return c.part == evidence.Link && onTheWay(c.site, c.part, a, b) && l.servers(c.site) == 1 && slices.ContainsFunc(c.down, covers)
 	})
 }
+
+// linkAwaitsLeader reports whether a link between two sites has only just come up at a time, after an outage of a cluster at one of its
+// ends. Its queue begins to work only once that cluster has a leader.
+func (l *ledger) linkAwaitsLeader(a, b string, t time.Time) bool {
+	return slices.ContainsFunc(l.connections, func(link *connection) bool {
+		return link.part == evidence.Link && onTheWay(link.site, link.part, a, b) && slices.ContainsFunc(link.down, func(down period) bool {
+			failed := func(end string) bool {
+				return l.servers(end) > 1 && slices.ContainsFunc(l.connection(end, evidence.Servers).down, down.overlaps)
+			}
+			return moment(down.to).widened(0, election).contains(t) && (failed(link.site) || failed("hub"))
+		})
+	})
+}

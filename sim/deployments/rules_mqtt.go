@@ -23,13 +23,8 @@ func (v *verdict) judgeMQTT() {
 		for _, site := range m.carriedTo {
 			v.concernMessage(m, site, nil)
 			// A new queue takes everything until the other end has said what it wants, and so does a link that has only just come up.
-			// A cluster that has restarted needs a leader for that.
-			justUp := slices.ContainsFunc(v.connection(site, evidence.Link).down, func(down period) bool {
-				if v.servers(site) > 1 && slices.ContainsFunc(v.connection(site, evidence.Servers).down, down.overlaps) {
-					return moment(down.to).widened(0, election).contains(m.sent)
-				}
-				return soonAfter(moment(down.to)).contains(m.sent)
-			})
+			justUp := v.linkAwaitsLeader(m.site, site, m.sent) ||
+				slices.ContainsFunc(v.connection(site, evidence.Link).down, func(down period) bool { return soonAfter(moment(down.to)).contains(m.sent) })
 			v.demand("carried-for-receiver", v.wantedBeyond(m, site) || v.precedesQueue(m, site) || justUp || v.rebuiltOnTheWay(m, site),
 				"%v has crossed the link to %s, where nobody wants it", m, site)
 		}

@@ -350,19 +350,13 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 	return false
 }
 
-// afterRenewal returns a time, or the end of a renewal that is due then. A mirror or source replaces its consumer at a remote origin when
-// the origin's retention changes, and may learn of that change only from the next message.
+// afterRenewal returns a time, or the end of a renewal that is due then. A remote origin replaces the consumer of a mirror or source when
+// the origin's retention changes, and the mirror or source learns of that only because the heartbeats stop.
 func (origin *stream) afterRenewal(t time.Time) time.Time {
 	for i, config := range origin.configs[1:] {
-		changed := origin.declared[i+1]
-		if config.text("retention") == origin.configs[i].text("retention") || !changed.from.Before(t) {
-			continue
+		if changed := origin.declared[i+1]; config.text("retention") != origin.configs[i].text("retention") && changed.from.Before(t) {
+			t = latest(t, changed.to.Add(recovery))
 		}
-		learned := changed.to
-		if next := slices.IndexFunc(origin.entries, func(e *entry) bool { return e.life.from.After(changed.to) }); next >= 0 {
-			learned = earliest(origin.entries[next].life.from, t)
-		}
-		t = latest(t, latest(learned, changed.to).Add(renewalTime))
 	}
 	return t
 }

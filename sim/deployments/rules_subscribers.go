@@ -95,6 +95,8 @@ func (v *verdict) mayNotHear(r *receiver, m *message) bool {
 		return v.lostOnTheWay(r, m, r.site)
 	case v.except(coreIsLossy, way.broken(m.underWay())), v.except(limitsLoseCore, v.crowdedOut(m, r.site) || (m.site != r.site && v.linkLacksSubscription(r.site, period{r.asked, m.sent}))):
 		return true
+	case v.except(coreIsLossy, m.acknowledged() && v.linkAwaitsLeader(m.site, r.site, m.sent)):
+		return true // the message is part of the backlog, which only streams and persistent sessions get
 	case m.fromMQTT() && r.verb == "device" && v.sessionsLackRoom(r.site, m.number("size"), soonAfter(m.underWay())):
 		return v.except(publishersStop, true) // a full queue misses what its subscriber wants at QoS 0
 	}

@@ -1,4 +1,4 @@
-# A source renews its consumer when the first message shows the origin's new retention, and its filter changes meanwhile.
+# A source renews its consumer some time after the origin's retention has changed, and its filter changes meanwhile.
 
 site shop
 stream S0 subjects=[b.>]
