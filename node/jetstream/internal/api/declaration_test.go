@@ -38,17 +38,19 @@ func TestDeclarationWithoutReplicasKeepsThem(t *testing.T) {
 
 func TestDeclarationOfABucketKeepsItsReplicas(t *testing.T) {
 	const edit = `,"metadata":{"` + jsapi.MetadataServerVersion + `":"2.12.0"}`
+	const unsealed = `,"sealed":false` // as in `nats stream edit`, and in a create of nats.py
 	for _, name := range []string{"KV_b", "OBJ_b"} {
 		f := newFleet(3)
 		f.raise()
 		for _, step := range []struct {
 			verb        string
 			named, want int
-			metadata    string
+			more        string
 		}{
 			{"CREATE", 1, 1, ""}, {"UPDATE", 3, 3, ""}, {"UPDATE", 1, 3, ""}, {"CREATE", 1, 3, ""}, {"UPDATE", 2, 2, ""}, {"UPDATE", 1, 1, edit},
+			{"UPDATE", 3, 3, ""}, {"CREATE", 1, 3, unsealed}, {"UPDATE", 1, 1, unsealed},
 		} {
-			f.mustRequest(t, "STREAM."+step.verb+"."+name, fmt.Sprintf(`{"name":%q,"num_replicas":%d%s}`, name, step.named, step.metadata))
+			f.mustRequest(t, "STREAM."+step.verb+"."+name, fmt.Sprintf(`{"name":%q,"num_replicas":%d%s}`, name, step.named, step.more))
 			if got := f.catalog.Stream("A", name).Config.Replicas; got != step.want {
 				t.Errorf("after %+v, %s has %d replicas", step, name, got)
 			}
