@@ -12,6 +12,16 @@ import (
 //
 //	arrival  A A B A A
 //	turn     1 1 2 3 3
+//
+// A new leader of the catalog does not know the turns of the former one. So an update succeeds only if the stream reports its configuration.
+// An update that has failed may be skipped: to apply it late would remove messages that the next update is meant to keep.
+
+// overtakenUpdate returns the error for an update whose stream has a later configuration already. Its code leaves the outcome open.
+func overtakenUpdate() *jsapi.Error {
+	overtaken := *jsapi.CodeClusterNotAvail.Err()
+	overtaken.Description = "a later update has overtaken this one, which the stream may have skipped; check the stream's configuration"
+	return &overtaken
+}
 
 // turnWaitNanosMax is how long an update may have waited when its turn comes. Each update of a stream without a leader takes
 // createWaitNanos, so those behind it would otherwise take effect long after their clients have given up.

@@ -5,6 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/meta"
 )
 
 // startUpdate sends an update that sets max_msgs of a stream, and leaves its work to drain.
@@ -82,5 +86,27 @@ func TestWaitingUpdatesAreBounded(t *testing.T) {
 	f.api.step.Mono += turnWaitNanosMax + 1
 	if refused := f.finishUpdates(t, "have taken too long"); refused != 1 || f.storedConfig().MaxMsgs != 5 {
 		t.Errorf("%d late updates were refused, and max_msgs is %d", refused, f.storedConfig().MaxMsgs)
+	}
+}
+
+// Turns order only the updates of one leader of the catalog. Here the next leader commits an update before the stream has taken the first.
+func TestAnUpdateThatTheStreamHasSkippedDoesNotSucceed(t *testing.T) {
+	f := fleetWithStreams(t, "S")
+	second := *f.storedConfig()
+	second.MaxMsgs = 2
+
+	var overtake func()
+	overtake = func() {
+		if f.storedConfig().MaxMsgs != 1 {
+			f.later(overtake)
+			return
+		}
+		update := new(meta.View).UpdateKeeping("A", &second, meta.Kept{}, &f.limits)
+		f.catalog.Apply(f.catalog.Applied()+1, command.Append(command.AppendHeader(nil, f.api.step.Wall, 1), &update), new(effect.List))
+	}
+	f.startUpdate("S", 1)
+	f.later(overtake)
+	if undecided := f.finishUpdates(t, "10008"); undecided != 1 || f.storedConfig().MaxMsgs != 2 {
+		t.Errorf("max_msgs is %d, and the answers are %s", f.storedConfig().MaxMsgs, f.replies)
 	}
 }
