@@ -177,3 +177,29 @@ func TestDeliveriesOfAnotherAccountAreNotWithheldBeyondALink(t *testing.T) {
 		t.Errorf("the clerk pulls %q, and is pushed %q", pulled, pushed)
 	}
 }
+
+func TestAnImporterMakesNoStreamCaptureTheExportersInboxes(t *testing.T) {
+	c := newClusterOf(t, 1, rightsConfig(t, "GUEST", nil, importing("$JS.API.STREAM.>")...))
+	const config = `{"name":%q,"subjects":[%q],"no_ack":true}`
+	c.expect(0, "$JS.API.STREAM.CREATE.OLD", fmt.Sprintf(config, "OLD", "_INBOX.old"), `"created"`)
+	r := c.rigs[0]
+	r.open(2, `"user":"sender"`)
+	r.send(2, "SUB _INBOX.guest 1\r\n")
+	guest := func(to, body, want string) {
+		r.pub(2, to, "_INBOX.guest", body)
+		c.run(2)
+		if got := r.read(2); !strings.Contains(got, want) {
+			t.Errorf("%s %s is answered with %q", to, body, got)
+		}
+	}
+	for _, step := range []struct{ verb, name, pattern, want string }{
+		{"CREATE", "TAP", "_INBOX.other.>", "would capture inboxes"},
+		{"CREATE", "TAP", "_R_.>", "would capture inboxes"},
+		{"CREATE", "TAP", "orders.>", `"created"`},
+		{"UPDATE", "TAP", "_INBOX.other.>", "would capture inboxes"},
+		{"UPDATE", "OLD", "_INBOX.old", `"created"`},
+	} {
+		guest("far.$JS.API.STREAM."+step.verb+"."+step.name, fmt.Sprintf(config, step.name, step.pattern), step.want)
+	}
+	guest("far.$JS.API.STREAM.RESTORE.NEW", `{"config":`+fmt.Sprintf(config, "NEW", "_INBOX.other.>")+`,"state":{}}`, "would capture inboxes")
+}

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"weir/node/auth"
 	"weir/node/broker/exports"
+	"weir/node/engine"
 	"weir/spec/ident"
 )
 
@@ -47,6 +49,43 @@ func TestAResponseNeedsTheRightsThatItsFieldsUse(t *testing.T) {
 			stored := base64.StdEncoding.EncodeToString([]byte("NATS/1.0\r\n" + tc.stored + "Own: 1\r\n\r\n"))
 			c.expect(0, "$JS.API.STREAM.MSG.GET.S", `{"seq":2}`, `"hdrs":"`+stored+`"`)
 		})
+	}
+}
+
+// MIDDLE may empty the stream S of the global account, and GUEST may not. A response of GUEST reaches S only through MIDDLE.
+func TestAResponseGainsNoRightsFromASecondImport(t *testing.T) {
+	const responder, requester ident.Conn = 1, 3
+	users, err := auth.New(auth.Config{
+		Users: []auth.User{{Name: "owner"}, {Name: "sender", Account: "GUEST"}, {Name: "middle", Account: "MIDDLE"}}, NoAuthUser: "owner",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ask := exports.Export{Kind: exports.Service, Subject: "ask"}
+	owner := importing("s.>", "t")[0]
+	owner.Imports = []exports.Import{{Kind: exports.Service, Account: "MIDDLE", Subject: "ask"}}
+	middle := exports.Account{Name: "MIDDLE", Exports: []exports.Export{ask}, Imports: importing("s.>", "t")[1].Imports}
+	middle.Imports = append(middle.Imports, exports.Import{Kind: exports.Service, Account: "GUEST", Subject: "ask"})
+
+	for user, reply := range map[string]string{"middle": "far.s.answer", "owner": "s.answer"} {
+		c := newClusterOf(t, 1, func(c *engine.Config) {
+			rightsConfig(t, "GUEST", nil, owner, middle, exports.Account{Name: "GUEST", Exports: []exports.Export{ask}})(c)
+			c.Accounts, c.Auth = append(c.Accounts, engine.Account{Name: "MIDDLE"}), users
+		})
+		createGuardedStreams(c)
+		r := c.rigs[0]
+		r.open(responder, `"user":"sender","headers":true`)
+		r.open(requester, `"user":"`+user+`","headers":true`)
+		r.send(responder, "SUB ask 1\r\n")
+		r.pub(requester, "ask", reply, "")
+		r.send(responder, hpubWith(strings.Fields(r.read(responder))[3], "", rollupAll, "x"))
+		if info := c.request(0, "$JS.API.STREAM.INFO.S", ""); !strings.Contains(info, `"messages":2,`) {
+			t.Errorf("after the response to %s, the stream is %s", user, info)
+		}
+
+		r.open(5, `"user":"middle","headers":true`)
+		r.send(5, hpubWith("far.s.own", "", rollupAll, "x"))
+		c.expect(0, "$JS.API.STREAM.INFO.S", "", `"messages":1,`)
 	}
 }
 

@@ -15,9 +15,15 @@ import (
 const republishRefusal = "Permissions Violation: a client of another account may not name a request as the destination of republish; " +
 	"choose another destination, or let the stream's own account configure it"
 
+// configuresStream reports whether a subject is a request that gives a stream its configuration.
+func configuresStream(to []byte) bool {
+	_, configures := apiPrefixOf(to, ".API.STREAM.", "CREATE.", "UPDATE.", "RESTORE.")
+	return configures
+}
+
 // republishesRequests reports whether a message on the subject configures a stream that republishes to a request.
 func republishesRequests(to, body []byte) bool {
-	if _, configures := apiPrefixOf(to, ".API.STREAM.", "CREATE.", "UPDATE.", "RESTORE."); !configures {
+	if !configuresStream(to) {
 		return false
 	}
 	body, tooLarge := jsapi.CheckRequestSize(body)

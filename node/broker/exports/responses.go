@@ -254,7 +254,7 @@ func (in *inbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	}
 	back.Header = r.admitResponseTopic(back.Header, ofConsumer)
 	if !ofConsumer { // a stream that captures a delivery treats it as rights.Republish says
-		back.Header = r.to.AdmitResponseHeader(r.from, m.From, r.reply, back.Header)
+		back.Header = r.to.AdmitResponseHeader(r.from, m, r.reply, back.Header)
 	}
 	var next *response
 	switch {

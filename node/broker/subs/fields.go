@@ -33,13 +33,28 @@ func (t *Table) admitHeaderToLink(exporter *Table, m *Message) []byte {
 	return exporter.ClaimInputs(m.Header)
 }
 
-// AdmitResponseHeader returns the header with which a response reaches a reply subject of the account. from is the connection that has
-// brought the response into the responder's account.
-func (t *Table) AdmitResponseHeader(responder *Table, from ident.Conn, reply, hdr []byte) []byte {
+// AdmitResponseHeader returns the header with which a response reaches a reply subject of the account. m is the response as it has
+// arrived in the responder's account.
+func (t *Table) AdmitResponseHeader(responder *Table, m *Message, reply, hdr []byte) []byte {
 	if len(hdr) == 0 || !rights.MayNeed(reply, nil, hdr, nil) || !t.Captured(reply) && !t.HasStreamBeyondLink(reply) {
 		return hdr
 	}
-	return t.admitNeeds(rights.Response, responder, from, Claim{To: reply, Shown: reply, Header: hdr})
+	if m.Imported {
+		return t.WithoutNeeds(reply, hdr) // that account only passes on the response of a third one, and must not lend it its rights
+	}
+	return t.admitNeeds(rights.Response, responder, m.From, Claim{To: reply, Shown: reply, Header: hdr})
+}
+
+// WithoutNeeds returns the header of a response that crosses a second import, without the fields that need a right.
+func (t *Table) WithoutNeeds(to, hdr []byte) []byte {
+	if !rights.MayNeed(to, nil, hdr, nil) {
+		return hdr
+	}
+	stripped := rights.Response.WithoutNeeds(hdr)
+	if len(stripped) < len(hdr) {
+		t.Guard.Withheld(violations.FieldsExceedImport, to)
+	}
+	return stripped
 }
 
 // admitNeeds returns the header of a claim, without the fields that need a right if its sender in another account lacks one.
