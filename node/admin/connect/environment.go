@@ -54,7 +54,7 @@ func (s Settings) Complete() (_ Settings, hint string, err error) {
 	case strings.Contains(given, "@"):
 		saved.Login = Login{}
 	case s.Login == (Login{}) && strings.Contains(saved.Server, "@"):
-		s.Server = saved.Server // the login is in the context's URL
+		s.Server = among(saved.Server, s.Server) // the login is in the context's URLs
 	}
 	return s.Or(saved), hint, nil
 }
@@ -113,6 +113,12 @@ func (l Login) orEnvironment() Login {
 func includes(list, others string) bool {
 	known := addresses(list)
 	return !slices.ContainsFunc(addresses(others), func(address string) bool { return address == "" || !slices.Contains(known, address) })
+}
+
+// among returns those URLs of a list whose servers another list names.
+func among(list, named string) string {
+	isOther := func(url string) bool { return !includes(named, url) }
+	return strings.Join(slices.DeleteFunc(strings.Fields(strings.ReplaceAll(list, ",", " ")), isOther), ",")
 }
 
 // addresses returns HOST:PORT for each URL of a list, so that two spellings of one server are equal. A malformed URL yields "".

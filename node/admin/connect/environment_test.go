@@ -78,6 +78,7 @@ func TestTheLoginOfTheEnvironmentStaysWithItsServers(t *testing.T) {
 func TestNATSContextIsTheDefaultContextUnlessAnotherServerIsNamed(t *testing.T) {
 	hub := saved(t, "hub.json", `{"url":"nats://a:4222","token":"word","jetstream_domain":"hub"}`)
 	inURL := saved(t, "url.json", `{"url":"nats://app:secret@a:4222"}`)
+	inURLs := saved(t, "urls.json", `{"url":"nats://app:secret@a:4222, tls://app:other@b:4222,nats://app:third@c:4222"}`)
 	word, other := Login{Token: "word"}, Login{Token: "other"}
 	for name, c := range map[string]struct {
 		context, environment string
@@ -91,6 +92,8 @@ func TestNATSContextIsTheDefaultContextUnlessAnotherServerIsNamed(t *testing.T) 
 		"another login":         {hub, "TOKEN=other", Settings{}, Settings{Server: "nats://a:4222", Login: other, Domain: "hub"}},
 		"login in --server":     {hub, "", Settings{Server: "u:p@a"}, Settings{Server: "u:p@a", Domain: "hub"}},
 		"login in its URL":      {inURL, "", Settings{Server: "a"}, Settings{Server: "nats://app:secret@a:4222"}},
+		"one of its URLs":       {inURLs, "", Settings{Server: "b"}, Settings{Server: "tls://app:other@b:4222"}},
+		"two of them in URL":    {inURLs, "URL=a,c", Settings{}, Settings{Server: "nats://app:secret@a:4222,nats://app:third@c:4222"}},
 		"flag against its URL":  {inURL, "", Settings{Login: other}, Settings{Server: "nats://a:4222", Login: other}},
 		"--context":             {hub, "", Settings{Context: inURL}, Settings{Server: "nats://app:secret@a:4222", hasContext: true}},
 	} {
