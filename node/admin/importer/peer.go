@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"time"
 )
 
@@ -23,12 +22,11 @@ func (c Client) Account(ctx context.Context) string {
 		return "" // behind a leaf link or an import it is not that of the user
 	}
 
-	// A user who may not ask gets no answer.
+	// The server names the account in an INFO behind its first PONG, so that INFO has arrived before the next PONG.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	var info struct{ Data struct{ Account string } }
-	if answer, err := c.api.nc.RequestWithContext(ctx, "$SYS.REQ.USER.INFO", nil); err != nil || json.Unmarshal(answer.Data, &info) != nil {
+	if c.api.nc.FlushWithContext(ctx) != nil {
 		return ""
 	}
-	return info.Data.Account
+	return c.api.nc.RemoteAccount()
 }
