@@ -92,7 +92,7 @@ type StreamCreateResponse struct {
 	Response
 	*StreamInfo
 	DidCreate bool `json:"did_create,omitempty"`
-	// NextSeq ends a restore whose archive has asked to skip sequences, if the stream will do so. It is the sequence of the next message.
+	// NextSeq ends a restore whose archive has asked for a confirmation, if the stream will skip. It is the sequence of the next message.
 	NextSeq uint64 `json:"weir_next_seq,omitempty"`
 }
 

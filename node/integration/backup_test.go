@@ -380,3 +380,18 @@ func TestRestoredConsumerWaitsForTheSequenceOfItsReset(t *testing.T) {
 		t.Errorf("the consumer delivers %q", got)
 	}
 }
+
+// The nats tool restores the archive of a stream that has not used its skip yet.
+func TestAnArchiveWithASkipGetsAnOrdinaryAnswer(t *testing.T) {
+	r := newRig(t, func(*engine.Config) {}).withClient()
+	r.send(1, "SUB answer 2\r\n")
+	state := archive.State{SequenceFloor: 9}
+	data := archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(state.Append(nil)))
+	if answer := r.restore(`{"name":"S"}`, data); answer["error"] != nil || answer["weir_next_seq"] != nil {
+		t.Errorf("the answer is %v", answer)
+	}
+	r.pub(1, "S", "", "")
+	if info := r.mustAPI("STREAM.INFO.S", ""); !strings.Contains(info, `"last_seq":9,`) {
+		t.Errorf("the stream is %s", info)
+	}
+}

@@ -223,7 +223,7 @@ func TestNoFeatureSendsAnythingUnasked(t *testing.T) {
 // extensionFields are the members of Weir's types that the reference server lacks, each with the reason why no client is sent it unasked.
 var extensionFields = map[string]string{
 	"weir_staged":   "It answers a restore request that has weir_stage.",
-	"weir_next_seq": "It answers the upload of an archive whose weir_sequence_floor asks for a skip.",
+	"weir_next_seq": "It answers the upload of an archive that has weir_confirm_skip, as only those of `weir restore` do.",
 	"weir_gathered": "It appears only inside the archive of a backup, like the other weir_ fields there. Clients store an archive without " +
 		"decoding it, and nats-server ignores these fields in a restore.",
 }

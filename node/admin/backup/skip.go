@@ -48,7 +48,7 @@ func (r *Restore) planSkip(ctx context.Context, p *points.Point, s *stored, name
 
 	// A stream that is near the highest sequence keeps half of those that it has left.
 	skip = min(skip, (stream.SeqMax-min(state.LastSeq, stream.SeqMax))/2)
-	state.SequenceFloor = 0
+	state.SequenceFloor, state.ConfirmSkip = 0, skip > 0
 	if skip > 0 {
 		state.SequenceFloor = state.LastSeq + skip + 1
 	}
