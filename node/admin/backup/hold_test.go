@@ -2,7 +2,10 @@ package backup
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -224,4 +227,68 @@ func TestAnUndoAfterARestore(t *testing.T) {
 			t.Errorf("the first message after the restore and the exchange has the sequence %d", seq)
 		}
 	})
+}
+
+// Nobody would repeat these messages. They arrive before, during and after the hold, through servers that lead the stream or do not.
+func TestMessagesWithoutAPubAckWaitForTheEndOfAHold(t *testing.T) {
+	for _, c := range []struct {
+		servers  int
+		isKilled bool
+	}{{1, false}, {3, false}, {3, true}} {
+		simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+			s.create("S", fmt.Sprintf(`"subjects":["s.*"],"num_replicas":%d`, c.servers))
+			s.publishEach("s.old", "a")
+			s.saveAndPurge(r, "S")
+
+			subjects := []string{"s.core"}
+			for i := range 3 {
+				name := fmt.Sprint("IN", i)
+				s.create(name, fmt.Sprintf(`"republish":{"src":%q,"dest":"s.%[1]s"}`, name))
+				subjects = append(subjects, name)
+			}
+			// The pause is shorter than a sync, so that some messages meet each step of the exchange.
+			sent, pause := 0, 250*time.Microsecond
+			if c.isKilled {
+				pause = 100 * time.Millisecond
+			}
+			busy, stop := context.WithCancel(s.ctx)
+			var publisher sync.WaitGroup
+			publisher.Go(func() {
+				for ; busy.Err() == nil; sleep(busy, pause) {
+					for _, subject := range subjects {
+						check(s.nc.Publish(subject, fmt.Appendf(nil, "%s %d", subject, sent)))
+					}
+					sent++
+				}
+			})
+
+			err := s.undo(r, when("is held", func(nc *nats.Conn) {
+				if c.isKilled {
+					nc.Close()
+				}
+			}), "S")
+			if (err != nil) != c.isKilled {
+				t.Fatalf("the command ends with %v", err)
+			}
+			time.Sleep(10 * time.Millisecond)
+			stop()
+			publisher.Wait()
+			time.Sleep(20 * time.Second)
+
+			got := map[string][]string{}
+			for _, payload := range s.payloads("S") {
+				subject, number, _ := strings.Cut(payload, " ")
+				got[subject] = append(got[subject], number)
+			}
+			var want []string
+			for number := range sent {
+				want = append(want, fmt.Sprint(number))
+			}
+			for _, subject := range subjects {
+				if !slices.Equal(got[subject], want) {
+					t.Errorf("%+v: of the %d messages on %s, the stream has %v", c, sent, subject, got[subject])
+				}
+			}
+		}, weirtest.Servers(c.servers))
+	}
 }

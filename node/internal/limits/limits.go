@@ -48,6 +48,7 @@ const (
 	FollowerBacklog
 	OriginRetention
 	CaptureRefused
+	HeldMessages
 
 	MQTTQueue
 	MQTTState
@@ -103,6 +104,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	FollowerBacklog:      {"follower_backlog", "replicas on this server fall behind their leaders because its disk does not keep up"},
 	OriginRetention:      {"origin_retention", "messages were removed from an origin before a mirror or source had copied them; raise the origin's limits"},
 	CaptureRefused:       {"capture_refused", "a stream has not stored a message that another stream republished or delivered to it, for the reason after its name"},
+	HeldMessages:         {"held_messages", "messages without a PubAck are lost because too many wait for the end of `weir restore --missing`; stop their publishers"},
 
 	MQTTQueue: {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
 	MQTTState: {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because a queue or the storage is full, or the sessions are too large; " +
