@@ -88,7 +88,7 @@ func (r *route) addToBacklog(chosen *Subscription, m Queued) {
 	// Older messages of another subscription may hold up the chosen member. If more than this one waits, all members have been tried.
 	for i := 0; i < len(r.members) && backlog.queue.Len() == 1; i++ {
 		if member := r.members[i]; member.present() && member.session.window.Admits(member.adapt(m).QoS) {
-			member.session.touch()
+			member.session.markChanged()
 			member.session.advance()
 		}
 	}
@@ -124,7 +124,7 @@ func (sub *Subscription) adapt(m Queued) Queued {
 // inheritBacklog lets the last member keep what waits when it unsubscribes, as it does with any other subscription.
 func (sub *Subscription) inheritBacklog() {
 	if r := sub.route; r.backlog != nil && len(r.members) == 1 {
-		r.backlog.extract(func(m Queued) bool {
+		r.backlog.removeWaitingIf(func(m Queued) bool {
 			sub.session.push(sub.adapt(m))
 			if sub.session.queue.Len() > QueuedMax {
 				sub.session.dropOldest(QueueFull)
@@ -150,7 +150,7 @@ func (sub *Subscription) welcome() {
 func (s *Session) planHandOver() {
 	t := s.table
 	if s.gateway == nil && t.has(rules.MQTTSharedBacklog) && slices.ContainsFunc(s.window.Deliveries(), transferable) {
-		s.touch()
+		s.markChanged()
 		s.handOverAt = s.leftAt + int64(HandOverDelay)
 		if t.has(rules.ExpiryByTimestamp) { // it may have left in the future
 			s.handOverAt = min(s.handOverAt, t.stream.Now()+int64(HandOverDelay))
@@ -164,7 +164,7 @@ func transferable(d Delivery) bool { return d.Shared != 0 && d.QoS == 1 }
 
 // handOverFlight gives the deliveries of a session without a connection to the members that have one.
 func (s *Session) handOverFlight() {
-	s.touch()
+	s.markChanged()
 	s.handOverAt = 0
 	s.window.EndWhere(func(d Delivery) bool {
 		r := s.table.routes.byShared[d.Shared]
@@ -185,7 +185,7 @@ func (t *Table) gatherBacklogs() {
 			continue
 		}
 		s.planHandOver()
-		s.extract(func(m Queued) bool {
+		s.removeWaitingIf(func(m Queued) bool {
 			shared := t.routes.byShared[m.Shared] != nil
 			if shared {
 				t.held.Hold(m.Seq)

@@ -50,7 +50,7 @@ func (t *Table) changeTimes(changeTimers func(*mailbox), message func(seq uint64
 		if box == nil {
 			continue
 		}
-		box.touch()
+		box.markChanged()
 		changeTimers(box)
 		box.schedule()
 		box.queue.ChangeExpiries(expiry)
@@ -87,7 +87,7 @@ func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
 
 func (q *leafQueue) stepTimers(step deadline.Step, lifetimeStays bool) {
 	q.session.stepTimers(step, lifetimeStays)
-	q.awaited.until = moveDeadline(step, q.awaited.until, StreamPatience)
+	q.missingStreams.until = moveDeadline(step, q.missingStreams.until, MissingStreamTimeout)
 }
 
 func (w *unroutedWill) stepTimers(step deadline.Step, _ bool) {

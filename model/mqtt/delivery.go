@@ -143,7 +143,7 @@ func (s *Session) acknowledge(kind OpKind, id uint16) Outcome {
 		}
 		return Done
 	}
-	s.touch()
+	s.markChanged()
 	switch d := &deliveries[at]; {
 	case kind == Received && !d.Received:
 		s.window.Receive(at)

@@ -293,7 +293,7 @@ func (box *mailbox) dropFlight(through uint64) {
 		}
 
 		box.noteDrop(StorageShort)
-		box.owner.noteLost(d.Queued)
+		box.owner.noteGivenUp(d.Queued)
 		if d.QoS == 2 {
 			box.window.Receive(at) // the client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL
 		} else {

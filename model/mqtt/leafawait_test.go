@@ -9,13 +9,13 @@ const rebuiltSystem = 100
 
 func TestBacklogWaitsForTheStreamsOfARebuiltHub(t *testing.T) {
 	const alarmConn = depotConn
-	readings := Interest{Pattern: "reading.>", Want: WantedByStream}
-	other := Interest{Pattern: "other", Want: WantedByStream}
-	alarms := Interest{Pattern: "alarm", Want: WantedBySession}
+	readings := LinkFilter{Pattern: "reading.>", Want: WantedByStream}
+	other := LinkFilter{Pattern: "other", Want: WantedByStream}
+	alarms := LinkFilter{Pattern: "alarm", Want: WantedBySession}
 	reading := func(to string) Op { return publishOp(deviceConn, "reading."+to, 1, 1) }
 	alarm := publishOp(alarmConn, "alarm", 1, 1)
 	rebuilt := openOp(hubConn)
-	rebuilt.Leaf.Login.System = rebuiltSystem
+	rebuilt.Leaf.Login.SystemHash = rebuiltSystem
 
 	for name, test := range map[string]struct {
 		// before precedes the outage, and after follows the first connection to the new hub.
@@ -41,7 +41,7 @@ func TestBacklogWaitsForTheStreamsOfARebuiltHub(t *testing.T) {
 			f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn), selectOp(hubConn, readings, other, alarms))
 			f.do(slices.Concat(test.before, []Op{awayOp(hubConn), reading("1"), rebuilt, selectOp(hubConn)}, test.after)...)
 			f.reload(t)
-			f.now += int64(StreamPatience) - 1
+			f.now += int64(MissingStreamTimeout) - 1
 			f.Tick()
 			if got, awaited := f.drainLeaf(hubConn), f.Leafs()[0].Leaf.Awaited; !slices.Equal(got, test.early) || awaited != readings.Pattern {
 				t.Fatalf("%q cross while the queue waits for %q, want %q", got, awaited, test.early)
@@ -70,8 +70,8 @@ func TestOnlyABacklogForAStreamOfAnotherSystemWaits(t *testing.T) {
 	} {
 		f := newFixture()
 		reopen := openOp(hubConn)
-		reopen.Leaf.Login.System = test.system
-		f.do(connectOp(deviceConn, "meter"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "a", Want: test.want}), awayOp(hubConn))
+		reopen.Leaf.Login.SystemHash = test.system
+		f.do(connectOp(deviceConn, "meter"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "a", Want: test.want}), awayOp(hubConn))
 		f.do(publishOp(deviceConn, "a", 1, 1), reopen)
 		if got := f.drainLeaf(hubConn); len(got) != 1 {
 			t.Errorf("%s: %q cross", name, got)

@@ -18,25 +18,23 @@ package mqtt
 // LeafQueueMax bounds the messages that wait in a leaf queue. Beyond it, the oldest are dropped.
 const LeafQueueMax = 1 << 20
 
-// lengthMax is LeafQueueMax, except in tests and simulations.
-func (set *leafQueues) lengthMax() int {
-	return min(set.table.stream.Scaled(LeafQueueMax), set.table.queues.LengthMax)
+// hardLengthLimit is the length that no leaf queue may exceed: LeafQueueMax, except in tests and simulations. While its
+// link is down, a queue may have a lower limit, from the option max_queued.
+func (set *leafQueues) hardLengthLimit() int {
+	t := set.table
+	return min(t.stream.Scaled(LeafQueueMax), t.queues.LengthMax)
 }
-
-// applyLimits implements owner (mailbox.go). It does nothing, because linkQueue.lengthMax reads max_queued by itself,
-// and the other Limits are for the sessions of clients.
-func (q *leafQueue) applyLimits(Limits) {}
 
 // enforceLength is called after a message has entered the queue, and makes room for it if the queue is too long.
 func (q *leafQueue) enforceLength() {
-	lengthMax := q.kind.lengthMax()
-	if q.session.queue.Len() <= lengthMax {
+	limit := q.kind.currentLengthLimit()
+	if q.session.queue.Len() <= limit {
 		return
 	}
 
 	q.session.sweep() // removes expired messages
 	q.dropBestEffort()
-	if q.session.queue.Len() > lengthMax {
+	if q.session.queue.Len() > limit {
 		q.session.dropOldest(QueueFull)
 	}
 }
@@ -45,40 +43,58 @@ func (q *leafQueue) enforceLength() {
 const bestEffortShare = 8
 
 // dropBestEffort takes the messages that are not durable out of the queue, and reports whether it has searched for any.
-//
-// A search visits the whole queue. To keep the cost linear, it takes place only if an eighth of the queue may be
-// best-effort. A queue of 8,000 messages is thus searched once it has taken 1,000 best-effort messages since the last
-// search.
 func (q *leafQueue) dropBestEffort() (searched bool) {
-	worthSearching := q.bestEffort > 0 && bestEffortShare*q.bestEffort >= uint64(q.session.queue.Len())
-	// Until the far end has said what it wants, any message may turn out to be durable.
-	if !worthSearching || !q.hasFilters {
+	if !q.isWorthSearchingForBestEffort() {
 		return false
 	}
-	q.session.touch()
-	q.bestEffort = 0
+	q.session.markChanged()
+	q.bestEffortCount = 0
 
-	dropUnlessDurable := func(m Queued) (dropped bool) {
-		if q.isDurable(&m) {
-			return false
-		}
-		q.noteLost(m)
-		return true
-	}
-	// While the link is up, the messages that have been sent are about to be acknowledged, so they stay. While it is
-	// down, they may go too, except for a retained message that has replaced a durable one (leafsuccessors.go).
+	// While the link is up, the messages that have been sent are about to be acknowledged, so they stay.
 	if !q.session.Connected() {
-		successors := q.successorsInFlight()
-		q.session.window.EndWhere(func(d Delivery) bool { return !successors[d.Number] && dropUnlessDurable(d.Queued) })
+		q.dropBestEffortInFlight()
 	}
-	q.session.extract(dropUnlessDurable)
+	q.session.removeWaitingIf(q.giveUpIfBestEffort)
 	return true
 }
 
-// noteLost is called for each message that the queue gives up. The far end still has to end up with the right retained
-// message, so the queue notes that it must send the topic's value later (leafresend.go).
-func (q *leafQueue) noteLost(m Queued) {
+// isWorthSearchingForBestEffort keeps the cost of dropBestEffort linear, although each search visits the whole queue. A
+// queue of 8,000 messages is searched only once it has taken 1,000 best-effort messages since the last search.
+func (q *leafQueue) isWorthSearchingForBestEffort() bool {
+	if !q.hasFilters {
+		return false // until the far end has said what it wants, any message may turn out to be durable
+	}
+	waiting := uint64(q.session.queue.Len())
+	return q.bestEffortCount > 0 && bestEffortShare*q.bestEffortCount >= waiting
+}
+
+// dropBestEffortInFlight drops the best-effort messages that were sent, and not acknowledged, before the link failed.
+//
+// One kind of them stays. Suppose that a durable retained "Offline" was sent, and then a best-effort retained "Online"
+// on the same topic. Without "Online", the far end would be left with "Offline" (leafsuccessors.go).
+func (q *leafQueue) dropBestEffortInFlight() {
+	replacesDurable := q.retainedSuccessorsInFlight()
+	q.session.window.EndWhere(func(d Delivery) bool {
+		if replacesDurable[d.Number] {
+			return false
+		}
+		return q.giveUpIfBestEffort(d.Queued)
+	})
+}
+
+// giveUpIfBestEffort gives up a message unless it is durable. If it reports true, the caller has to remove the message.
+func (q *leafQueue) giveUpIfBestEffort(m Queued) (givenUp bool) {
+	if q.isDurable(&m) {
+		return false
+	}
+	q.noteGivenUp(m)
+	return true
+}
+
+// noteGivenUp is called for each message that the queue gives up. The far end still has to end up with the
+// right retained message, so the queue notes that it must send the topic's value later (leafresend.go).
+func (q *leafQueue) noteGivenUp(m Queued) {
 	if m.Retain {
-		q.resend.resendValuesFrom(m.Seq)
+		q.resend.planResendFrom(m.Seq)
 	}
 }

@@ -29,31 +29,37 @@ import (
 // Resumed, with the number of queued messages as the token, so that the gateway can warn that the far end may have got
 // them before.
 func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (_ Outcome, token uint64) {
-	q.session.touch()
+	q.session.markChanged()
 	if q.session.Connected() {
-		// The new link has come up before the old one was found dead. That is no outage, so no message becomes Late.
+		// The new link has come up before the old one was found dead. That is no outage, so no message becomes
+		// DelayedByOutage.
 		q.evictConnection()
-	} else if endsOutage := q.session.connections > 0 || q.restored; endsOutage {
-		q.lateThrough = q.session.table.stream.LastSeq()
+	} else if q.hasHadOutage() {
+		q.delayedThroughSeq = q.session.table.stream.LastSeq()
 	}
 
 	q.resend.expectMarks()
 	q.changeLogin(login)
 	q.attach(g, conn)
 
-	// The order of these calls is the order in which messages get their turn on the link: the few messages of quiet
-	// publishers, such as alarms, then the backlog, and then the retained values that the far end has missed.
-	q.sendQuietPublishers()
+	// The order of these calls is the order in which messages get their turn on the link: the few messages of
+	// low-volume publishers, such as alarms, then the backlog, and then the retained values that the far end has
+	// missed.
+	q.sendLowVolumeFirst()
 	q.advance()
-	q.enqueueSuccessors()
-	q.resendValues()
+	q.enqueueRetainedSuccessors()
+	q.resendRetained()
 
 	if q.restored {
 		q.restored = false
-		return Resumed, uint64(q.session.messages())
+		return Resumed, uint64(q.session.messageCount())
 	}
 	return Done, noToken
 }
+
+// hasHadOutage reports whether a disconnected queue has lost an earlier link. The opposite is a queue that has just
+// been created for its first link.
+func (q *leafQueue) hasHadOutage() bool { return q.session.connections > 0 || q.restored }
 
 // evictConnection takes the queue away from the connection that has it, and tells that connection's gateway. The
 // unacknowledged messages stay, and the next connection sends them again.
@@ -67,25 +73,24 @@ func (q *leafQueue) evictConnection() {
 
 // changeLogin records the new description of the far end, and reacts to what has changed since the last link.
 func (q *leafQueue) changeLogin(login *LeafLogin) {
-	permissionsChanged := q.login.Isolated != login.Isolated || !q.login.Rules.equal(&login.Rules)
-	if permissionsChanged {
-		q.resend.resendValuesFrom(firstSeq) // retained values that were forbidden may be permitted now
+	if !login.permitsSameAs(&q.farEnd) {
+		q.resend.planResendFrom(firstSeq) // retained values that were forbidden may be permitted now
 	}
-	if login.isRebuildOf(&q.login) {
-		q.awaitStreams() // the far end has lost its disk, so its streams are missing until an operator restores them
+	if login.isRebuildOf(&q.farEnd) {
+		q.waitForMissingStreams() // the far end has lost its disk, so its streams are missing until an operator restores them
 	}
 
 	// The table lists the queues for hubs apart from those for leaf nodes, and the far end may have changed its role.
-	set := &q.session.table.leafs
+	set := &q.session.table.leafQueues
 	set.remove(q)
-	q.login = *login
+	q.farEnd = *login
 	set.add(q)
 }
 
 // attach makes a connection the owner of the queue. The window starts small, because the speed of the link is not known
 // yet.
 func (q *leafQueue) attach(g *Gateway, conn ident.Conn) {
-	q.run = runOf(g)
+	q.currentRun = runOf(g)
 
 	s := &q.session
 	s.gateway, s.conn, g.sessions[conn] = g, conn, s
@@ -99,15 +104,19 @@ func (q *leafQueue) attach(g *Gateway, conn ident.Conn) {
 // the caller plans its removal.
 func (q *leafQueue) linkDown() {
 	assert.True(!q.session.Connected(), "a leaf queue whose link is down has no gateway", q.session.serial)
-	q.resend.resendValuesFrom(q.session.table.stream.LastSeq() + 1) // a disconnected queue takes a new value only if that is durable
+
+	// A disconnected queue takes a new retained message only if that is durable, so the others are sent afterwards.
+	t := q.session.table
+	q.resend.planResendFrom(t.stream.LastSeq() + 1)
+
 	for _, filter := range slices.Clone(q.session.subscriptions) {
 		q.setFilter(filter.Filter.Pattern, filter.want&wantedDurably)
 	}
-	q.slow.names = ""
+	q.slowStreams.names = ""
 	q.dropBestEffort()
 
 	q.session.expiry = NeverExpires
-	if idle := q.session.messages() == 0 && len(q.session.subscriptions) == 0; idle {
+	if isUnused := q.session.messageCount() == 0 && len(q.session.subscriptions) == 0; isUnused {
 		q.session.expiry = q.kind.idleExpiry()
 	}
 }
@@ -116,8 +125,8 @@ func (q *leafQueue) linkDown() {
 // this when the far end is linked but cannot use queues, and so gets the messages directly. The messages that are
 // already queued stay, in case the far end can take them later.
 func (q *leafQueue) applyIdleLeaf() {
-	q.bestEffort = 0 // prevents a search by dropBestEffort, to which no message would seem durable without the filters
-	q.setFilters(&LeafArgs{Whole: true})
+	q.bestEffortCount = 0 // prevents a search by dropBestEffort, to which no message would seem durable without the filters
+	q.setFilters(&LeafArgs{IsCompleteList: true})
 }
 
 // takesMessages reports whether any new message could enter the queue. A queue that has never been told the far end's

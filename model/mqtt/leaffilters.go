@@ -13,15 +13,15 @@ import (
 // A filter is a subject pattern together with a Want, a set of bits that says who is asking. For example, a site may
 // send these to its hub:
 //
-//	pattern      Want             who asks               after the link fails
-//	prices.>     WantedByStream   a stream               kept
-//	commands.*   WantedBySession  a persistent session   kept
-//	status       WantedLive       a clean session        forgotten
+//	pattern      Want                who asks               after the link fails
+//	prices.>     WantedByStream      a stream               kept
+//	commands.*   WantedBySession     a persistent session   kept
+//	status       WantedWhileLinked   a clean session        forgotten
 //
 // A message at QoS 1 or 2 that matches one of the first two filters is called durable, because the queue keeps it
 // through an outage.
 //
-// The first list on each link is complete, and later lists may have only the changes. A filter travels as an Interest.
+// The first list on each link is complete, and later lists may have only the changes. A filter travels as a LinkFilter.
 // The queue stores it as a Subscription of its session, so that the table can match filters like any subscriptions.
 
 // unwanted is the Want of a pattern for which a queue has no filter.
@@ -30,32 +30,33 @@ const unwanted = 0
 // Want returns who at the far end wants the messages of a filter. It is zero for the subscription of a client.
 func (sub *Subscription) Want() Want { return sub.want }
 
-// applySelectLeaf applies the operation SelectLeaf, by which a gateway passes on a list of filters from the far end. It
-// records the filters, and then sends whatever they have unblocked.
-func (q *leafQueue) applySelectLeaf(args *LeafArgs) {
-	hadSlowStreams := q.slow.any()
+// applySetFilters applies the operation SetLeafFilters, by which a gateway passes on a list of filters from the far
+// end. It records the filters, and then sends whatever they have unblocked.
+func (q *leafQueue) applySetFilters(args *LeafArgs) {
+	hadSlowStreams := q.slowStreams.any()
 	q.setFilters(args)
-	q.updateAwaitedStreams(args.Interests) // a stream that was missing may have been restored
-	q.checkMarks(args.Received)            // the far end may turn out to have lost retained messages
-	q.overtakeSlowStreams(hadSlowStreams, args.Interests)
+	q.updateMissingStreams(args.Filters) // a stream that was missing may have been restored
+	q.checkMarks(args.ReceivedPositions) // the far end may turn out to have lost retained messages
+	q.overtakeSlowStreams(hadSlowStreams, args.Filters)
 }
 
-// setFilters records a list of filters from the far end. A complete list (args.Whole) replaces all former filters.
+// setFilters records a list of filters from the far end. A complete list (args.IsCompleteList) replaces all former
+// filters.
 func (q *leafQueue) setFilters(args *LeafArgs) {
 	t := q.session.table
-	q.session.touch()
-	t.meter.Work += cost.Of(len(args.Interests), cost.Visit)
+	q.session.markChanged()
+	t.meter.Work += cost.Of(len(args.Filters), cost.Visit)
 
-	isFirstList := args.Whole && !q.hasFilters
-	if args.Whole {
+	isFirstList := args.IsCompleteList && !q.hasFilters
+	if args.IsCompleteList {
 		q.hasFilters = true
-		t.leafs.stopAwaitingFilters(q)
-		q.removeFiltersExcept(args.Interests)
+		t.leafQueues.stopAwaitingFilters(q)
+		q.removeFiltersExcept(args.Filters)
 	}
-	for _, i := range args.Interests {
-		q.setFilter(i.Pattern, i.Want)
+	for _, filter := range args.Filters {
+		q.setFilter(filter.Pattern, filter.Want)
 	}
-	q.slow.names = args.SlowStreams
+	q.slowStreams.names = args.SlowStreams
 
 	if isFirstList && q.session.queue.Len() > 0 {
 		q.dropUnwantedOfOtherLeafNodes()
@@ -63,10 +64,10 @@ func (q *leafQueue) setFilters(args *LeafArgs) {
 }
 
 // removeFiltersExcept removes the filters whose patterns a complete list does not have.
-func (q *leafQueue) removeFiltersExcept(list []Interest) {
+func (q *leafQueue) removeFiltersExcept(list []LinkFilter) {
 	listed := make(map[string]bool, len(list))
-	for _, i := range list {
-		listed[i.Pattern] = true
+	for _, filter := range list {
+		listed[filter.Pattern] = true
 	}
 	for _, filter := range slices.Clone(q.session.subscriptions) {
 		if !listed[filter.Filter.Pattern] {
@@ -78,7 +79,7 @@ func (q *leafQueue) removeFiltersExcept(list []Interest) {
 // setFilter records who wants the messages of a pattern at the far end. With unwanted, it removes the filter.
 func (q *leafQueue) setFilter(pattern string, want Want) {
 	filter := &Subscription{Filter: Filter{Pattern: pattern}, want: want, session: &q.session}
-	if want&wantedDurably != 0 {
+	if want.Has(wantedDurably) {
 		filter.Options.QoS = 1 // only for operators, who see the filter as a subscription
 	}
 
@@ -106,12 +107,12 @@ func (q *leafQueue) setFilter(pattern string, want Want) {
 // all other sites. Even one second of a large fleet's traffic could occupy a slow link for minutes. So the messages of
 // other sites now leave the queue unless a filter asks for them.
 func (q *leafQueue) dropUnwantedOfOtherLeafNodes() {
-	q.session.extract(func(m Queued) (drop bool) {
-		fromOtherLeafNode := Passage(m.Passage)&Sideways != 0
+	q.session.removeWaitingIf(func(m Queued) (drop bool) {
+		fromOtherLeafNode := EnvelopeFlags(m.EnvelopeFlags).Has(BetweenLeafNodes)
 		if !fromOtherLeafNode || m.Retain { // retained messages go to all systems, with or without a filter
 			return false
 		}
-		return !q.hasFilterFor(&m, durableWants(Sideways)|WantedLive)
+		return !q.hasFilterFor(&m, durableWants(BetweenLeafNodes)|WantedWhileLinked)
 	})
 	q.advance()
 }
@@ -119,12 +120,13 @@ func (q *leafQueue) dropUnwantedOfOtherLeafNodes() {
 // hasFilterFor reports whether the queue has a filter that matches a stored message, and whose Want has at least one
 // bit of wants.
 func (q *leafQueue) hasFilterFor(m *Queued, wants Want) bool {
-	return slices.ContainsFunc(q.session.table.leafs.routesFor(m.Seq), func(r *route) bool { return q.wantIn(r)&wants != 0 })
+	t := q.session.table
+	return slices.ContainsFunc(t.leafQueues.routesFor(m.Seq), func(r *route) bool { return q.wantInRoute(r).Has(wants) })
 }
 
-// wantIn returns the Want of this queue's filter in a route, or unwanted if it has none there. A route is the table's
-// index entry for one pattern, and lists the filters of all queues with that pattern.
-func (q *leafQueue) wantIn(r *route) Want {
+// wantInRoute returns the Want of this queue's filter in a route, or unwanted if it has none there. A route is the
+// table's index entry for one pattern, and lists the filters of all queues with that pattern.
+func (q *leafQueue) wantInRoute(r *route) Want {
 	if at := r.find(&q.session); at < len(r.members) && r.members[at].session == &q.session {
 		return r.members[at].want
 	}
@@ -145,9 +147,9 @@ func (q *leafQueue) durableWantsFor(m *Queued) Want {
 	if isResent(m) || m.PublishedAtQoS0 {
 		return unwanted
 	}
-	return durableWants(Passage(m.Passage))
+	return durableWants(EnvelopeFlags(m.EnvelopeFlags))
 }
 
 // isOwedToStreams reports whether a queued message is of a kind that streams at the far end get from the queue. It does
 // not check that any stream has asked for the subject.
-func (q *leafQueue) isOwedToStreams(m *Queued) bool { return q.durableWantsFor(m)&WantedByStream != 0 }
+func (q *leafQueue) isOwedToStreams(m *Queued) bool { return q.durableWantsFor(m).Has(WantedByStream) }

@@ -32,7 +32,7 @@ func (set *leafQueues) find(login *LeafLogin) *leafQueue {
 	// A queue never changes its purpose: it stays for one local stream, for a system that we dial, or for a site that
 	// dials us.
 	candidates := slices.DeleteFunc(set.all(), func(q *leafQueue) bool {
-		return q.login.Stream != login.Stream || q.login.weDial() != login.weDial()
+		return q.farEnd.ParkedStream != login.ParkedStream || q.farEnd.weDial() != login.weDial()
 	})
 
 	if login.weDial() || !login.Identity.known() {
@@ -41,16 +41,16 @@ func (set *leafQueues) find(login *LeafLogin) *leafQueue {
 	return findSite(candidates, login)
 }
 
-// findWithoutIdentity finds the queue for a system that we dial, for a site that is known only by its LeafLogin.System,
-// or for a local stream (whose System is 0).
+// findWithoutIdentity finds the queue for a system that we dial, for a site that is known only by its
+// LeafLogin.SystemHash, or for a local stream (whose hash is 0).
 //
 // A system that we dial is named by a remote, an entry in our configuration. The remote's queue goes to whichever
 // system answers there. If an operator has edited the remote's addresses, the queue is still found as long as the
 // account has no other remote.
 func findWithoutIdentity(queues []*leafQueue, login *LeafLogin) *leafQueue {
-	sameSystem := func(q *leafQueue) bool { return q.login.System == login.System }
-	sameRemote := func(q *leafQueue) bool { return login.weDial() && q.login.Remote == login.Remote }
-	onlyRemote := func(q *leafQueue) bool { return login.SoleRemote && q.login.SoleRemote }
+	sameSystem := func(q *leafQueue) bool { return q.farEnd.SystemHash == login.SystemHash }
+	sameRemote := func(q *leafQueue) bool { return login.weDial() && q.farEnd.RemoteID == login.RemoteID }
+	onlyRemote := func(q *leafQueue) bool { return login.IsOnlyRemote && q.farEnd.IsOnlyRemote }
 	return cmp.Or(firstWhere(queues, sameSystem), firstWhere(queues, sameRemote), firstWhere(queues, onlyRemote))
 }
 
@@ -59,7 +59,7 @@ func findWithoutIdentity(queues []*leafQueue, login *LeafLogin) *leafQueue {
 func findSite(queues []*leafQueue, site *LeafLogin) *leafQueue {
 	return cmp.Or(
 		firstWhere(queues, site.isUnchangedOwnerOf),
-		firstWhere(queues, site.isOwnerBySystem),
+		firstWhere(queues, site.isOwnerBySystemHash),
 		firstWhere(queues, site.isRenamedOwnerOf),
 		findFormerUser(queues, site),
 		findFormerDirectory(queues, site),
@@ -68,14 +68,14 @@ func findSite(queues []*leafQueue, site *LeafLogin) *leafQueue {
 
 // isUnchangedOwnerOf reports whether the site has the name, the data directory and the user that a queue has recorded.
 func (l *LeafLogin) isUnchangedOwnerOf(q *leafQueue) bool {
-	same := l.agreementWith(&q.login)
+	same := l.agreementWith(&q.farEnd)
 	return same.nameOrDomain() && same.directory && l.hasUserOf(q)
 }
 
-// isOwnerBySystem recognizes the owner of a queue that was last connected under an older release. Such a queue has
+// isOwnerBySystemHash recognizes the owner of a queue that was last connected under an older release. Such a queue has
 // recorded only one hash of the site's user, data directory and account.
-func (l *LeafLogin) isOwnerBySystem(q *leafQueue) bool {
-	return !q.login.Identity.known() && q.login.System == l.System
+func (l *LeafLogin) isOwnerBySystemHash(q *leafQueue) bool {
+	return !q.farEnd.Identity.known() && q.farEnd.SystemHash == l.SystemHash
 }
 
 // isRenamedOwnerOf reports whether the site is the owner of a queue under a new name.
@@ -83,7 +83,7 @@ func (l *LeafLogin) isRenamedOwnerOf(q *leafQueue) bool {
 	if q.session.Connected() {
 		return false // the site with the former name is still there, so this one is a clone of its disk
 	}
-	same := l.agreementWith(&q.login)
+	same := l.agreementWith(&q.farEnd)
 	// A named site has to keep its domain. For an unnamed site, the domain is the name, and so it may change.
 	domainFits := same.domain || same.unnamed
 	return same.directory && domainFits && l.hasUserOf(q)
@@ -92,33 +92,48 @@ func (l *LeafLogin) isRenamedOwnerOf(q *leafQueue) bool {
 // hasUserOf reports whether the site logs in as the user that a queue has recorded. An auth callout may admit users
 // without naming them, and those all look alike. Such a user also has to be permitted to read the whole queue.
 func (l *LeafLogin) hasUserOf(q *leafQueue) bool {
-	return l.agreementWith(&q.login).user && (l.Identity.hasOwnUser() || l.Rules.mayTakeOver(q))
+	if same := l.agreementWith(&q.farEnd); !same.user {
+		return false
+	}
+	return l.Identity.hasOwnUser() || l.Permissions.mayTakeOver(q)
 }
 
 // findFormerUser returns the queue that a site has had under another user, or nil. Clones of one disk may differ in
 // nothing but their users, so the site has to show that it is the very system that had the queue last
-// (leafcontinuity.go).
+// (leafhistory.go).
 func findFormerUser(queues []*leafQueue, site *LeafLogin) *leafQueue {
-	// The namesakes are the queues that may differ from the site only in the user.
-	var namesakes []*leafQueue
+	var candidates []*leafQueue
 	for _, q := range queues {
-		same := site.agreementWith(&q.login)
-		matchesButForUser := same.name && same.domain && same.directory
-		onlyNameIsKnown := !q.login.Identity.known() && q.login.Name == site.Name
-		if matchesButForUser || onlyNameIsKnown {
-			namesakes = append(namesakes, q)
+		if site.mayDifferOnlyInUserFrom(&q.farEnd) {
+			candidates = append(candidates, q)
 		}
 	}
 
-	return firstWhere(namesakes, func(q *leafQueue) bool {
-		now, former := &site.Identity.Continuity, &q.login.Identity.Continuity
-		// A process that had the last link is proof enough, even if that link still seems to be alive.
-		stillRuns := now.sharesProcessWith(former)
-		// After a restart, only the site's count of its links is left. The count proves nothing while the queue is
-		// connected, because a clone of a running site has the same count. Nor can it choose among several clones.
-		hasRestarted := now.remembers(former) && !q.session.Connected() && len(namesakes) == 1
-		return (stillRuns || hasRestarted) && site.Rules.mayTakeOver(q)
+	isOnlyCandidate := len(candidates) == 1
+	return firstWhere(candidates, func(q *leafQueue) bool {
+		return site.hadLastLinkOf(q, isOnlyCandidate) && site.Permissions.mayTakeOver(q)
 	})
+}
+
+// mayDifferOnlyInUserFrom reports whether the site agrees with all that is known of a former login, apart from the
+// user.
+func (l *LeafLogin) mayDifferOnlyInUserFrom(former *LeafLogin) bool {
+	if !former.Identity.known() {
+		return former.Name == l.Name // an older release has recorded nothing else
+	}
+	same := l.agreementWith(former)
+	return same.name && same.domain && same.directory
+}
+
+// hadLastLinkOf reports whether the site is the system that has last connected a queue, and not a clone of its disk.
+func (l *LeafLogin) hadLastLinkOf(q *leafQueue, isOnlyCandidate bool) bool {
+	now, former := &l.Identity.History, &q.farEnd.Identity.History
+	if now.sharesProcessWith(former) {
+		return true // that is proof enough, even if the last link still seems to be alive
+	}
+	// After a restart, only the site's count of its links is left. The count proves nothing while the queue is
+	// connected, because a clone of a running site has the same count. Nor can it choose among several clones.
+	return now.hasCountedLinkOf(former) && !q.session.Connected() && isOnlyCandidate
 }
 
 // findFormerDirectory returns the queue that a site has had with another data directory, or nil.
@@ -128,15 +143,18 @@ func findFormerUser(queues []*leafQueue, site *LeafLogin) *leafQueue {
 // reports no directory at all. It finds its queue too, but only so that the hub can stop filling it.
 func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	id := &login.Identity
-	keepsNoQueues := !id.hasDirectory() && id.Named
+	keepsNoQueues := !id.hasDirectory() && id.HasConfiguredName
 	mayHaveFormerQueue := id.Restored || keepsNoQueues
-	if !mayHaveFormerQueue || !id.hasOwnUser() { // with another directory, only the user shows that this is the same site
+	if !mayHaveFormerQueue {
 		return nil
+	}
+	if !id.hasOwnUser() {
+		return nil // with another directory, only the user could show that this is the same site
 	}
 
 	var newest *leafQueue // the queues of leaf nodes are ordered by age, so the last match is the newest
 	for _, q := range queues {
-		same := login.agreementWith(&q.login)
+		same := login.agreementWith(&q.farEnd)
 		if !same.nameOrDomain() || !same.user {
 			continue
 		}
@@ -145,8 +163,8 @@ func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 		}
 		newest = q
 	}
-	if newest == nil || newest.session.Connected() { // if it is connected, the original site is still running beside its restored copy
-		return nil
+	if newest != nil && newest.session.Connected() {
+		return nil // the original site is still running beside its restored copy
 	}
 	return newest
 }

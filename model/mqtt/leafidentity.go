@@ -30,10 +30,11 @@ type LeafIdentity struct {
 	Directory uint64
 	// Domain is its JetStream domain.
 	Domain string
-	// Named is set if LeafLogin.Name has been configured, and Restored if a stream of the far end comes from a backup.
-	Named, Restored bool
-	// Continuity tells a site with a new user from a clone of its disk.
-	Continuity Continuity
+	// HasConfiguredName is set if LeafLogin.Name has been configured, and Restored if a stream of the far end comes
+	// from a backup.
+	HasConfiguredName, Restored bool
+	// History tells a site with a new user from a clone of its disk.
+	History LinkHistory
 }
 
 // known reports whether there is an identity at all.
@@ -45,20 +46,25 @@ func (id *LeafIdentity) hasDirectory() bool { return id.Directory != 0 }
 
 func (id *LeafIdentity) append(dst []byte) []byte {
 	dst = fields.AppendText(codec.AppendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
-	return id.Continuity.Append(fields.AppendBool(fields.AppendBool(dst, id.Named), id.Restored))
+	return id.History.Append(fields.AppendBool(fields.AppendBool(dst, id.HasConfiguredName), id.Restored))
 }
 
 func readLeafIdentity(r *fields.Reader) LeafIdentity {
 	return LeafIdentity{
-		User: r.Uvarint(), Account: r.Uvarint(), Directory: r.Uvarint(), Domain: string(r.Bytes()), Named: r.Bool(), Restored: r.Bool(),
-		Continuity: ReadContinuity(r),
+		User:              r.Uvarint(),
+		Account:           r.Uvarint(),
+		Directory:         r.Uvarint(),
+		Domain:            string(r.Bytes()),
+		HasConfiguredName: r.Bool(),
+		Restored:          r.Bool(),
+		History:           ReadLinkHistory(r),
 	}
 }
 
-// FarSystem returns a number that identifies the far end as a whole, whichever of its accounts and users a link is for.
-// It keeps a message that one account has got from a hub from going back to that hub through another account. The
+// FarSystemID returns a number that identifies the far end as a whole, whichever of its accounts and users a link is
+// for. It keeps a message that one account has got from a hub from going back to that hub through another account. The
 // result is 0 if the far end's data directory is not known.
-func (l *LeafLogin) FarSystem() uint64 {
+func (l *LeafLogin) FarSystemID() uint64 {
 	id := &l.Identity
 	if !id.hasDirectory() {
 		return 0
@@ -68,7 +74,7 @@ func (l *LeafLogin) FarSystem() uint64 {
 		neverZero = 1 // is set in each result, because 0 stands for an unknown system
 		ofDomain  = 0 // a third input, so that a domain does not hash like a name with the same text
 	)
-	if !id.Named {
+	if !id.HasConfiguredName {
 		return codec.Hash(id.Directory, codec.HashBytes([]byte(id.Domain)), ofDomain) | neverZero
 	}
 	return codec.Hash(id.Directory, codec.HashBytes([]byte(l.Name))) | neverZero
@@ -89,8 +95,8 @@ func (l *LeafLogin) agreementWith(other *LeafLogin) agreement {
 		return agreement{}
 	}
 	return agreement{
-		name:      a.Named && b.Named && l.Name == other.Name,
-		unnamed:   !a.Named && !b.Named,
+		name:      a.HasConfiguredName && b.HasConfiguredName && l.Name == other.Name,
+		unnamed:   !a.HasConfiguredName && !b.HasConfiguredName,
 		user:      a.User == b.User,
 		directory: a.hasDirectory() && a.Directory == b.Directory,
 		domain:    a.Domain == b.Domain,
@@ -98,14 +104,19 @@ func (l *LeafLogin) agreementWith(other *LeafLogin) agreement {
 }
 
 // nameOrDomain reports whether the two logins have the same name, or else no names and the same domain.
-func (same agreement) nameOrDomain() bool { return same.name || same.unnamed && same.domain }
+func (same agreement) nameOrDomain() bool {
+	if same.unnamed {
+		return same.domain
+	}
+	return same.name
+}
 
 // isRebuildOf reports whether a far end seems to be the former far end of its queue, set up anew on an empty disk. The
 // queue then holds back messages until an operator has restored the streams there (leafawait.go).
 func (l *LeafLogin) isRebuildOf(former *LeafLogin) bool {
-	hasOtherData := l.System != former.System && !l.agreementWith(former).directory
+	hasOtherData := l.SystemHash != former.SystemHash && !l.agreementWith(former).directory
 	// A system with another configured name is a different one, such as a standby hub, and is not expected to get the
 	// former one's streams.
-	hasOtherName := l.Identity.Named && former.Identity.Named && l.Name != former.Name
+	hasOtherName := l.Identity.HasConfiguredName && former.Identity.HasConfiguredName && l.Name != former.Name
 	return hasOtherData && !hasOtherName
 }

@@ -13,13 +13,13 @@ import (
 // siteLogin returns the login of the site shop, after some changes.
 func siteLogin(changes ...func(*LeafLogin)) *LeafLogin {
 	l := &LeafLogin{
-		Name: "shop", Sends: FromLeafNode, Everything: true,
-		Identity: LeafIdentity{User: 1, Account: 1, Directory: 1, Domain: "shop", Named: true, Continuity: NewContinuity(4, []string{"a", "b"})},
+		Name: "shop", MessageOrigin: FromLeafNode, WantsEverything: true,
+		Identity: LeafIdentity{User: 1, Account: 1, Directory: 1, Domain: "shop", HasConfiguredName: true, History: NewLinkHistory(4, []string{"a", "b"})},
 	}
 	for _, change := range changes {
 		change(l)
 	}
-	l.System = codec.Hash(l.Identity.User, l.Identity.Account, l.Identity.Directory)
+	l.SystemHash = codec.Hash(l.Identity.User, l.Identity.Account, l.Identity.Directory)
 	return l
 }
 
@@ -28,7 +28,7 @@ func openSite(conn ident.Conn, login *LeafLogin) Op {
 }
 
 func newName(l *LeafLogin)      { l.Name = "other" }
-func noName(l *LeafLogin)       { l.Identity.Named = false }
+func noName(l *LeafLogin)       { l.Identity.HasConfiguredName = false }
 func newDomain(l *LeafLogin)    { l.Identity.Domain = "other" }
 func newUser(l *LeafLogin)      { l.Identity.User = 2 }
 func noUser(l *LeafLogin)       { l.Identity.User = 0 }
@@ -39,11 +39,11 @@ func fromBackup(l *LeafLogin)   { l.Identity.Restored = true }
 
 // running gives a site a count of earlier links, and the ids of its servers.
 func running(earlierLinks uint64, serverIDs ...string) func(*LeafLogin) {
-	return func(l *LeafLogin) { l.Identity.Continuity = NewContinuity(earlierLinks, serverIDs) }
+	return func(l *LeafLogin) { l.Identity.History = NewLinkHistory(earlierLinks, serverIDs) }
 }
 
 func allowing(patterns ...string) func(*LeafLogin) {
-	return func(l *LeafLogin) { l.Rules = LeafRules{Listed: true, Allow: patterns} }
+	return func(l *LeafLogin) { l.Permissions = LeafPermissions{HasAllowList: true, Allow: patterns} }
 }
 
 func TestWhichSiteGetsAQueue(t *testing.T) {
@@ -83,7 +83,7 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"a nameless nats-server":           {first: changes{noName}, second: changes{noName, noQueues}},
 	} {
 		f := newFixture()
-		f.do(openSite(shopConn, siteLogin(test.first...)), selectOp(shopConn, Interest{Pattern: "cmd.*", Want: WantedBySession}))
+		f.do(openSite(shopConn, siteLogin(test.first...)), selectOp(shopConn, LinkFilter{Pattern: "cmd.*", Want: WantedBySession}))
 		whileLinked, _ := f.HasLeafQueue(siteLogin(test.second...))
 		f.do(awayOp(shopConn))
 		f.reload(t)
@@ -113,7 +113,7 @@ func TestClonesKeepTheirQueuesOfVersion17(t *testing.T) {
 	for i, login := range []LeafLogin{*first, *second} {
 		login.Identity = LeafIdentity{}
 		topic := fmt.Sprint("cmd.", i)
-		f.do(openSite(shopConn, &login), selectOp(shopConn, Interest{Pattern: topic, Want: WantedBySession}), awayOp(shopConn))
+		f.do(openSite(shopConn, &login), selectOp(shopConn, LinkFilter{Pattern: topic, Want: WantedBySession}), awayOp(shopConn))
 		f.do(publishOp(deviceConn, topic, 1, 1))
 	}
 
@@ -131,7 +131,7 @@ func TestQueueOfVersion17GetsAnIdentityAtItsNextLink(t *testing.T) {
 	f := fixtureAt(rules.V17)
 	former := siteLogin()
 	former.Identity = LeafIdentity{}
-	f.do(connectOp(deviceConn, "device"), openSite(shopConn, former), selectOp(shopConn, Interest{Pattern: "cmd", Want: WantedBySession}))
+	f.do(connectOp(deviceConn, "device"), openSite(shopConn, former), selectOp(shopConn, LinkFilter{Pattern: "cmd", Want: WantedBySession}))
 	f.do(awayOp(shopConn), publishOp(deviceConn, "cmd", 1, 1))
 	f.reload(t)
 
@@ -164,7 +164,7 @@ func TestQueueWithAnIdentityIsNotRestoredAtVersion17(t *testing.T) {
 }
 
 func TestOnlyANamesakeOfTheHubIsAwaited(t *testing.T) {
-	hub := func(l *LeafLogin) { l.IsHub, l.Remote = true, 1 }
+	hub := func(l *LeafLogin) { l.IsHub, l.RemoteID = true, 1 }
 	for name, test := range map[string]struct {
 		next  *LeafLogin
 		waits bool
@@ -175,7 +175,7 @@ func TestOnlyANamesakeOfTheHubIsAwaited(t *testing.T) {
 		"another login":          {next: siteLogin(hub, newUser)},
 	} {
 		f := newFixture()
-		f.do(connectOp(deviceConn, "device"), openSite(hubConn, siteLogin(hub)), selectOp(hubConn, Interest{Pattern: "r", Want: WantedByStream}))
+		f.do(connectOp(deviceConn, "device"), openSite(hubConn, siteLogin(hub)), selectOp(hubConn, LinkFilter{Pattern: "r", Want: WantedByStream}))
 		f.do(awayOp(hubConn), publishOp(deviceConn, "r", 1, 1), openSite(hubConn, test.next))
 		if waits := len(f.drainLeaf(hubConn)) == 0; waits != test.waits {
 			t.Errorf("%s: the reading waits: %v", name, waits)
@@ -188,30 +188,30 @@ func TestProbeFindsOnlyAQueueThatFills(t *testing.T) {
 	login := &LeafArgs{Login: siteLogin()}
 	probe := Op{Kind: ProbeLeaf, Leaf: login}
 	expect(t, "without a queue", f.do(probe), Refused)
-	f.do(openSite(shopConn, login.Login), selectOp(shopConn, Interest{Pattern: "cmd", Want: WantedBySession}), awayOp(shopConn))
+	f.do(openSite(shopConn, login.Login), selectOp(shopConn, LinkFilter{Pattern: "cmd", Want: WantedBySession}), awayOp(shopConn))
 	expect(t, "while the site is away", f.do(probe), Done)
 	expect(t, "after the queue has been stopped", f.do(Op{Kind: IdleLeaf, Leaf: login}, probe), Refused)
 }
 
 func TestImportKeepsItsPassage(t *testing.T) {
 	f := newFixture()
-	f.do(openOp(shopConn), selectOp(shopConn, Interest{Pattern: "session", Want: WantedBySession}))
+	f.do(openOp(shopConn), selectOp(shopConn, LinkFilter{Pattern: "session", Want: WantedBySession}))
 	for _, to := range []string{"other", "session"} {
-		f.do(Op{Kind: Import, Message: publishOp(0, to, 1, 1).Message, Crosses: true, Arrival: Arrival{Passage: Late}})
+		f.do(Op{Kind: Import, Message: publishOp(0, to, 1, 1).Message, EntersLeafQueues: true, Arrival: Arrival{Flags: DelayedByOutage}})
 	}
 
 	s := f.Gateway(1).Session(shopConn)
-	if offered := s.Offered(0); len(offered) != 1 || f.CrossingOf(s, &offered[0], []byte("session")).Passage != Late {
+	if offered := s.Offered(0); len(offered) != 1 || f.EnvelopeOf(s, &offered[0], []byte("session")).Flags != DelayedByOutage {
 		t.Errorf("the shop is offered %v, want only the message for its session, as a late one", offered)
 	}
 }
 
 func TestImportedValueIsNotResentToItsHub(t *testing.T) {
-	hub := siteLogin(func(l *LeafLogin) { l.IsHub, l.Remote = true, 1 })
-	for sender, want := range map[uint64]int{hub.FarSystem(): 0, 0: 1} { // order-free: independent cases
+	hub := siteLogin(func(l *LeafLogin) { l.IsHub, l.RemoteID = true, 1 })
+	for sender, want := range map[uint64]int{hub.FarSystemID(): 0, 0: 1} { // order-free: independent cases
 		f := newFixture()
 		f.do(openSite(hubConn, hub), selectOp(hubConn), awayOp(hubConn))
-		f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, Crosses: true, Arrival: Arrival{Hub: sender}})
+		f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, EntersLeafQueues: true, Arrival: Arrival{Hub: sender}})
 		f.do(openSite(hubConn, hub), selectOp(hubConn))
 		if back := f.drainLeaf(hubConn); len(back) != want {
 			t.Errorf("after an import from the system %d, %q go to the hub, want %d messages", sender, back, want)
@@ -221,7 +221,7 @@ func TestImportedValueIsNotResentToItsHub(t *testing.T) {
 
 func TestImportedValueOfAHubIsResentToAnIsolatedSite(t *testing.T) {
 	f := newFixture()
-	f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, Crosses: true, Arrival: Arrival{Hub: 7}})
+	f.do(Op{Kind: Import, Message: retainOp("t", "open").Message, EntersLeafQueues: true, Arrival: Arrival{Hub: 7}})
 	f.do(openSite(shopConn, siteLogin(func(l *LeafLogin) { l.Isolated = true })))
 	expect(t, "the values that cross", f.drainLeaf(shopConn), []string{"t"})
 }
@@ -234,18 +234,18 @@ func TestImportSkipsOnlyARepetitionThatItHasTaken(t *testing.T) {
 		want     Outcome
 	}{{1, false, Done}, {1, true, Repeated}, {3, true, Done}, {3, true, Repeated}, {2, false, Done}, {0, false, Done}} {
 		arrival := Arrival{At: marks.Position{Run: 1, Number: step.number}, Repeated: step.repeated}
-		expect(t, fmt.Sprint(step), f.do(Op{Kind: Import, Message: publishOp(0, "t", 1, 1).Message, Crosses: true, Arrival: arrival}), step.want)
+		expect(t, fmt.Sprint(step), f.do(Op{Kind: Import, Message: publishOp(0, "t", 1, 1).Message, EntersLeafQueues: true, Arrival: arrival}), step.want)
 	}
 }
 
 func TestImportDoesNotReturnToItsHub(t *testing.T) {
-	hub := func(remote uint64) func(*LeafLogin) { return func(l *LeafLogin) { l.IsHub, l.Remote = true, remote } }
+	hub := func(remote uint64) func(*LeafLogin) { return func(l *LeafLogin) { l.IsHub, l.RemoteID = true, remote } }
 	f := newFixture()
 	f.do(openSite(hubConn, siteLogin(hub(1))), openSite(depotConn, siteLogin(hub(2), newName, newDirectory)))
 
 	// The first hub has sent the message in another account, and as another user.
-	arrival := Arrival{Hub: siteLogin(newAccount, newUser).FarSystem()}
-	f.do(Op{Kind: Import, Message: publishOp(0, "alarm", 1, 1).Message, Crosses: true, Arrival: arrival})
+	arrival := Arrival{Hub: siteLogin(newAccount, newUser).FarSystemID()}
+	f.do(Op{Kind: Import, Message: publishOp(0, "alarm", 1, 1).Message, EntersLeafQueues: true, Arrival: arrival})
 	if back, on := f.drainLeaf(hubConn), f.drainLeaf(depotConn); len(back) != 0 || len(on) != 1 {
 		t.Errorf("%q go back, and %q go to another hub", back, on)
 	}

@@ -33,45 +33,54 @@ type LeafInfo struct {
 }
 
 func (q *leafQueue) leafInfo() *LeafInfo {
-	isDurable := func(filter *Subscription) bool { return filter.want&wantedDurably != 0 }
+	isDurable := func(filter *Subscription) bool { return filter.want.Has(wantedDurably) }
 	info := &LeafInfo{
-		Name: q.login.Name, Dialed: q.login.weDial(), Lasting: slices.ContainsFunc(q.session.subscriptions, isDurable), Stream: q.login.Stream,
-		Bound: q.kind.lengthMax(), SlowStreams: q.slow.names,
+		Name:        q.farEnd.Name,
+		Dialed:      q.farEnd.weDial(),
+		Lasting:     slices.ContainsFunc(q.session.subscriptions, isDurable),
+		Stream:      q.farEnd.ParkedStream,
+		Bound:       q.kind.currentLengthLimit(),
+		SlowStreams: q.slowStreams.names,
 	}
-	if q.awaited.any() {
-		info.Awaited = q.awaited.patterns[0]
+	if q.missingStreams.any() {
+		info.Awaited = q.missingStreams.patterns[0]
 	}
 	return info
 }
 
 // Leafs describes the leaf queues: those for hubs, then those for leaf nodes, and then those for streams.
 func (t *Table) Leafs() (infos []SessionInfo) {
-	for _, q := range t.leafs.all() {
+	for _, q := range t.leafQueues.all() {
 		infos = append(infos, q.session.describe())
 	}
 	return infos
 }
 
 // HasLeafQueues reports whether the table has any leaf queue.
-func (t *Table) HasLeafQueues() bool { return t.leafs.len() > 0 }
+func (t *Table) HasLeafQueues() bool { return t.leafQueues.len() > 0 }
 
 // HasLeafQueue reports whether the table has a queue for a far end, and whether that queue goes on taking messages
 // while it is disconnected.
 func (t *Table) HasLeafQueue(login *LeafLogin) (exists, fillsDisconnected bool) {
-	q := t.leafs.find(login)
-	return q != nil, q != nil && !q.session.Connected() && q.takesMessages()
+	q := t.leafQueues.find(login)
+	if q == nil {
+		return false, false
+	}
+	return true, !q.session.Connected() && q.takesMessages()
 }
 
-// Relays reports whether a message that has come over one link may enter the queue of another.
-func (t *Table) Relays() bool {
-	set := &t.leafs
-	takesFromLeafNodes := func(q *leafQueue) bool { return !q.login.Isolated }
-	hasSeveralLinks := len(set.hubs)+len(set.leafNodes) > 1
-	return hasSeveralLinks && (len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes))
+// RelaysBetweenLinks reports whether a message that has come over one link may enter the queue of another.
+func (t *Table) RelaysBetweenLinks() bool {
+	set := &t.leafQueues
+	if len(set.hubs)+len(set.leafNodes) < 2 {
+		return false
+	}
+	takesFromLeafNodes := func(q *leafQueue) bool { return !q.farEnd.Isolated }
+	return len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes)
 }
 
 // HasClients reports whether the table has a session that is not a leaf queue.
-func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafs.len() }
+func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafQueues.len() }
 
 // ServesOnlyLinks reports whether the table has no session of a client, and no retained message but those that have
 // come over links.
@@ -80,15 +89,15 @@ func (t *Table) ServesOnlyLinks() bool {
 	return !t.HasClients() && !slices.ContainsFunc(t.retained.Slots(), isRetainedLocally)
 }
 
-// Expendable reports whether a restore may replace the table without losing anything. A site that has lost its disk may
-// link to its hub before it is restored, and then has a new table. That table has only what the links would bring
-// again.
-func (t *Table) Expendable() bool {
-	hasOnlyLeafQueues := t.has(rules.MQTTLeafQueues) && t.leafs.hasLinkQueues() && !t.HasClients()
+// IsReplaceableByRestore reports whether a restore may replace the table without losing anything. A site that has lost
+// its disk may link to its hub before it is restored, and then has a new table. That table has only what the links
+// would bring again.
+func (t *Table) IsReplaceableByRestore() bool {
+	hasOnlyLeafQueues := t.has(rules.MQTTLeafQueues) && t.leafQueues.hasLinkQueues() && !t.HasClients()
 	if !hasOnlyLeafQueues {
 		return false
 	}
 	// Retained values that are only sent again are no backlog, and are not charged to the queue.
 	hasBacklog := func(q *leafQueue) bool { return q.session.charged() > 0 }
-	return !slices.ContainsFunc(t.leafs.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
+	return !slices.ContainsFunc(t.leafQueues.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
 }

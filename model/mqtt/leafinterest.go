@@ -19,8 +19,8 @@ import (
 // an InterestIndex counts the subscriptions of each pattern, and notes the patterns whose answer may have changed. The
 // Raft leader collects those, and passes them to the servers that have the links.
 
-// lasts reports whether a session outlives its connection.
-func (s *Session) lasts() bool { return s.expiry != 0 }
+// isPersistent reports whether a session outlives its connection.
+func (s *Session) isPersistent() bool { return s.expiry != 0 }
 
 // InterestIndex counts the subscriptions of clients by their patterns, and notes which patterns change. It is not
 // replicated, and exists only while a leader asks for it.
@@ -32,7 +32,7 @@ type InterestIndex struct {
 
 // subscriberCount counts the subscriptions to a pattern, and those among them that get messages while their client is
 // offline.
-type subscriberCount struct{ all, lasting int32 }
+type subscriberCount struct{ all, persistent int32 }
 
 // Interest returns the index, which it builds if necessary. It stays current until it is closed.
 func (t *Table) Interest() *InterestIndex {
@@ -57,15 +57,15 @@ func (x *InterestIndex) count(sub *Subscription, sign int32) {
 		return
 	}
 	pattern := sub.Filter.Pattern
-	if sub.session.leaf != nil {
-		x.changed[pattern] = true // the filters of links are not counted, because Asked looks at each of them
+	if sub.session.IsLeafQueue() {
+		x.changed[pattern] = true // the filters of links are not counted, because WantToSend looks at each of them
 		return
 	}
 
 	before := x.byPattern[pattern]
-	after := subscriberCount{all: before.all + sign, lasting: before.lasting}
-	if sub.session.countedLasting && sub.Options.QoS > 0 {
-		after.lasting += sign
+	after := subscriberCount{all: before.all + sign, persistent: before.persistent}
+	if sub.session.countedAsPersistent && sub.Options.QoS > 0 {
+		after.persistent += sign
 	}
 	if after.all == 0 {
 		delete(x.byPattern, pattern)
@@ -84,7 +84,7 @@ func (x *InterestIndex) countAll(s *Session, sign int32) {
 		return
 	}
 	if sign > 0 {
-		s.countedLasting = s.lasts()
+		s.countedAsPersistent = s.isPersistent()
 	}
 	for _, sub := range s.subscriptions {
 		x.count(sub, sign)
@@ -93,7 +93,7 @@ func (x *InterestIndex) countAll(s *Session, sign int32) {
 
 // recount updates the counts for a session that may have become persistent, or ceased to be. The index may be nil.
 func (x *InterestIndex) recount(s *Session) {
-	if s.countedLasting != s.lasts() {
+	if s.countedAsPersistent != s.isPersistent() {
 		x.countAll(s, -1)
 		x.countAll(s, 1)
 	}
@@ -102,9 +102,9 @@ func (x *InterestIndex) recount(s *Session) {
 // want returns who wants a pattern with these counts.
 func (c subscriberCount) want() (want Want) {
 	if c.all > 0 {
-		want |= WantedLive
+		want |= WantedWhileLinked
 	}
-	if c.lasting > 0 {
+	if c.persistent > 0 {
 		want |= WantedBySession
 	}
 	return want
@@ -123,23 +123,24 @@ func (x *InterestIndex) TakeChanged() []string {
 // Patterns returns all patterns that anybody wants, in ascending order.
 func (x *InterestIndex) Patterns() []string {
 	patterns := slices.Sorted(maps.Keys(x.byPattern))
-	for f := range x.table.leafs.routes.byFilter { // order-free: sorted below
+	for f := range x.table.leafQueues.routes.byFilter { // order-free: sorted below
 		patterns = append(patterns, f.Pattern)
 	}
 	slices.Sort(patterns)
 	return slices.Compact(patterns)
 }
 
-// Asked returns who wants a pattern from the far end of the leaf queue s.
-func (x *InterestIndex) Asked(s *Session, pattern string) Want {
+// WantToSend returns who wants a pattern from the far end of the leaf queue s.
+func (x *InterestIndex) WantToSend(s *Session, pattern string) Want {
 	want := x.byPattern[pattern].want()
-	if r := x.table.leafs.routes.byFilter[Filter{Pattern: pattern}]; r != nil {
+	otherLinks := &x.table.leafQueues.routes
+	if r := otherLinks.byFilter[Filter{Pattern: pattern}]; r != nil {
 		for _, filter := range r.members {
 			want |= s.leaf.relayedWant(filter)
 		}
 	}
 
-	if toLeafNode := !s.leaf.login.IsHub; toLeafNode {
+	if toLeafNode := !s.leaf.farEnd.IsHub; toLeafNode {
 		// A leaf node sends its hub everything while the link is up, so it has to learn only what to keep during an
 		// outage.
 		want &= wantedDurably
@@ -149,12 +150,12 @@ func (x *InterestIndex) Asked(s *Session, pattern string) Want {
 
 // relayedWant returns what to ask of this queue's far end for the sake of another link's filter.
 func (q *leafQueue) relayedWant(filter *Subscription) Want {
-	other, origin := filter.session.leaf, q.login.Sends
+	other, origin := filter.session.leaf, q.farEnd.MessageOrigin
 	if other == q || !other.acceptsOrigin(origin) {
 		return unwanted // no message from our far end could go on to that link
 	}
-	if q.login.Isolated && !other.login.IsHub {
+	if q.farEnd.Isolated && !other.farEnd.IsHub {
 		return unwanted // an isolated leaf node learns nothing of the other leaf nodes
 	}
-	return filter.want & (durableWants(other.passageFrom(origin)) | WantedLive)
+	return filter.want & (durableWants(other.flagsForOrigin(origin)) | WantedWhileLinked)
 }

@@ -15,8 +15,8 @@ import (
 // on filling it correctly after the link is gone. So the server writes what it knows into the log, as a LeafLogin, and
 // the queue keeps the latest one.
 //
-// For example, a hub's server describes a site as {Name: "north", Remote: 0, IsHub: false, Sends: FromLeafNode}: north
-// has dialed us, it is our leaf node, and its messages count as coming from a leaf node.
+// For example, a hub's server describes a site as {Name: "north", RemoteID: 0, IsHub: false, MessageOrigin:
+// FromLeafNode}: north has dialed us, it is our leaf node, and its messages count as coming from a leaf node.
 //
 // The encoding is part of the log format, and must stay readable.
 
@@ -25,68 +25,74 @@ import (
 type LeafLogin struct {
 	// Name is what the far end calls itself.
 	Name string
-	// System is a hash of the far end's user, data directory and account. It changes if any of the three does.
-	System uint64
+	// SystemHash is a hash of the far end's user, data directory and account. It changes if any of the three does.
+	SystemHash uint64
 	// Identity has those parts one by one, so that a site keeps its queue when one of them changes.
 	Identity LeafIdentity
-	// Remote identifies the entry of the configuration by which this system dials the far end. It is 0 if the far end
-	// dials. SoleRemote is set if the account has no other such entry.
-	Remote     uint64
-	SoleRemote bool
+	// RemoteID identifies the entry of the configuration by which this system dials the far end. It is 0 if the far end
+	// dials. IsOnlyRemote is set if the account has no other such entry.
+	RemoteID     uint64
+	IsOnlyRemote bool
 	// IsHub is set if the far end is the hub of this link, so that this system is its leaf node. Usually the leaf node
 	// dials, but a hub may too.
 	IsHub bool
-	// Sends is the Origin that the far end's messages get in this system.
-	Sends Origin
+	// MessageOrigin is the Origin that the far end's messages get in this system.
+	MessageOrigin Origin
 	// Isolated is set if the far end must not get messages that have come from leaf nodes.
 	Isolated bool
-	// Everything is set if the far end also wants the messages that none of its filters matches, as long as it is
+	// WantsEverything is set if the far end also wants the messages that none of its filters matches, as long as it is
 	// connected.
-	Everything bool
-	// Rules are the permissions of the link. They say which subjects may be sent to the far end.
-	Rules LeafRules
-	// Stream is set, and nothing else, for the parked queue of the stream with that name (leafparked.go).
-	Stream string
+	WantsEverything bool
+	// Permissions are the permissions of the link. They say which subjects may be sent to the far end.
+	Permissions LeafPermissions
+	// ParkedStream is set, and nothing else, for the queue of the messages that have arrived over links, and wait for
+	// room in the local stream with that name (leafparked.go).
+	ParkedStream string
 }
 
 // weDial reports whether this system dials the far end.
-func (l *LeafLogin) weDial() bool { return l.Remote != 0 }
+func (l *LeafLogin) weDial() bool { return l.RemoteID != 0 }
 
-// isForStream reports whether the login is that of a parked queue.
-func (l *LeafLogin) isForStream() bool { return l.Stream != "" }
+// permitsSameAs reports whether two logins let the same messages go to the far end.
+func (l *LeafLogin) permitsSameAs(other *LeafLogin) bool {
+	return l.Isolated == other.Isolated && l.Permissions.equal(&other.Permissions)
+}
 
-// Prepares reports whether a server may create the queue ahead of using it, by the operation PrepareLeaf. A hub that a
-// leaf node has dialed may not. Another link of that leaf node may still be getting the messages directly, and a queue
-// that took them too would send them a second time.
-func (l *LeafLogin) Prepares() bool { return l.IsHub || l.weDial() }
+// isForParkedQueue reports whether the login is that of a parked queue.
+func (l *LeafLogin) isForParkedQueue() bool { return l.ParkedStream != "" }
 
-// identityFollows is a bit in the encoded Sends, and says that an Identity comes next. Logins of older releases have
-// none.
+// MayCreateQueueEarly reports whether a server may create the queue ahead of using it, by the operation PrepareLeaf. A
+// hub that a leaf node has dialed may not. Another link of that leaf node may still be getting the messages directly,
+// and a queue that took them too would send them a second time.
+func (l *LeafLogin) MayCreateQueueEarly() bool { return l.IsHub || l.weDial() }
+
+// identityFollows is a bit in the encoded MessageOrigin, and says that an Identity comes next. Logins of older releases
+// have none.
 const identityFollows = 1 << 8
 
 func (l *LeafLogin) append(dst []byte) []byte {
-	dst = fields.AppendText(fields.AppendText(dst, l.Name), l.Stream)
-	dst = codec.AppendUvarints(dst, l.System, l.Remote)
+	dst = fields.AppendText(fields.AppendText(dst, l.Name), l.ParkedStream)
+	dst = codec.AppendUvarints(dst, l.SystemHash, l.RemoteID)
 	if l.Identity.known() {
-		dst = l.Identity.append(binary.AppendUvarint(dst, uint64(l.Sends)|identityFollows))
+		dst = l.Identity.append(binary.AppendUvarint(dst, uint64(l.MessageOrigin)|identityFollows))
 	} else {
-		dst = binary.AppendUvarint(dst, uint64(l.Sends))
+		dst = binary.AppendUvarint(dst, uint64(l.MessageOrigin))
 	}
-	for _, flag := range [...]bool{l.SoleRemote, l.IsHub, l.Isolated, l.Everything, l.Rules.Listed} {
+	for _, flag := range [...]bool{l.IsOnlyRemote, l.IsHub, l.Isolated, l.WantsEverything, l.Permissions.HasAllowList} {
 		dst = fields.AppendBool(dst, flag)
 	}
-	return appendPatterns(appendPatterns(dst, l.Rules.Allow), l.Rules.Deny)
+	return appendPatterns(appendPatterns(dst, l.Permissions.Allow), l.Permissions.Deny)
 }
 
 func readLeafLogin(r *fields.Reader) *LeafLogin {
-	l := &LeafLogin{Name: string(r.Bytes()), Stream: string(r.Bytes()), System: r.Uvarint(), Remote: r.Uvarint()}
+	l := &LeafLogin{Name: string(r.Bytes()), ParkedStream: string(r.Bytes()), SystemHash: r.Uvarint(), RemoteID: r.Uvarint()}
 	sends := r.Uvarint()
-	l.Sends = Origin(sends) // the conversion to 8 bits drops identityFollows
+	l.MessageOrigin = Origin(sends) // the conversion to 8 bits drops identityFollows
 	if sends&identityFollows != 0 {
 		l.Identity = readLeafIdentity(r)
 	}
-	l.SoleRemote, l.IsHub, l.Isolated, l.Everything = r.Bool(), r.Bool(), r.Bool(), r.Bool()
-	l.Rules = LeafRules{Listed: r.Bool(), Allow: readPatterns(r), Deny: readPatterns(r)}
+	l.IsOnlyRemote, l.IsHub, l.Isolated, l.WantsEverything = r.Bool(), r.Bool(), r.Bool(), r.Bool()
+	l.Permissions = LeafPermissions{HasAllowList: r.Bool(), Allow: readPatterns(r), Deny: readPatterns(r)}
 	return l
 }
 

@@ -8,11 +8,11 @@ import (
 func TestOnlyTheMessagesOfASlowStreamAndThoseBehindThemWait(t *testing.T) {
 	const tillConn = depotConn
 	wanted := func(readings Want, slowStreams string) Op {
-		op := selectOp(hubConn, Interest{Pattern: "reading", Want: readings}, Interest{Pattern: "*", Want: WantedBySession})
+		op := selectOp(hubConn, LinkFilter{Pattern: "reading", Want: readings}, LinkFilter{Pattern: "*", Want: WantedBySession})
 		op.Leaf.SlowStreams = slowStreams
 		return op
 	}
-	slow := wanted(WantedByStream|WantedLater, "R")
+	slow := wanted(WantedByStream|WantedBySlowStream, "R")
 	sales := slices.Repeat([]Op{publishOp(tillConn, "sale", 1, LeafWindowBytesMin)}, 3) // more than the window
 	f := newFixture()
 	expectCrossing := func(when string, want ...string) {
@@ -49,7 +49,7 @@ func TestWhatOvertakesASlowStreamIsBounded(t *testing.T) {
 	const tillConn, sales = depotConn, overtakingBytesMax / LeafWindowBytesMax
 	f := newFixture()
 	f.do(connectOp(deviceConn, "meter"), connectOp(tillConn, "till"), openOp(hubConn))
-	f.do(selectOp(hubConn, Interest{Pattern: "reading", Want: WantedByStream | WantedLater}), publishOp(deviceConn, "reading", 1, 1))
+	f.do(selectOp(hubConn, LinkFilter{Pattern: "reading", Want: WantedByStream | WantedBySlowStream}), publishOp(deviceConn, "reading", 1, 1))
 	f.do(slices.Repeat([]Op{publishOp(tillConn, "sale", 1, LeafWindowBytesMax)}, sales+1)...)
 
 	info := f.Leafs()[0]

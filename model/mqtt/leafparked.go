@@ -27,7 +27,7 @@ import (
 // parkedPrefix precedes the name of a stream in the id of its parked queue.
 const parkedPrefix = LeafPrefix + "stream/"
 
-// parkedQueue is the leaf queue for a stream of this system. Its login has only LeafLogin.Stream.
+// parkedQueue is the leaf queue for a stream of this system. Its login has only LeafLogin.ParkedStream.
 type parkedQueue struct{ leafQueue }
 
 // The next four methods implement leafKind, and are what makes a parked queue differ from the queue of a link.
@@ -37,18 +37,18 @@ func (q *parkedQueue) listIn(set *leafQueues) *[]*leafQueue { return &set.parked
 func (q *parkedQueue) allowsOvertaking() bool { return false }
 
 // The messages have been acknowledged to the far end, so max_queued does not apply to them.
-func (q *parkedQueue) lengthMax() int { return q.session.table.leafs.lengthMax() }
+func (q *parkedQueue) currentLengthLimit() int { return q.session.table.leafQueues.hardLengthLimit() }
 
 // An empty parked queue is removed at once. The next message creates a new one, which at worst parks a repetition that
 // the stream then skips.
 func (q *parkedQueue) idleExpiry() uint32 { return 0 }
 
-// OfAccount is part of the LeafLogin.Stream for a stream of another account, which imports the messages from this one,
-// as in "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
-const OfAccount = " of account "
+// ImporterSeparator is part of the LeafLogin.ParkedStream for a stream of another account, which imports the messages
+// from this one, as in "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
+const ImporterSeparator = " of account "
 
-// OfImporter reports whether a LeafLogin.Stream names a stream of an importing account.
-func OfImporter(stream string) bool { return strings.Contains(stream, OfAccount) }
+// IsImporterStream reports whether a LeafLogin.ParkedStream names a stream of an importing account.
+func IsImporterStream(stream string) bool { return strings.Contains(stream, ImporterSeparator) }
 
 // InboxPrefix begins the reply subjects under which a gateway awaits the answers of streams.
 const InboxPrefix = "$MQTT.inbox."
@@ -57,19 +57,25 @@ const InboxPrefix = "$MQTT.inbox."
 // queue stays well within its share of storage and memory, so evictions spare it. The queue for a stream of an
 // importing account does not qualify, because another account must not be able to stop the link.
 func (box *mailbox) isBoundedBySenders() bool {
-	if box.session == nil || box.session.leaf == nil {
+	if box.session == nil || !box.session.IsLeafQueue() {
 		return false
 	}
-	stream := box.session.leaf.login.Stream
-	return stream != "" && !OfImporter(stream) && box.table.has(rules.MQTTSendersKeepOverflow)
+	login := &box.session.leaf.farEnd
+	isForOwnStream := login.isForParkedQueue() && !IsImporterStream(login.ParkedStream)
+	return isForOwnStream && box.table.has(rules.MQTTSendersKeepOverflow)
+}
+
+// unackedBytes returns the size of the messages that wait or are in flight.
+func (q *leafQueue) unackedBytes() int64 {
+	return q.session.queue.Bytes() + q.session.window.Usage().Bytes
 }
 
 // UnevictableBytes returns the size of the messages in the queues that are bounded by their senders. Replicas may
 // differ in it.
 func (t *Table) UnevictableBytes() (bytes int64) {
-	for _, q := range t.leafs.parked {
+	for _, q := range t.leafQueues.parked {
 		if q.session.isBoundedBySenders() {
-			bytes += q.session.queue.Bytes() + q.session.window.Usage().Bytes
+			bytes += q.unackedBytes()
 		}
 	}
 	return bytes
@@ -89,8 +95,8 @@ func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	if q == nil {
 		return NotParked
 	}
-	if !q.received.Passed(offer.At) {
-		q.received.Advance(offer.At)
+	if !q.receivedPositions.Passed(offer.At) {
+		q.receivedPositions.Advance(offer.At)
 	}
 	q.storeAndEnqueue(&op.Message)
 	return Done
@@ -119,7 +125,12 @@ func (q *leafQueue) storeAndEnqueue(m *Message) {
 // hasParked reports whether the queue of a stream has been given the message with a position. That is true of the zero
 // position.
 func (set *leafQueues) hasParked(stream string, at marks.Position) bool {
-	return at.Number == 0 || slices.ContainsFunc(set.parked, func(q *leafQueue) bool { return q.login.Stream == stream && q.received.Passed(at) })
+	if at.Number == 0 {
+		return true
+	}
+	return slices.ContainsFunc(set.parked, func(q *leafQueue) bool {
+		return q.farEnd.ParkedStream == stream && q.receivedPositions.Passed(at)
+	})
 }
 
 // queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if
@@ -131,7 +142,7 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 		return nil
 	}
 
-	q := set.findOrCreate(&LeafLogin{Stream: stream}, g)
+	q := set.findOrCreate(&LeafLogin{ParkedStream: stream}, g)
 	if q == nil {
 		return nil
 	}
@@ -139,8 +150,8 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 	// A full queue normally refuses the message, which then stays at the far end. It takes the message and drops its
 	// oldest one in two cases: the stream of another account must not hold up this account's link, and before
 	// rules.MQTTSendersKeepOverflow no queue refused.
-	isFull := q.session.queue.Len() >= q.kind.lengthMax()
-	dropsOldest := OfImporter(stream) || !t.has(rules.MQTTSendersKeepOverflow)
+	isFull := q.session.queue.Len() >= q.kind.currentLengthLimit()
+	dropsOldest := IsImporterStream(stream) || !t.has(rules.MQTTSendersKeepOverflow)
 	if isFull && !dropsOldest {
 		return nil
 	}
@@ -150,18 +161,22 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 // ParkedQueue describes the parked queue of a stream.
 type ParkedQueue struct {
 	Stream string
-	// Messages counts the messages that wait or are in flight, and Bound is how many may wait.
-	Messages, Bound int
+	// Messages counts the messages that wait or are in flight, and MessagesMax is how many may wait.
+	Messages, MessagesMax int
 	// Bytes is the size of the Messages. Replicas may differ in it, so no replicated decision may depend on it.
 	Bytes int64
 }
 
-// Parked yields the parked queues that have messages, the oldest queue first.
-func (t *Table) Parked() iter.Seq[ParkedQueue] {
+// ParkedQueues yields the parked queues that have messages, the oldest queue first.
+func (t *Table) ParkedQueues() iter.Seq[ParkedQueue] {
 	return func(yield func(ParkedQueue) bool) {
-		for _, q := range t.leafs.parked {
-			bytes := q.session.queue.Bytes() + q.session.window.Usage().Bytes
-			info := ParkedQueue{Stream: q.login.Stream, Messages: q.session.messages(), Bound: q.kind.lengthMax(), Bytes: bytes}
+		for _, q := range t.leafQueues.parked {
+			info := ParkedQueue{
+				Stream:      q.farEnd.ParkedStream,
+				Messages:    q.session.messageCount(),
+				MessagesMax: q.kind.currentLengthLimit(),
+				Bytes:       q.unackedBytes(),
+			}
 			if info.Messages > 0 && !yield(info) {
 				return
 			}

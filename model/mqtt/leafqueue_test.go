@@ -22,15 +22,15 @@ const (
 )
 
 func openOp(conn ident.Conn) Op {
-	login := &LeafLogin{Name: fmt.Sprint("far", conn), System: uint64(conn), Sends: FromLeafNode, Everything: true}
+	login := &LeafLogin{Name: fmt.Sprint("far", conn), SystemHash: uint64(conn), MessageOrigin: FromLeafNode, WantsEverything: true}
 	if conn == hubConn {
-		login.IsHub, login.Sends, login.Remote = true, FromHub, 1
+		login.IsHub, login.MessageOrigin, login.RemoteID = true, FromHub, 1
 	}
 	return Op{Kind: OpenLeaf, Conn: conn, Leaf: &LeafArgs{Login: login}}
 }
 
-func selectOp(conn ident.Conn, interests ...Interest) Op {
-	return Op{Kind: SelectLeaf, Conn: conn, Leaf: &LeafArgs{Interests: interests, Whole: true}}
+func selectOp(conn ident.Conn, interests ...LinkFilter) Op {
+	return Op{Kind: SetLeafFilters, Conn: conn, Leaf: &LeafArgs{Filters: interests, IsCompleteList: true}}
 }
 
 func awayOp(conn ident.Conn) Op {
@@ -48,13 +48,13 @@ func (f *fixture) drainLeaf(conn ident.Conn) (subjects []string) {
 		for _, d := range offered {
 			subjects = append(subjects, f.subjects[d.Seq])
 		}
-		f.do(Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: offered[len(offered)-1].Number, WindowBytes: 2 * LeafWindowBytesMax}})
+		f.do(Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{AckedThrough: offered[len(offered)-1].Number, WindowBytes: 2 * LeafWindowBytesMax}})
 	}
 	return subjects
 }
 
 func TestWhichLeafQueuesTakeAMessage(t *testing.T) {
-	interests := []Interest{{Pattern: "live", Want: WantedLive}, {Pattern: "session", Want: WantedBySession}, {Pattern: "stream", Want: WantedByStream}}
+	interests := []LinkFilter{{Pattern: "live", Want: WantedWhileLinked}, {Pattern: "session", Want: WantedBySession}, {Pattern: "stream", Want: WantedByStream}}
 	all := []string{"other", "live", "session", "stream"}
 	for _, test := range []struct {
 		name     string
@@ -78,7 +78,7 @@ func TestWhichLeafQueuesTakeAMessage(t *testing.T) {
 		for _, to := range all {
 			op := publishOp(test.from, to, 1, 1)
 			if test.from != deviceConn {
-				op.Kind = Cross
+				op.Kind = PublishFromLink
 			}
 			f.do(op)
 		}
@@ -97,10 +97,10 @@ func TestANewLeafNodeKeepsOnlyWhatItSelectsFromItsSiblings(t *testing.T) {
 	f.do(publishOp(deviceConn, "in.flight", 1, LeafWindowBytesMin))
 	for _, to := range []string{"other", "selected", "retained", "other"} {
 		op := publishOp(depotConn, to, 1, LeafWindowBytesMin)
-		op.Kind, op.Message.Retain = Cross, to == "retained"
+		op.Kind, op.Message.Retain = PublishFromLink, to == "retained"
 		f.do(op)
 	}
-	f.do(publishOp(deviceConn, "other", 1, 1), selectOp(shopConn, Interest{Pattern: "selected", Want: WantedLive}))
+	f.do(publishOp(deviceConn, "other", 1, 1), selectOp(shopConn, LinkFilter{Pattern: "selected", Want: WantedWhileLinked}))
 
 	if got, want := f.drainLeaf(shopConn), []string{"in.flight", "selected", "retained", "other"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross, want %q", got, want)
@@ -109,7 +109,7 @@ func TestANewLeafNodeKeepsOnlyWhatItSelectsFromItsSiblings(t *testing.T) {
 
 func TestFullLeafQueueDropsItsOldestAndRefusesNobody(t *testing.T) {
 	f := newFixture()
-	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "a", Want: WantedByStream}), awayOp(hubConn))
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "a", Want: WantedByStream}), awayOp(hubConn))
 	const batch, excess = 1 << 10, 2
 	ops := slices.Repeat([]Op{publishOp(deviceConn, "a", 1, 1)}, batch)
 	for range LeafQueueMax/batch + excess {
@@ -141,8 +141,8 @@ func TestQuietPublishersPassTheBacklogOfAnOutage(t *testing.T) {
 	const alarmConn = depotConn
 	f := newFixture()
 	f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn))
-	f.do(selectOp(hubConn, Interest{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
-	readings := slices.Repeat([]string{"reading"}, 4*quietRatio)
+	f.do(selectOp(hubConn, LinkFilter{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
+	readings := slices.Repeat([]string{"reading"}, 4*lowVolumeRatio)
 	f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, 1)}, len(readings))...)
 	f.do(publishOp(alarmConn, "alarm", 1, 1), publishOp(alarmConn, "reading", 1, 1), publishOp(alarmConn, "calm", 1, 1), openOp(hubConn))
 
@@ -153,11 +153,11 @@ func TestQuietPublishersPassTheBacklogOfAnOutage(t *testing.T) {
 
 func TestAPublisherWithTooManyMessagesIsNotQuiet(t *testing.T) {
 	const alarmConn = depotConn
-	for alarms, want := range map[int]string{quietMessagesMax: "alarm", quietMessagesMax + 1: "reading"} { // order-free: independent cases
+	for alarms, want := range map[int]string{lowVolumeMessagesMax: "alarm", lowVolumeMessagesMax + 1: "reading"} { // order-free: independent cases
 		f := newFixture()
 		f.do(connectOp(deviceConn, "meter"), connectOp(alarmConn, "smoke"), openOp(hubConn))
-		f.do(selectOp(hubConn, Interest{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
-		f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, 1)}, 2*quietRatio*quietMessagesMax)...)
+		f.do(selectOp(hubConn, LinkFilter{Pattern: ">", Want: WantedByStream}), awayOp(hubConn))
+		f.do(slices.Repeat([]Op{publishOp(deviceConn, "reading", 1, 1)}, 2*lowVolumeRatio*lowVolumeMessagesMax)...)
 		f.do(append(slices.Repeat([]Op{publishOp(alarmConn, "alarm", 1, 1)}, alarms), openOp(hubConn))...)
 		if first := f.drainLeaf(hubConn)[0]; first != want {
 			t.Errorf("with %d alarms, %q crosses first, want %q", alarms, first, want)
@@ -167,9 +167,9 @@ func TestAPublisherWithTooManyMessagesIsNotQuiet(t *testing.T) {
 
 func TestOnlyWhatLeafConnectionsBringAgainIsExpendable(t *testing.T) {
 	crossed := retainOp("t", "1")
-	crossed.Kind, crossed.Conn = Cross, hubConn
+	crossed.Kind, crossed.Conn = PublishFromLink, hubConn
 	relayed := publishOp(shopConn, "t", 1, 1)
-	relayed.Kind = Cross
+	relayed.Kind = PublishFromLink
 	gone := Op{Kind: Disconnect, Conn: deviceConn}
 	for name, test := range map[string]struct {
 		ops  []Op
@@ -182,7 +182,7 @@ func TestOnlyWhatLeafConnectionsBringAgainIsExpendable(t *testing.T) {
 	} {
 		f := newFixture()
 		f.do(append([]Op{openOp(hubConn)}, test.ops...)...)
-		if got := f.Expendable(); got != test.want {
+		if got := f.IsReplaceableByRestore(); got != test.want {
 			t.Errorf("with %s, Expendable() = %v", name, got)
 		}
 	}
@@ -192,13 +192,13 @@ func TestOnlyWhatLeafConnectionsBringAgainIsExpendable(t *testing.T) {
 func TestAValuePostedAtALeafNodeIsTheOnlyCopy(t *testing.T) {
 	f := newFixture()
 	f.do(openOp(shopConn), selectOp(shopConn))
-	if !f.Expendable() || !f.ServesOnlyLinks() {
+	if !f.IsReplaceableByRestore() || !f.ServesOnlyLinks() {
 		t.Fatal("a table with only an empty leaf queue has something of its own")
 	}
 
 	f.do(Op{Kind: Post, Message: retainOp("t", "1").Message, AtLeafNode: true}, awayOp(shopConn))
-	if f.Expendable() || f.ServesOnlyLinks() {
-		t.Errorf("Expendable() = %v, and ServesOnlyLinks() = %v", f.Expendable(), f.ServesOnlyLinks())
+	if f.IsReplaceableByRestore() || f.ServesOnlyLinks() {
+		t.Errorf("Expendable() = %v, and ServesOnlyLinks() = %v", f.IsReplaceableByRestore(), f.ServesOnlyLinks())
 	}
 }
 
@@ -219,7 +219,7 @@ func TestRetainedTopicsCostOneMessageWhileAway(t *testing.T) {
 	if got, want := f.drainLeaf(shopConn), []string{"changed", "removed"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross, want %q", got, want)
 	}
-	f.do(Op{Kind: SelectLeaf, Conn: shopConn, Leaf: &LeafArgs{Whole: true, Received: &marks.List{}}})
+	f.do(Op{Kind: SetLeafFilters, Conn: shopConn, Leaf: &LeafArgs{IsCompleteList: true, ReceivedPositions: &marks.List{}}})
 	if got, want := f.drainLeaf(shopConn), []string{"same", "changed", "removed"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross to a far end that has lost values, want %q", got, want)
 	}
@@ -231,17 +231,17 @@ func TestNewerVersionOfTheSameValueIsPassedOn(t *testing.T) {
 		f := newFixture()
 		f.do(connectOp(deviceConn, "device"), openOp(hubConn), openOp(shopConn), selectOp(shopConn), subscribeOp(deviceConn, "t"))
 		value := retainOp("t", payload)
-		value.Kind, value.Conn, value.Crossing.Version.Stamp = Cross, hubConn, 1
+		value.Kind, value.Conn, value.Envelope.Version.Stamp = PublishFromLink, hubConn, 1
 		f.do(value)
 		f.drainLeaf(shopConn)
 
-		value.Crossing.Version.Stamp, value.Crossing.Passage = 3, Resync
+		value.Envelope.Version.Stamp, value.Envelope.Flags = 3, ResentRetained
 		f.do(value)
 		s := f.Gateway(1).Session(shopConn)
-		if offered := s.Offered(0); len(offered) != 1 || f.CrossingOf(s, &offered[0], []byte("t")).Version.Stamp != 3 {
+		if offered := s.Offered(0); len(offered) != 1 || f.EnvelopeOf(s, &offered[0], []byte("t")).Version.Stamp != 3 {
 			t.Errorf("for %q, the shop is offered %v", payload, offered)
 		}
-		if got := f.byClientID["device"].messages(); got != 1 {
+		if got := f.byClientID["device"].messageCount(); got != 1 {
 			t.Errorf("a subscriber gets %q %d times", payload, got)
 		}
 	}
@@ -271,7 +271,7 @@ func marksAt(positions ...marks.Position) *marks.List {
 func (f *fixture) crossValue() marks.Position {
 	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn), retainOp("t", "1"))
 	s := f.Gateway(1).Session(hubConn)
-	at := f.CrossingOf(s, &s.Offered(0)[0], []byte("t")).At
+	at := f.EnvelopeOf(s, &s.Offered(0)[0], []byte("t")).At
 	f.drainLeaf(hubConn)
 	return at
 }
@@ -293,7 +293,7 @@ func TestValuesCrossAgainOnlyToAFarEndThatHasLostThem(t *testing.T) {
 		f := newFixture()
 		f.crossValue()
 		report := selectOp(hubConn)
-		report.Leaf.Received = test.received
+		report.Leaf.ReceivedPositions = test.received
 		f.do(awayOp(hubConn), openOp(hubConn), report)
 		if got := f.drainLeaf(hubConn); !slices.Equal(got, test.want) {
 			t.Errorf("%s: %q cross, want %q", name, got, test.want)
@@ -309,7 +309,7 @@ func TestValuesCrossAgainAfterAConnectionWithoutMarks(t *testing.T) {
 	f.reload(t)
 
 	report := selectOp(hubConn)
-	report.Leaf.Received = marksAt(marks.Position{Run: value.Run, Number: value.Number + 1})
+	report.Leaf.ReceivedPositions = marksAt(marks.Position{Run: value.Run, Number: value.Number + 1})
 	f.do(openOp(hubConn), report)
 	if got, want := f.drainLeaf(hubConn), []string{"t"}; !slices.Equal(got, want) {
 		t.Errorf("%q cross, want %q", got, want)
@@ -319,7 +319,7 @@ func TestValuesCrossAgainAfterAConnectionWithoutMarks(t *testing.T) {
 func TestOperatorsRemovalCrosses(t *testing.T) {
 	f := newFixture()
 	value := retainOp("t", "1")
-	value.Kind, value.Conn, value.Crossing.Version.Stamp = Cross, hubConn, 100
+	value.Kind, value.Conn, value.Envelope.Version.Stamp = PublishFromLink, hubConn, 100
 	f.do(connectOp(deviceConn, "device"), openOp(hubConn), openOp(shopConn), value, subscribeOp(deviceConn, "t"))
 	f.drainLeaf(shopConn)
 	f.do(awayOp(shopConn))
@@ -334,14 +334,14 @@ func TestOperatorsRemovalCrosses(t *testing.T) {
 		if len(offered) != 1 || f.sizes[offered[0].Seq] != 0 {
 			t.Fatalf("%s is offered %v, want the removal", s.id, offered)
 		}
-		if c := f.CrossingOf(s, &offered[0], []byte("t")); c.Passage != Resync || c.Version.Stamp <= value.Crossing.Version.Stamp {
+		if c := f.EnvelopeOf(s, &offered[0], []byte("t")); c.Flags != ResentRetained || c.Version.Stamp <= value.Envelope.Version.Stamp {
 			t.Errorf("the removal crosses to %s as %+v", s.id, c)
 		}
 	}
 
-	value.Crossing.Passage = Resync
+	value.Envelope.Flags = ResentRetained
 	f.do(value)
-	if values, got := f.Stats().Retained, f.byClientID["device"].messages(); values != 0 || got != 1 {
+	if values, got := f.Stats().Retained, f.byClientID["device"].messageCount(); values != 0 || got != 1 {
 		t.Errorf("after the hub has sent the value again, %d are retained and the subscriber has %d messages", values, got)
 	}
 }
@@ -351,17 +351,17 @@ func TestRefusedValueIsNotAnsweredWithTheWinner(t *testing.T) {
 	f.now = 100
 	f.do(connectOp(deviceConn, "device"), openOp(hubConn), retainOp("t", "winner"), subscribeOp(deviceConn, "t"))
 	loser := retainOp("t", "loser")
-	loser.Kind, loser.Conn, loser.Crossing.Version.Stamp = Cross, hubConn, 1
+	loser.Kind, loser.Conn, loser.Envelope.Version.Stamp = PublishFromLink, hubConn, 1
 	device := f.byClientID["device"]
-	before := device.messages()
+	before := device.messageCount()
 
 	f.bound = func(b *Batch) { b.Full = true }
-	if outcome := f.do(loser); outcome != Refused || device.messages() != before {
-		t.Errorf("at full storage, the outcome is %v and the subscriber gets %d messages", outcome, device.messages()-before)
+	if outcome := f.do(loser); outcome != Refused || device.messageCount() != before {
+		t.Errorf("at full storage, the outcome is %v and the subscriber gets %d messages", outcome, device.messageCount()-before)
 	}
 	f.bound = nil
-	if outcome := f.do(loser); outcome != Outdated || device.messages() != before+2 {
-		t.Errorf("the outcome is %v, and the subscriber gets %d messages, want the loser and the winner", outcome, device.messages()-before)
+	if outcome := f.do(loser); outcome != Outdated || device.messageCount() != before+2 {
+		t.Errorf("the outcome is %v, and the subscriber gets %d messages, want the loser and the winner", outcome, device.messageCount()-before)
 	}
 }
 
@@ -386,7 +386,7 @@ func TestLaterValueWinsWhateverTheClocks(t *testing.T) {
 	f.do(connectOp(deviceConn, "device"), openOp(hubConn))
 	cross := func(stamp int64) {
 		op := retainOp("t", "far")
-		op.Kind, op.Conn, op.Crossing.Version.Stamp = Cross, hubConn, stamp
+		op.Kind, op.Conn, op.Envelope.Version.Stamp = PublishFromLink, hubConn, stamp
 		f.do(op)
 	}
 
@@ -407,12 +407,12 @@ func drawLeafOp(t *rapid.T) Op {
 		op.Kind, op.Conn = rapid.SampledFrom([]OpKind{OpenLeaf, OpenLeaf, OpenLeaf, PrepareLeaf, IdleLeaf, ProbeLeaf}).Draw(t, "open"), conn
 		op.Leaf.Login.Isolated = rapid.IntRange(0, 5).Draw(t, "isolated") == 0
 		if op.Leaf.Login.IsHub && rapid.Bool().Draw(t, "rebuilt") {
-			op.Leaf.Login.System = rebuiltSystem
+			op.Leaf.Login.SystemHash = rebuiltSystem
 		}
 		if rapid.Bool().Draw(t, "known") {
 			op.Leaf.Login.Identity = LeafIdentity{
 				Account: 1, User: rapid.Uint64Range(0, 2).Draw(t, "user"), Directory: rapid.Uint64Range(0, 2).Draw(t, "directory"),
-				Named: rapid.Bool().Draw(t, "named"), Restored: rapid.Bool().Draw(t, "restored"),
+				HasConfiguredName: rapid.Bool().Draw(t, "named"), Restored: rapid.Bool().Draw(t, "restored"),
 			}
 		}
 		return op
@@ -420,24 +420,24 @@ func drawLeafOp(t *rapid.T) Op {
 		return awayOp(conn)
 	case 3:
 		pattern := rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern")
-		op := selectOp(conn, Interest{Pattern: pattern, Want: Want(rapid.IntRange(0, int(wantedAtAll)).Draw(t, "want"))})
+		op := selectOp(conn, LinkFilter{Pattern: pattern, Want: Want(rapid.IntRange(0, int(allWants)).Draw(t, "want"))})
 		op.Leaf.SlowStreams = rapid.SampledFrom([]string{"", "S"}).Draw(t, "slow")
-		op.Leaf.Whole = rapid.Bool().Draw(t, "whole")
-		op.Leaf.Received = rapid.SampledFrom([]*marks.List{nil, {}, marksAt(marks.Position{Run: 1, Number: 2})}).Draw(t, "received")
+		op.Leaf.IsCompleteList = rapid.Bool().Draw(t, "whole")
+		op.Leaf.ReceivedPositions = rapid.SampledFrom([]*marks.List{nil, {}, marksAt(marks.Position{Run: 1, Number: 2})}).Draw(t, "received")
 		return op
 	case 4:
-		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{Through: rapid.Uint64Range(0, 9).Draw(t, "through"), Forbidden: rapid.Uint64Range(0, 1).Draw(t, "forbidden")}}
+		return Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{AckedThrough: rapid.Uint64Range(0, 9).Draw(t, "through"), ForbiddenCount: rapid.Uint64Range(0, 1).Draw(t, "forbidden")}}
 	case 5:
 		return Op{Kind: Park, Conn: conn, Message: drawMessage(t), Leaf: &LeafArgs{Stream: "S"}}
 	case 6, 7:
-		c := Crossing{Passage: Passage(rapid.IntRange(0, passageMask).Draw(t, "passage")), Version: Version{Stamp: rapid.Int64Range(0, 3).Draw(t, "stamp")}}
+		c := LinkEnvelope{Flags: EnvelopeFlags(rapid.IntRange(0, allEnvelopeFlags).Draw(t, "passage")), Version: Version{Stamp: rapid.Int64Range(0, 3).Draw(t, "stamp")}}
 		c.At = marks.Position{Run: rapid.Uint64Range(1, 2).Draw(t, "run"), Number: rapid.Uint64Range(0, 30).Draw(t, "number")}
-		return Op{Kind: rapid.SampledFrom([]OpKind{Cross, Cross, Cross, CrossBy}).Draw(t, "cross"), Conn: conn, Message: drawMessage(t), Crossing: c}
+		return Op{Kind: rapid.SampledFrom([]OpKind{PublishFromLink, PublishFromLink, PublishFromLink, SkipFromLink}).Draw(t, "cross"), Conn: conn, Message: drawMessage(t), Envelope: c}
 	case 8:
 		op := publishOp(deviceConn, "a.b", 1, LeafWindowBytesMin/2)
 		op.Message.Retain = rapid.Bool().Draw(t, "retain")
 		if rapid.IntRange(0, 3).Draw(t, "imported") == 0 {
-			op = Op{Kind: Import, Message: op.Message, Crosses: true}
+			op = Op{Kind: Import, Message: op.Message, EntersLeafQueues: true}
 		}
 		return op
 	}
@@ -470,7 +470,7 @@ func TestReplicasAgreeOnLeafQueues(t *testing.T) {
 			case 2:
 				control = RemoveRetained(Filter{Pattern: "a.>"})
 			case 3:
-				elapsed = StreamPatience
+				elapsed = MissingStreamTimeout
 			}
 
 			for _, f := range both {
@@ -502,7 +502,7 @@ func TestReplicasAgreeOnLeafQueues(t *testing.T) {
 
 func TestFilterOfAParkedQueueLeavesNoTrace(t *testing.T) {
 	f := newFixture()
-	f.do(connectOp(deviceConn, "device"), openOp(shopConn), openSite(depotConn, &LeafLogin{Stream: "S"}))
-	f.do(selectOp(depotConn, Interest{Pattern: "t", Want: WantedBySession}), publishOp(deviceConn, "t", 1, 1))
-	expect(t, "the scratch space, which no checkpoint has", f.leafs.parked[0].matchedWant, Want(unwanted))
+	f.do(connectOp(deviceConn, "device"), openOp(shopConn), openSite(depotConn, &LeafLogin{ParkedStream: "S"}))
+	f.do(selectOp(depotConn, LinkFilter{Pattern: "t", Want: WantedBySession}), publishOp(deviceConn, "t", 1, 1))
+	expect(t, "the scratch space, which no checkpoint has", f.leafQueues.parked[0].matchedWant, Want(unwanted))
 }

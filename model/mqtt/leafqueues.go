@@ -4,25 +4,19 @@ import (
 	"slices"
 	"strconv"
 
-	"weir/model/cost"
 	"weir/model/mqtt/internal/codec"
 	"weir/model/rules"
 	"weir/spec/assert"
 )
 
-// This file keeps the set of all leaf queues of a session table, and hands each operation from the log to its queue.
+// This file keeps the set of all leaf queues of a session table, the replicated state machine of an account's MQTT
+// sessions. It creates queues, and lists them by kind.
 //
 // A leaf queue stores MQTT messages for the system at the far end of a leaf connection (a link). A table also has a
 // parked queue for each local stream that has had no room for messages from links. So a regional hub might have one
 // queue for the central hub above it, 500 for the sites below it, and one for a full stream.
 //
-// Operations come from gateways, which are the servers that have the links. An operation finds its queue in one of two
-// ways. When a link comes up, the gateway describes the far end by a login, and the table searches for the queue or
-// creates it (applyByLogin). From then on the queue belongs to one connection of that gateway, and operations just name
-// the connection (apply).
-
-// noToken is the Notice.Token of an outcome that carries no number.
-const noToken = 0
+// leafapply.go hands the operations from the log to these queues, and leaffind.go finds the queue for a far end.
 
 // leafQueues is the set of all leaf queues of a table. It is not saved in checkpoints: its lists and its index are
 // rebuilt from the table's sessions, and the other fields matter only while one command is applied.
@@ -49,68 +43,6 @@ type leafQueues struct {
 	scratchSubject []byte
 }
 
-// apply applies an operation on a leaf queue, and returns the contents of the Notice for the gateway. op.go describes
-// each kind.
-func (set *leafQueues) apply(g *Gateway, op *Op) (_ Outcome, token uint64) {
-	if op.Leaf != nil && op.Leaf.Login != nil {
-		return set.applyByLogin(g, op)
-	}
-
-	// If another connection has taken the queue since, this operation comes from a link that has been replaced, and
-	// must have no effect. Nothing is lost by that, because the new link exchanges all unacknowledged messages again.
-	s := g.sessions[op.Conn]
-	if s == nil || s.leaf == nil {
-		return Fenced, noToken
-	}
-	switch op.Kind {
-	case SelectLeaf:
-		s.leaf.applySelectLeaf(op.Leaf)
-	case AckLeaf:
-		s.leaf.acknowledgeThrough(op.Leaf)
-	case Cross, CrossBy:
-		return s.leaf.receive(op)
-	case Park:
-		return set.park(g, op), noToken
-	}
-	return Done, noToken
-}
-
-// applyByLogin applies an operation that describes the far end by a login, and so does not depend on a connection that
-// has the queue.
-func (set *leafQueues) applyByLogin(g *Gateway, op *Op) (_ Outcome, token uint64) {
-	login := op.Leaf.Login
-	set.table.meter.Work += cost.Of(set.len(), cost.Examine) // finding a queue visits all of them
-
-	switch op.Kind {
-	case OpenLeaf: // connects the queue
-		if g.sessions[op.Conn] != nil { // a connection has at most one queue
-			return Refused, noToken
-		}
-		q := set.findOrCreate(login, g)
-		if q == nil {
-			return Refused, noToken
-		}
-		return q.linkUp(g, op.Conn, login)
-	case PrepareLeaf: // makes sure that the queue exists
-		q := set.find(login)
-		if q == nil && login.Prepares() {
-			q = set.findOrCreate(login, g)
-		}
-		if q == nil {
-			return Refused, noToken
-		}
-	case IdleLeaf: // stops a disconnected queue from filling
-		if q := set.find(login); q != nil && !q.session.Connected() {
-			q.applyIdleLeaf()
-		}
-	case ProbeLeaf: // asks whether a queue is filling
-		if q := set.find(login); q == nil || !q.takesMessages() {
-			return Refused, noToken
-		}
-	}
-	return Done, noToken
-}
-
 // findOrCreate returns the queue for a login, which it creates if necessary. It returns nil if a new queue would exceed
 // StateBytesMax, or if the cluster's version has no leaf queues yet.
 func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
@@ -119,30 +51,37 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 		return q
 	}
 
-	id := LeafPrefix + login.Name
-	if login.isForStream() {
-		id = parkedPrefix + login.Stream
-	}
-	for suffix := t.serial; t.byClientID[id] != nil; suffix++ { // two far ends may have one name
-		id += "-" + strconv.FormatUint(suffix, 10)
-	}
+	id := set.unusedID(login)
 	if !t.has(rules.MQTTLeafQueues) || !t.fits(sessionBytes+len(id)) {
 		return nil
 	}
 
-	q := set.create(id, &leafState{login: *login})
+	q := set.create(id, &leafState{farEnd: *login})
 	// The salt goes into the positions of the queue's messages, so that a far end never confuses them with those of an
 	// earlier queue.
-	q.salt = codec.Hash(g.Epoch, q.session.serial)
-	q.resend.resendValuesFrom(firstSeq) // a new far end may lack any retained value
+	q.positionSalt = codec.Hash(g.Epoch, q.session.serial)
+	q.resend.planResendFrom(firstSeq) // a new far end may lack any retained value
 	q.session.expiry, q.session.leftAt, q.session.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax
 	q.session.window.Resize(leafWindowDeliveries, 0) // the bound on bytes is set by linkUp
-	q.session.name()                                 // registers the id, and calls set.add
+	q.session.register()                             // registers the id, and calls set.add
 	return q
 }
 
-// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.name, which adds the queue
-// to the set.
+// unusedID returns the session id for a new queue.
+func (set *leafQueues) unusedID(login *LeafLogin) string {
+	id := LeafPrefix + login.Name
+	if login.isForParkedQueue() {
+		id = parkedPrefix + login.ParkedStream
+	}
+	t := set.table
+	for suffix := t.serial; t.byClientID[id] != nil; suffix++ { // two far ends may have one name
+		id += "-" + strconv.FormatUint(suffix, 10)
+	}
+	return id
+}
+
+// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.register, which adds the
+// queue to the set.
 func (set *leafQueues) create(id string, state *leafState) *leafQueue {
 	q := newLeafQueue(state)
 	set.table.addMailbox(&q.session.mailbox, q, id)

@@ -30,28 +30,33 @@ import (
 // firstSeq is the lowest sequence of a stream, so resending from it resends all values.
 const firstSeq = 1
 
+// noResend is the resendState.fromSeq of a queue whose far end lacks no value.
+const noResend = 0
+
 // resendState says which retained values the far end of a leaf queue may lack.
 type resendState struct {
-	// resendFrom is the sequence from which on values have to be resent, or 0 if none have to.
-	resendFrom uint64
+	// fromSeq is the sequence from which on values have to be resent, or noResend.
+	fromSeq uint64
 	// lastAcked is the position of the last retained message that the far end has acknowledged, or zero.
 	lastAcked marks.Position
 	// awaitsMarks is set from the start of a link until the far end has reported its marks.
 	awaitsMarks bool
 }
 
-// resendValuesFrom notes that the far end may lack the values from a sequence on. It never raises a resendFrom that is
+func (s *resendState) isPlanned() bool { return s.fromSeq != noResend }
+
+// planResendFrom notes that the far end may lack the values from a sequence on. It never raises a fromSeq that is
 // set.
-func (s *resendState) resendValuesFrom(seq uint64) {
-	if s.resendFrom == 0 || seq < s.resendFrom {
-		s.resendFrom = seq
+func (s *resendState) planResendFrom(seq uint64) {
+	if !s.isPlanned() || seq < s.fromSeq {
+		s.fromSeq = seq
 	}
 }
 
 // distrustAcks notes that the far end may have lost values which it has acknowledged, so that all values are resent.
 func (s *resendState) distrustAcks() {
 	s.lastAcked = marks.Position{}
-	s.resendValuesFrom(firstSeq)
+	s.planResendFrom(firstSeq)
 }
 
 // expectMarks is called when the queue gets a new connection, which has yet to report the far end's marks to
@@ -73,7 +78,7 @@ func (q *leafQueue) checkMarks(farMarks *marks.List) {
 	q.resend.awaitsMarks = false
 	if farMarks != nil && !farMarks.Passed(q.resend.lastAcked) {
 		q.resend.distrustAcks()
-		q.resendValues()
+		q.resendRetained()
 	}
 }
 
@@ -81,19 +86,19 @@ func (q *leafQueue) checkMarks(farMarks *marks.List) {
 // empty.
 const valuesPerResend = 8 * stepsPerCommand
 
-// resendValues queues the next portion of the values that the far end may lack. The queue must be connected.
+// resendRetained queues the next portion of the values that the far end may lack. The queue must be connected.
 //
 // A far end that has neither MQTT clients nor further links has no use for values, and does not ask for
-// LeafLogin.Everything. It gets none, and resendFrom is kept in case it asks later.
-func (q *leafQueue) resendValues() {
-	if q.resend.resendFrom == 0 || !q.login.Everything {
+// LeafLogin.WantsEverything. It gets none, and fromSeq is kept in case it asks later.
+func (q *leafQueue) resendRetained() {
+	if !q.resend.isPlanned() || !q.farEnd.WantsEverything {
 		return
 	}
 
-	due := q.valuesToResend()
-	q.resend.resendFrom = 0
+	due := q.retainedToResend()
+	q.resend.fromSeq = noResend
 	if len(due) > valuesPerResend {
-		q.resend.resendFrom, due = due[valuesPerResend].Seq, due[:valuesPerResend]
+		q.resend.fromSeq, due = due[valuesPerResend].Seq, due[:valuesPerResend]
 	}
 	for _, v := range due {
 		// A value from an old release lacks the hashes by which the queue keeps each topic in order.
@@ -102,10 +107,10 @@ func (q *leafQueue) resendValues() {
 	}
 }
 
-// valuesToResend returns the values from resendState.resendFrom on that may go to the far end and are not queued for
+// retainedToResend returns the values from resendState.fromSeq on that may go to the far end and are not queued for
 // it, the oldest first.
-func (q *leafQueue) valuesToResend() (due []*retained.Value) {
-	t, from := q.session.table, q.resend.resendFrom
+func (q *leafQueue) retainedToResend() (due []*retained.Value) {
+	t, from := q.session.table, q.resend.fromSeq
 	if from > t.stream.LastSeq() {
 		return nil
 	}
@@ -140,18 +145,20 @@ func (q *leafQueue) mayResend(v *retained.Value) bool {
 	}
 	t := q.session.table
 	t.scratchTopic = append(t.scratchTopic[:0], v.Subject...)
-	_, mayRetain := q.login.Rules.Permit(t.scratchTopic, &t.leafs.scratchSubject)
+	_, mayRetain := q.farEnd.Permissions.Permit(t.scratchTopic, &t.leafQueues.scratchSubject)
 	return mayRetain
 }
 
 // enqueueResent queues a value only because the far end may lack it. That is best-effort: if the queue drops the value,
 // it is resent later.
 func (q *leafQueue) enqueueResent(seq uint64, origin Origin) {
-	q.bestEffort++
-	q.enqueue(Queued{Seq: seq, Retain: true, Initial: true, Passage: uint8(Resync | q.passageFrom(origin))})
+	q.bestEffortCount++
+	flags := ResentRetained | q.flagsForOrigin(origin)
+	q.enqueue(Queued{Seq: seq, Retain: true, Initial: true, EnvelopeFlags: uint8(flags)})
 }
 
-// isResent reports whether enqueueResent has queued a message.
+// isResent reports whether enqueueResent has queued a message. In the queue of a client, Queued.Initial likewise marks
+// a retained message that nobody has just published.
 func isResent(m *Queued) bool { return m.Initial }
 
 // removeEverywhere removes a value for an operator, in this system and in all that links reach. Connected queues get
@@ -160,14 +167,16 @@ func isResent(m *Queued) bool { return m.Initial }
 func (set *leafQueues) removeEverywhere(v *retained.Value) {
 	t := set.table
 	const headerOfQoS0 = header.MQTTStart + "0\r\n\r\n"
-	empty := &Message{Subject: []byte(v.Subject), Header: []byte(headerOfQoS0), Retain: true} // in MQTT, an empty payload removes a value
-	removal := t.versions.next(empty, &source{})
+	// In MQTT, a retained message with an empty payload removes the value of its topic.
+	empty := &Message{Subject: []byte(v.Subject), Header: []byte(headerOfQoS0), Retain: true}
+	removal := t.retainedVersions.next(empty, &source{})
 	t.retained.Drop(v)
 
 	stored := t.store(empty, ForeignPublisher)
 	t.retained.Put(v.Subject, stored.Seq, stored.QoS, stored.Expires, removal)
 	for _, q := range slices.Concat(set.hubs, set.leafNodes) {
-		if _, mayRetain := q.login.Rules.Permit(empty.Subject, &set.scratchSubject); mayRetain && q.session.Connected() {
+		_, mayRetain := q.farEnd.Permissions.Permit(empty.Subject, &set.scratchSubject)
+		if mayRetain && q.session.Connected() {
 			q.enqueueResent(stored.Seq, Origin(removal.Origin))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // This file applies the permissions of a leaf connection to the MQTT messages that are queued for it.
 //
 // A queue fills while its connection is down, when there is no connection whose permissions could be asked. So the
-// queue keeps a copy of them, as LeafRules.
+// queue keeps a copy of them, as LeafPermissions.
 //
 // Operators write these permissions for nats-server, which sends an MQTT message under up to three subjects. Weir gives
 // the three the same meaning. For a message on "a.b":
@@ -24,55 +24,62 @@ const (
 	RetainedPrefix = "$MQTT.rmsgs."
 )
 
-// LeafRules say which subjects may be sent over a link. The zero value permits all.
-type LeafRules struct {
-	// Listed is set if only the subjects in Allow are permitted. Deny holds in any case.
-	Listed      bool
-	Allow, Deny []string
+// LeafPermissions say which subjects may be sent over a link. The zero value permits all.
+type LeafPermissions struct {
+	// HasAllowList is set if only the subjects in Allow are permitted. Deny holds in any case.
+	HasAllowList bool
+	Allow, Deny  []string
 }
 
-func (r *LeafRules) equal(o *LeafRules) bool {
-	return r.Listed == o.Listed && slices.Equal(r.Allow, o.Allow) && slices.Equal(r.Deny, o.Deny)
+func (p *LeafPermissions) equal(o *LeafPermissions) bool {
+	return p.HasAllowList == o.HasAllowList && slices.Equal(p.Allow, o.Allow) && slices.Equal(p.Deny, o.Deny)
 }
 
 // Permit reports whether a message may be queued, and whether it may be retained at the far end. subj is the message's
 // subject, and scratch is a buffer that Permit overwrites.
-func (r *LeafRules) Permit(subj []byte, scratch *[]byte) (queued, retained bool) {
-	if !r.Listed && len(r.Deny) == 0 {
+func (p *LeafPermissions) Permit(subj []byte, scratch *[]byte) (queued, retained bool) {
+	if isUnrestricted := !p.HasAllowList && len(p.Deny) == 0; isUnrestricted {
 		return true, true
 	}
-
-	permits := func(prefix string) bool {
-		*scratch = append(append((*scratch)[:0], prefix...), subj...)
-		matches := func(pattern string) bool { return subject.Matches(*scratch, pattern) }
-		return (!r.Listed || slices.ContainsFunc(r.Allow, matches)) && !slices.ContainsFunc(r.Deny, matches)
-	}
 	const noPrefix = ""
-	if !permits(noPrefix) {
+	if !p.permitsSubject(noPrefix, subj, scratch) {
 		return false, false
 	}
-	retained = permits(RetainedPrefix)
-	return retained || permits(QueuedPrefix), retained
+	if p.permitsSubject(RetainedPrefix, subj, scratch) {
+		return true, true
+	}
+	return p.permitsSubject(QueuedPrefix, subj, scratch), false
+}
+
+// permitsSubject reports whether prefix + subj is allowed and not denied.
+func (p *LeafPermissions) permitsSubject(prefix string, subj []byte, scratch *[]byte) bool {
+	*scratch = append(append((*scratch)[:0], prefix...), subj...)
+	matches := func(pattern string) bool { return subject.Matches(*scratch, pattern) }
+	isAllowed := !p.HasAllowList || slices.ContainsFunc(p.Allow, matches)
+	return isAllowed && !slices.ContainsFunc(p.Deny, matches)
+}
+
+// permitsAll reports whether each subject that matches a pattern is allowed and not denied.
+func (p *LeafPermissions) permitsAll(pattern string) bool {
+	covers := func(allowed string) bool { return subject.Subset(pattern, allowed) }
+	overlaps := func(denied string) bool { return subject.Overlaps(pattern, denied) }
+	isAllowed := !p.HasAllowList || slices.ContainsFunc(p.Allow, covers)
+	return isAllowed && !slices.ContainsFunc(p.Deny, overlaps)
 }
 
 // mayTakeOver reports whether a user with these permissions may have the queue of another user. A queue drops the
 // messages that its user may not read, so a user with narrower permissions would destroy a part of the backlog. The new
 // user therefore has to be permitted everything that the queue's filters ask for.
-func (r *LeafRules) mayTakeOver(q *leafQueue) bool {
-	if r.equal(&q.login.Rules) {
+func (p *LeafPermissions) mayTakeOver(q *leafQueue) bool {
+	if p.equal(&q.farEnd.Permissions) {
 		return true
 	}
 
-	permitsAll := func(pattern string) bool {
-		covers := func(allowed string) bool { return subject.Subset(pattern, allowed) }
-		overlaps := func(denied string) bool { return subject.Overlaps(pattern, denied) }
-		return (!r.Listed || slices.ContainsFunc(r.Allow, covers)) && !slices.ContainsFunc(r.Deny, overlaps)
-	}
-	if len(q.session.subscriptions) == 0 && q.session.messages() > 0 {
-		return permitsAll(">") // no filter says what the messages are
+	if len(q.session.subscriptions) == 0 && q.session.messageCount() > 0 {
+		return p.permitsAll(">") // no filter says what the messages are
 	}
 	for _, filter := range q.session.subscriptions {
-		if pattern := filter.Filter.Pattern; !permitsAll(pattern) || !permitsAll(QueuedPrefix+pattern) {
+		if pattern := filter.Filter.Pattern; !p.permitsAll(pattern) || !p.permitsAll(QueuedPrefix+pattern) {
 			return false
 		}
 	}

@@ -51,7 +51,7 @@ const (
 // new 51 is then in a run of which the far end has seen nothing. A delivery that was in the backup keeps its old run,
 // so the far end still recognizes it.
 func (q *leafQueue) position(d *Delivery) marks.Position {
-	return marks.Position{Run: codec.Hash(q.salt, uint64(d.Run)), Number: d.Number}
+	return marks.Position{Run: codec.Hash(q.positionSalt, uint64(d.Run)), Number: d.Number}
 }
 
 // runOf returns the Delivery.Run of the deliveries that are made while a gateway has the queue: a hash of its epoch,
@@ -61,15 +61,14 @@ func runOf(g *Gateway) uint32 { return uint32(codec.Hash(g.Epoch)) >> (32 - wind
 // enqueue adds a stored message to the queue. If the message need not wait, it goes into the window at once.
 func (q *leafQueue) enqueue(m Queued) {
 	t := q.session.table
-	// The meter counts the work of a log entry, and touch marks the session as changed, for checkpoints and digests.
+	// The meter counts the work of a log entry.
 	t.meter.Work += cost.Examine
 	t.meter.Steps++
-	q.session.touch()
+	q.session.markChanged()
 	m.QoS = 1 // each delivery waits for an acknowledgement; the far end finds the publisher's QoS in the header
 
 	// A message goes into the window if nothing is before it and there is room, or else if it may overtake what waits.
-	hasItsTurn := q.session.Connected() && !q.session.Behind() && q.session.window.Admits(m.QoS)
-	if hasItsTurn && q.trySend(m, inOrder) {
+	if q.hasItsTurn(&m) && q.trySend(m, inOrder) {
 		return
 	}
 	if q.mayOvertake(&m) && q.trySend(m, overtaking) {
@@ -79,6 +78,12 @@ func (q *leafQueue) enqueue(m Queued) {
 	q.enforceLength()
 }
 
+// hasItsTurn reports whether a new message can be sent at once, because none waits before it and the window has room.
+func (q *leafQueue) hasItsTurn(m *Queued) bool {
+	s := &q.session
+	return s.Connected() && !s.Behind() && s.window.Admits(m.QoS)
+}
+
 // mayOvertake reports whether a new message may go before the messages that wait. MQTT promises an order only for one
 // publisher and for one topic, so an alarm need not wait for a day's readings of other devices.
 func (q *leafQueue) mayOvertake(m *Queued) bool {
@@ -86,7 +91,7 @@ func (q *leafQueue) mayOvertake(m *Queued) bool {
 		return false
 	}
 	// Overtaking messages get half a window of their own. So they neither wait for room, nor starve the queue.
-	if !q.hasRoomToOvertake(q.session.window.Load().BytesMax / 2) {
+	if load := q.session.window.Load(); !q.hasRoomToOvertake(load.BytesMax / 2) {
 		return false
 	}
 	if isResent(m) {
@@ -149,7 +154,7 @@ func (q *leafQueue) offerEarlierDeliveries() (allOffered bool) {
 	for earlier := w.Unoffered(); len(earlier) > 0; earlier = earlier[1:] {
 		d := &earlier[0]
 		lacksRoom := !d.Received && !w.Admits(d.QoS)
-		if lacksRoom || q.isForAwaitedStream(&d.Queued) {
+		if lacksRoom || q.isForMissingStream(&d.Queued) {
 			return false
 		}
 		w.OfferNext()
@@ -186,27 +191,27 @@ func (q *leafQueue) deliverWaiting() {
 // waitsForStream reports whether a message must not get a position yet, because the stream for it at the far end is
 // missing or far behind.
 func (q *leafQueue) waitsForStream(m *Queued) bool {
-	return q.isForAwaitedStream(m) || q.isForSlowStream(m)
+	return q.isForMissingStream(m) || q.isForSlowStream(m)
 }
 
 // addDelivery fixes the position of a message, and puts it into the window.
 func (q *leafQueue) addDelivery(d *Delivery) {
 	assert.True(q.session.Connected(), "only a connected leaf queue gives a message its position", q.session.serial)
-	d.Run = q.run
+	d.Run = q.currentRun
 	d.Identifier = 0 // the encoding of a delivery has the run in the place of a subscription identifier
 	d.Size += LeafDeliveryOverhead
 
 	// While a stream is slow (leafoverflow.go), far more than a window may overtake the queue. advance offers the
 	// excess when there is room.
-	offerNow := !q.slow.any() || q.session.window.Admits(d.QoS)
+	offerNow := !q.slowStreams.any() || q.session.window.Admits(d.QoS)
 	q.session.window.Add(d, offerNow)
 }
 
 // acknowledgeThrough applies an AckLeaf. The far end has committed all deliveries up to a number, so they are never
 // sent again.
 func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
-	q.session.touch()
-	settled := q.session.window.EndThrough(ack.Through)
+	q.session.markChanged()
+	settled := q.session.window.EndThrough(ack.AckedThrough)
 	for i := range settled {
 		if d := &settled[i]; d.Retain {
 			q.resend.lastAcked = q.position(d)
@@ -214,38 +219,44 @@ func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
 	}
 	// A message that the permissions of the link forbid is settled too, or it would stop the link for ever. That is a
 	// loss.
-	for range min(ack.Forbidden, uint64(len(settled))) {
+	for range min(ack.ForbiddenCount, uint64(len(settled))) {
 		q.session.noteDrop(NotPermitted)
 	}
 
-	q.session.window.Resize(leafWindowDeliveries, min(max(ack.WindowBytes, LeafWindowBytesMin), LeafWindowBytesMax))
+	windowBytes := min(max(ack.WindowBytes, LeafWindowBytesMin), LeafWindowBytesMax)
+	q.session.window.Resize(leafWindowDeliveries, windowBytes)
 	q.advance()
 	if q.session.queue.Len() == 0 {
-		q.session.queue.Shrink()
-		// Only the deliveries are left, so no more messages than those can be best-effort.
-		q.bestEffort = min(q.bestEffort, uint64(len(q.session.window.Deliveries())))
-		q.resendValues() // values are queued in portions, each when the queue has run empty
+		q.handleNothingWaiting()
 	}
 }
 
-// CrossingOf returns what accompanies a delivery of the leaf queue s over the link. subject is that of the delivery's
+// handleNothingWaiting is called when an ack leaves no message waiting for the window.
+func (q *leafQueue) handleNothingWaiting() {
+	q.session.queue.Shrink()
+	// Only the deliveries are left, so no more messages than those can be best-effort.
+	q.bestEffortCount = min(q.bestEffortCount, uint64(len(q.session.window.Deliveries())))
+	q.resendRetained() // values are queued in portions, each when the queue has run empty
+}
+
+// EnvelopeOf returns what accompanies a delivery of the leaf queue s over the link. subject is that of the delivery's
 // message.
-func (t *Table) CrossingOf(s *Session, d *Delivery, subject []byte) Crossing {
+func (t *Table) EnvelopeOf(s *Session, d *Delivery, subject []byte) LinkEnvelope {
 	_, publisher := s.leaf.orderKeys(d.Seq)
-	c := Crossing{Publisher: uint32(publisher), Passage: Passage(d.Passage)}
-	c.At = s.leaf.position(d)
-	if d.Seq <= s.leaf.lateThrough {
-		c.Passage |= Late
+	envelope := LinkEnvelope{Publisher: uint32(publisher), Flags: EnvelopeFlags(d.EnvelopeFlags)}
+	envelope.At = s.leaf.position(d)
+	if d.Seq <= s.leaf.delayedThroughSeq {
+		envelope.Flags |= DelayedByOutage
 	}
 	if d.Retain && len(subject) > 0 {
-		c.addVersion(d.Seq, t.retained.Latest(subject))
+		envelope.addVersion(d.Seq, t.retained.Latest(subject))
 	}
-	return c
+	return envelope
 }
 
-// HasThrough reports whether a leaf queue still has a message that was stored at or before seq, and that the far end
-// has not acknowledged. Of the messages that wait, it looks only at the first.
-func (s *Session) HasThrough(seq uint64) bool {
+// HasUnackedThrough reports whether a leaf queue still has a message that was stored at or before seq, and that the far
+// end has not acknowledged. Of the messages that wait, it looks only at the first.
+func (s *Session) HasUnackedThrough(seq uint64) bool {
 	firstWaits := s.queue.Len() > 0 && s.queue.Front().Seq <= seq
 	return firstWaits || slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Seq <= seq })
 }

@@ -16,13 +16,13 @@ import "weir/model/rules"
 // it, the devices' publishes are refused until there is room again.
 
 // PlanLeafEviction chooses the oldest messages of leaf queues whose removal frees a number of bytes: bytes of storage,
-// or of QueueMemory if memory is set. spared is as in PlanEviction, which does the same for clients. The table does not
-// change.
-func (t *Table) PlanLeafEviction(bytes, spared int64, memory bool) Eviction {
+// or of QueueMemory if ofMemory is set. spared is as in PlanEviction, which does the same for clients. The table does
+// not change.
+func (t *Table) PlanLeafEviction(bytes, spared int64, ofMemory bool) Eviction {
 	p := &planner{table: t, control: controlEvict}
-	for _, q := range t.leafs.all() {
+	for _, q := range t.leafQueues.all() {
 		c := &candidate{box: &q.session.mailbox, cursor: q.session.queue.Cursor(), queuedBytes: q.session.queue.Bytes()}
-		if memory {
+		if ofMemory {
 			// Each waiting message takes the same memory, so the planner need not weigh the messages.
 			p.control = controlShorten
 			c.queuedBytes = int64(q.session.queue.Len()) * BytesPerMessage
@@ -53,7 +53,10 @@ func (q *leafQueue) escapesEviction(DropReason) bool {
 // lacksStorage reports whether the storage limits forbid storing a message. A last will is exempt, because nobody could
 // publish it again.
 func (set *leafQueues) lacksStorage(m *Message, src *source) bool {
-	return !src.isWill && (set.storageFull || !set.table.stream.HasRoom(m))
+	if src.isWill {
+		return false
+	}
+	return set.storageFull || !set.table.stream.HasRoom(m)
 }
 
 // cannotStore reports whether a leaf queue wants a message for which there is no storage. A message that clears a
@@ -65,24 +68,30 @@ func (set *leafQueues) cannotStore(m *Message, src *source) bool {
 	return !set.table.makesRoom(m) && set.hasRecipients(m, src)
 }
 
-// refuses reports whether a publish has to be refused because of cannotStore. Before rules.MQTTStoresOrRefuses, the
-// publish succeeded, and the queues missed the message (noteMissed).
-func (set *leafQueues) refuses(m *Message, src *source) bool {
+// refusesForStorage reports whether a publish has to be refused because of cannotStore. Before
+// rules.MQTTStoresOrRefuses, the publish succeeded, and the queues missed the message (countMissedMessage).
+func (set *leafQueues) refusesForStorage(m *Message, src *source) bool {
 	return set.cannotStore(m, src) && set.table.has(rules.MQTTStoresOrRefuses)
 }
 
-// noteMissed counts the losses when leaf queues do not get a message for lack of storage, and nobody will publish it
-// again.
-func (set *leafQueues) noteMissed(recipients []recipient, src *source) {
+// countMissedMessage counts the losses when leaf queues do not get a message for lack of storage, and nobody will
+// publish it again.
+func (set *leafQueues) countMissedMessage(recipients []recipient, src *source) {
 	set.missedMessage = true
 	for _, r := range recipients {
-		// Before rules.MQTTStoresOrRefuses, a gateway sent such a message over the link itself, if that could not
-		// overtake the queue.
-		hasGateway := src.from != nil || src.isImport
-		linkIsIdle := r.queue.session.Connected() && r.queue.session.messages() == 0
-		sentWithoutQueue := !set.table.has(rules.MQTTStoresOrRefuses) && hasGateway && linkIsIdle
-		if r.durable && !sentWithoutQueue {
+		if r.durable && !r.queue.isBypassedByOlderRelease(src) {
 			r.queue.session.noteDrop(StorageShort)
 		}
 	}
+}
+
+// isBypassedByOlderRelease reports whether a message that has missed the queue still crosses the link. Before
+// rules.MQTTStoresOrRefuses, the publisher's server sent such a message itself, if that could not overtake the queue.
+func (q *leafQueue) isBypassedByOlderRelease(src *source) bool {
+	s := &q.session
+	if s.table.has(rules.MQTTStoresOrRefuses) {
+		return false
+	}
+	hasServerToSendIt := src.from != nil || src.isImport
+	return hasServerToSendIt && s.Connected() && s.messageCount() == 0
 }

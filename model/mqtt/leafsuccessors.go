@@ -23,9 +23,9 @@ import (
 // (leafresend.go) is not enough here, because streams never get a resent value. So when the link comes up, the
 // successor is queued as an ordinary message, behind the one that it has replaced.
 
-// enqueueSuccessors queues the present value of each topic whose last retained message in the queue has been replaced.
-// It is called when the link comes up.
-func (q *leafQueue) enqueueSuccessors() {
+// enqueueRetainedSuccessors queues the present value of each topic whose last retained message in the queue has been
+// replaced. It is called when the link comes up.
+func (q *leafQueue) enqueueRetainedSuccessors() {
 	t := q.session.table
 	if !t.has(rules.MQTTSuccessorsFollow) {
 		return
@@ -34,12 +34,12 @@ func (q *leafQueue) enqueueSuccessors() {
 	// isMissing has an entry for the present value of each topic with a retained message in the queue. The loop visits
 	// the messages in order, so the topic's last message decides: the value is missing unless it is that message.
 	isMissing := map[*retained.Value]bool{}
-	t.meter.Work += cost.Of(q.session.messages(), cost.Examine)
+	t.meter.Work += cost.Of(q.session.messageCount(), cost.Examine)
 	for m := range q.allMessages {
-		if !m.Retain || isResent(&m) {
+		if !isPublishedRetained(&m) {
 			continue
 		}
-		v := t.retained.Latest(t.leafs.subjectOf(m.Seq))
+		v := t.retained.Latest(t.leafQueues.subjectOf(m.Seq))
 		if v != nil && v.Seq >= m.Seq && q.acceptsOrigin(Origin(v.Origin)) {
 			isMissing[v] = v.Seq != m.Seq
 		}
@@ -47,24 +47,25 @@ func (q *leafQueue) enqueueSuccessors() {
 
 	for _, v := range slices.SortedFunc(maps.Keys(isMissing), retained.BySequence) {
 		if isMissing[v] {
-			q.enqueue(Queued{Seq: v.Seq, Retain: true, Passage: uint8(q.passageFrom(Origin(v.Origin)))})
+			q.enqueue(Queued{Seq: v.Seq, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(Origin(v.Origin)))})
 		}
 	}
 }
 
-// successorsInFlight returns the numbers of the sent and unacknowledged messages that are successors of a durable one.
+// retainedSuccessorsInFlight returns the numbers of the sent and unacknowledged messages that are successors of a
+// durable one.
 //
 // When the link fails, the queue must keep these although they may not be durable themselves. The far end may have got
-// them already. If they were dropped, enqueueSuccessors would queue them again under new numbers, and the far end would
-// take them for new messages.
-func (q *leafQueue) successorsInFlight() map[uint64]bool {
+// them already. If they were dropped, enqueueRetainedSuccessors would queue them again under new numbers, and the far
+// end would take them for new messages.
+func (q *leafQueue) retainedSuccessorsInFlight() map[uint64]bool {
 	if !q.session.table.has(rules.MQTTSuccessorsFollow) {
 		return nil
 	}
 
 	successors, hasDurableValue := map[uint64]bool{}, map[Key]bool{}
 	for _, d := range q.session.window.Deliveries() {
-		if !d.Retain || isResent(&d.Queued) {
+		if !isPublishedRetained(&d.Queued) {
 			continue
 		}
 		if topic, _ := q.orderKeys(d.Seq); hasDurableValue[topic] {
@@ -75,3 +76,7 @@ func (q *leafQueue) successorsInFlight() map[uint64]bool {
 	}
 	return successors
 }
+
+// isPublishedRetained reports whether a message is retained, and was queued because somebody has published it. The
+// opposite is a retained message that is only sent again.
+func isPublishedRetained(m *Queued) bool { return m.Retain && !isResent(m) }

@@ -17,7 +17,7 @@ import (
 // removal of a value has a version too.
 //
 // A message that loses was still acknowledged to its publisher, so subscribers get it. They then get the winning value
-// once more, so that the last message they see is the retained one. That extra delivery is called a restatement.
+// once more, so that the last message they see is the retained one. That extra delivery is called a redelivery.
 //
 //	       site                              hub
 //	10:00  retains "open"                                       (the link is down)
@@ -27,8 +27,8 @@ import (
 // Version orders the values of a topic. It is zero for a value from before rules.MQTTLeafQueues.
 type Version = retained.Version
 
-// VersionAt returns the version of a payload that is published at a time. Unlike versions.next, it ignores the topic's
-// former value.
+// VersionAt returns the version of a payload that is published at a time. Unlike retainedVersions.next, it ignores the
+// topic's former value.
 func VersionAt(now int64, payload []byte) Version {
 	return Version{Stamp: now, Checksum: uint32(codec.HashBytes(payload))}
 }
@@ -36,43 +36,44 @@ func VersionAt(now int64, payload []byte) Version {
 // ReadVersion decodes the output of Version.Append.
 func ReadVersion(r *fields.Reader) Version { return retained.ReadVersion(r) }
 
-// versions gives new values their versions, and decides between two values of a topic.
-type versions struct {
+// retainedVersions gives new values their versions, and decides between two values of a topic.
+type retainedVersions struct {
 	table *Table
-	// restatements are due at the end of the current command. The list is empty between two commands, and has no
+	// redeliveries are due at the end of the current command. The list is empty between two commands, and has no
 	// element twice.
-	restatements []restatement
+	redeliveries []redelivery
 }
 
-// restatement is a value that subscribers get again, because they have just been sent an older value of its topic.
-type restatement struct {
+// redelivery is a value that subscribers get again, because they have just been sent an older value of its topic.
+type redelivery struct {
 	value *retained.Value
-	// onlyPersistent is set if the older value has crossed as Late, so that only persistent sessions have got it.
+	// onlyPersistent is set if the older value has crossed as DelayedByOutage, so that only persistent sessions have
+	// got it.
 	onlyPersistent bool
 }
 
-// retainVerdict says what becomes of a retained message that has come over a link.
-type retainVerdict string
+// retainDecision says what becomes of a retained message that has come over a link.
+type retainDecision string
 
 const (
 	// newestValue: the message is delivered, and becomes the value of its topic. As the zero value, it also holds for
 	// all local messages.
-	newestValue retainVerdict = ""
+	newestValue retainDecision = ""
 	// onlyNewVersion: the topic has the same payload already. The message becomes its value, but only further leaf
 	// queues get it.
-	onlyNewVersion retainVerdict = "only a new version"
+	onlyNewVersion retainDecision = "only a new version"
 	// localValueStays: the message is delivered but not retained, because the value here is at least as new.
-	localValueStays retainVerdict = "the local value stays"
+	localValueStays retainDecision = "the local value stays"
 	// newerValueAtFarEnd: the message is delivered but not retained, because the far end has replaced it by a value
 	// that has yet to arrive.
-	newerValueAtFarEnd retainVerdict = "a newer value is at the far end"
+	newerValueAtFarEnd retainDecision = "a newer value is at the far end"
 	// needlessResend: the message is ignored. It was sent only in case this system lacks the value, and is outdated or
 	// known here.
-	needlessResend retainVerdict = "a needless resend"
+	needlessResend retainDecision = "a needless resend"
 )
 
 // next returns the version and the origin for a message that is about to become the value of its topic.
-func (v *versions) next(m *Message, src *source) retained.Provenance {
+func (v *retainedVersions) next(m *Message, src *source) retained.Provenance {
 	t := v.table
 	if !t.has(rules.MQTTLeafQueues) {
 		return retained.Provenance{}
@@ -82,8 +83,8 @@ func (v *versions) next(m *Message, src *source) retained.Provenance {
 	if src.sendingHub != 0 {
 		p.Origin = uint8(FromHub | onlyCopy) // a value does not record its hub, so it is resent to no hub, or it could return there
 	}
-	if src.crossing != nil {
-		p.Version = src.crossing.Version // a value keeps its version in all systems
+	if src.envelope != nil {
+		p.Version = src.envelope.Version // a value keeps its version in all systems
 		return p
 	}
 
@@ -96,80 +97,116 @@ func (v *versions) next(m *Message, src *source) retained.Provenance {
 	return p
 }
 
-// compareReceived compares a retained message that has come over a link with the value that its topic has here. If the
-// subscribers will need the local value again after the message, it adds a restatement.
-func (v *versions) compareReceived(m *Message, c *Crossing) retainVerdict {
-	local := v.table.retained.Latest(m.Subject)
-	// Nobody has just published a resent message. The far end sends it only in case this system lacks the value
-	// (leafresend.go).
-	resent := c.Passage&Resync != 0
-	replacedAtFarEnd := c.Passage&Replaced != 0
-	// c.Version is that of the far end's present value, which is the message itself unless it has been replaced there.
-	farEndWins := local == nil || c.Version.Compare(local.Version) > 0
-
-	switch {
-	case resent && (replacedAtFarEnd || !farEndWins):
-		return needlessResend
-	case resent && local != nil && c.Version.Checksum == local.Version.Checksum:
-		// Subscribers here have no use for the same payload again. But a third system may have a value from between the
-		// two versions.
-		return onlyNewVersion
-	case farEndWins && replacedAtFarEnd:
-		return newerValueAtFarEnd
-	case farEndWins:
-		return newestValue
+// publishReceivedRetained publishes a retained message from the far end, which competes with the value that its topic
+// has here. The outcomes are those of leafQueue.receive.
+func (q *leafQueue) publishReceivedRetained(op *Op, src *source) Outcome {
+	t, m := q.session.table, &op.Message
+	local := t.retained.Latest(m.Subject)
+	src.retainDecision = decideRetention(&op.Envelope, local)
+	if src.retainDecision == needlessResend {
+		return Repeated
 	}
 
-	// The message was acknowledged to its publisher, so its subscribers get it although the local value stays.
-	if isLocalValue := c.Version == local.Version && !replacedAtFarEnd; !isLocalValue {
-		r := restatement{value: local, onlyPersistent: c.Passage&Late != 0}
-		if !slices.Contains(v.restatements, r) {
-			v.restatements = append(v.restatements, r)
+	matches := q.localRoutesFor(op)
+	if src.retainDecision == onlyNewVersion {
+		matches = nil // the subscribers have had this payload
+	}
+	if q.publishOrRefuse(m, matches, src) == Refused {
+		return Refused
+	}
+
+	switch src.retainDecision {
+	case onlyNewVersion:
+		return Repeated
+	case localValueStays:
+		t.retainedVersions.planRedelivery(local, &op.Envelope)
+		if t.has(rules.MQTTImportsCrossOn) { // older releases do not know the outcome Outdated
+			return Outdated
 		}
 	}
-	return localValueStays
+	return Done
 }
 
-// restate delivers the restatements at the end of a command.
-func (v *versions) restate() {
+// decideRetention compares a retained message from the far end with the local value of its topic, which may be nil.
+func decideRetention(envelope *LinkEnvelope, local *retained.Value) retainDecision {
+	// The envelope has the version of the far end's present value. That is the message itself, unless the message has
+	// been replaced there.
+	farEndWins := local == nil || envelope.Version.Compare(local.Version) > 0
+	replacedAtFarEnd := envelope.Flags.Has(ReplacedRetained)
+
+	// Nobody has just published a resent message. The far end sends it only in case we lack the value (leafresend.go).
+	if envelope.Flags.Has(ResentRetained) {
+		if replacedAtFarEnd || !farEndWins {
+			return needlessResend
+		}
+		// Subscribers here have no use for the same payload again. But a third system may have a value from between the
+		// two versions.
+		if local != nil && envelope.Version.Checksum == local.Version.Checksum {
+			return onlyNewVersion
+		}
+	}
+
+	switch {
+	case !farEndWins:
+		return localValueStays
+	case replacedAtFarEnd:
+		return newerValueAtFarEnd
+	}
+	return newestValue
+}
+
+// planRedelivery has the local value of a topic delivered again, after subscribers have got a message that has lost
+// against it.
+func (v *retainedVersions) planRedelivery(local *retained.Value, loser *LinkEnvelope) {
+	if loser.Version == local.Version && !loser.Flags.Has(ReplacedRetained) {
+		return // the message is the local value itself
+	}
+	r := redelivery{value: local, onlyPersistent: loser.Flags.Has(DelayedByOutage)}
+	if !slices.Contains(v.redeliveries, r) {
+		v.redeliveries = append(v.redeliveries, r)
+	}
+}
+
+// redeliver delivers the redeliveries at the end of a command.
+func (v *retainedVersions) redeliver() {
 	t := v.table
-	for _, r := range v.restatements {
+	for _, r := range v.redeliveries {
 		subject := []byte(r.value.Subject)
 		if t.retained.Latest(subject) != r.value {
 			continue // a later message of the command has replaced the value, and the subscribers have got that message
 		}
 		for _, route := range t.routes.match(subject) {
-			if isShared := route.filter.Group != ""; isShared {
+			if route.isShared() {
 				continue // a shared subscription is never sent retained values
 			}
 			for _, sub := range route.members {
-				if !r.onlyPersistent || sub.session.lasts() {
+				if !r.onlyPersistent || sub.session.isPersistent() {
 					sub.forward(Queued{Seq: r.value.Seq, Expires: r.value.Deadline(), QoS: r.value.QoS, Retain: true})
 				}
 			}
 		}
 	}
-	v.restatements = nil
+	v.redeliveries = nil
 }
 
-// addVersion is the sender's part. It gives the crossing of the retained message at seq the version of the topic's
-// present value, and marks the message as Replaced unless it is that value. latest is the present value or removal, or
-// nil.
-func (c *Crossing) addVersion(seq uint64, latest *retained.Value) {
-	arrivedReplaced := c.Passage&Replaced != 0
+// addVersion is the sender's part. It gives the envelope of the retained message at seq the version of the topic's
+// present value, and marks the message as ReplacedRetained unless it is that value. latest is the present value or
+// removal, or nil.
+func (e *LinkEnvelope) addVersion(seq uint64, latest *retained.Value) {
+	localIsOlder := latest == nil || latest.Seq < seq
 	switch {
-	case arrivedReplaced && (latest == nil || latest.Seq < seq):
+	case e.Flags.Has(ReplacedRetained) && localIsOlder:
 		// The value that has replaced this message at an earlier system has not arrived yet, so the value here is older
 		// than the message. With that old version, the far end would find its own value newer, and deliver it again
 		// after the message. The highest version prevents that.
-		c.Version = Version{Stamp: retained.StampMax}
+		e.Version = Version{Stamp: retained.StampMax}
 	case latest != nil:
-		c.Version = latest.Version
+		e.Version = latest.Version
 	}
 
 	if isLatest := latest != nil && latest.Seq == seq; isLatest {
-		c.Passage &^= Late // a clean session gets no messages from an outage, but it has to get the present value
+		e.Flags &^= DelayedByOutage // a clean session gets no messages from an outage, but it has to get the present value
 	} else {
-		c.Passage |= Replaced
+		e.Flags |= ReplacedRetained
 	}
 }

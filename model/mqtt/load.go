@@ -215,7 +215,7 @@ func (l *loader) indexSession(s *Session) bool {
 		if t.byClientID[s.id] != nil {
 			return false
 		}
-		s.name()
+		s.register()
 	}
 	if s.gateway != nil {
 		s.gateway = t.GatewayOf(s.gateway.GatewayID)

@@ -75,8 +75,8 @@ type owner interface {
 	layout() (state *sessionState, shared uint32)
 	// advance turns as many messages into deliveries as the window admits.
 	advance()
-	// noteLost follows a message that is given up without having been delivered.
-	noteLost(m Queued)
+	// noteGivenUp follows a message that is given up without having been delivered.
+	noteGivenUp(m Queued)
 
 	// absent reports whether nobody is there to take the messages. lastLeft returns when the last connection for them has ended, or 0.
 	absent() bool
@@ -102,7 +102,7 @@ func (t *Table) addMailbox(box *mailbox, o owner, id string) {
 	box.slot = t.mailboxes.Add(box)
 	box.queue, box.window = t.queues.New(box.slot, box.queueKind()), window.New(&t.windows)
 	t.bytes += sessionBytes + len(id)
-	box.touch()
+	box.markChanged()
 }
 
 func (box *mailbox) queueKind() queue.Kind {
@@ -110,7 +110,7 @@ func (box *mailbox) queueKind() queue.Kind {
 }
 
 func (box *mailbox) advance()               {}
-func (box *mailbox) noteLost(Queued)        {}
+func (box *mailbox) noteGivenUp(Queued)     {}
 func (box *mailbox) absent() bool           { return !box.ended }
 func (box *mailbox) lastLeft() int64        { return 0 }
 func (box *mailbox) applyLimits(Limits)     {}
@@ -122,43 +122,43 @@ func (box *mailbox) escapesEviction(reason DropReason) bool {
 	return reason == StorageShort && !box.owner.absent()
 }
 
-// touch notes that the mailbox is about to change.
-func (box *mailbox) touch() {
+// markChanged notes that the mailbox is about to change.
+func (box *mailbox) markChanged() {
 	if !box.touched {
 		box.touched = true
 		box.table.touched = append(box.table.touched, box)
 	}
 }
 
-// messages counts those that are queued or in flight.
-func (box *mailbox) messages() int { return box.queue.Len() + len(box.window.Deliveries()) }
+// messageCount counts those that are queued or in flight.
+func (box *mailbox) messageCount() int { return box.queue.Len() + len(box.window.Deliveries()) }
 
 // charged returns the bytes that are held against the mailbox, for its queue and its deliveries.
 func (box *mailbox) charged() int64 { return box.queue.Counters().Charge + box.window.Usage().Charge }
 
 // push adds a message to the end of the queue, which becomes a holder.
 func (box *mailbox) push(m Queued) {
-	box.touch()
+	box.markChanged()
 	box.queue.Push(m)
 }
 
 // pop takes the oldest message from the queue. The caller becomes its holder.
 func (box *mailbox) pop() Queued {
-	box.touch()
+	box.markChanged()
 	return box.queue.Pop()
 }
 
-// extract removes the messages from the queue for which take returns true.
-func (box *mailbox) extract(take func(Queued) bool) {
+// removeWaitingIf removes the messages from the queue for which take returns true.
+func (box *mailbox) removeWaitingIf(take func(Queued) bool) {
 	if box.queue.Len() > 0 {
-		box.touch()
+		box.markChanged()
 		box.queue.Extract(take)
 	}
 }
 
 // setQueueMax changes the bound of the queue, and leaves it to a Tick to shorten the queue.
 func (box *mailbox) setQueueMax(length uint32) {
-	box.touch()
+	box.markChanged()
 	box.queueMax = length
 	if box.queue.Len() > int(length) {
 		box.advanceAt = box.table.stream.Now()
@@ -192,7 +192,7 @@ func (box *mailbox) overflows() bool {
 func (box *mailbox) dropOldest(reason DropReason) {
 	oldest := box.pop()
 	box.table.held.Release(oldest.Seq)
-	box.owner.noteLost(oldest)
+	box.owner.noteGivenUp(oldest)
 	if !oldest.Expired(box.table.stream.Now()) {
 		box.noteDrop(reason)
 	}
@@ -200,7 +200,7 @@ func (box *mailbox) dropOldest(reason DropReason) {
 
 // noteDrop counts a message that the mailbox loses.
 func (box *mailbox) noteDrop(reason DropReason) {
-	box.touch()
+	box.markChanged()
 	box.dropped++
 	box.dropReason = reason
 }
@@ -253,7 +253,7 @@ func (box *mailbox) trim() {
 func (box *mailbox) sweep() {
 	due := box.queue.MayExpire() && 8*(box.queue.Enqueued()-box.queue.Counters().Swept) >= uint64(box.queue.Len())
 	if due && box.table.has(rules.MQTTExpiryFrees) {
-		box.touch()
+		box.markChanged()
 		box.queue.RemoveExpired()
 	}
 }
@@ -273,7 +273,7 @@ func (box *mailbox) runTimers() {
 	if box.ended {
 		box.remove()
 	} else if ran := box.owner.runDueTimer(t.stream.Now()); !ran && (box.advanceAt != 0 || box.skipAt() != 0) {
-		box.touch()
+		box.markChanged()
 		box.advanceAt = 0
 		if t.has(rules.MQTTExpiryFrees) {
 			box.trim()
@@ -304,7 +304,7 @@ func (box *mailbox) retire() {
 // remove gives up the queue of a mailbox that has ended, as far as the command may, and then its slot.
 func (box *mailbox) remove() {
 	t := box.table
-	box.touch()
+	box.markChanged()
 	for box.queue.Len() > 0 && !t.meter.Spent() {
 		m := box.pop()
 		t.handOver(m)

@@ -75,12 +75,12 @@ func TestUnreadableDeliveryIsKeptFromVersion7(t *testing.T) {
 func TestMessageForALeafQueueIsStoredOrRefusedFromVersion18(t *testing.T) {
 	for version, want := range map[rules.Version]Outcome{17: Unqueued, 18: Refused} { // order-free: independent cases
 		f := fixtureAt(version)
-		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "reading", Want: WantedByStream}))
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "reading", Want: WantedByStream}))
 		f.bound = func(b *Batch) { b.Full = true }
 
 		reading := publishOp(deviceConn, "reading", 1, 1)
 		expect(t, fmt.Sprint("a publish at version ", version), f.do(reading), want)
-		expect(t, fmt.Sprint("an import at version ", version), f.do(Op{Kind: Import, Message: reading.Message, Crosses: true}), want)
+		expect(t, fmt.Sprint("an import at version ", version), f.do(Op{Kind: Import, Message: reading.Message, EntersLeafQueues: true}), want)
 		// Nobody repeats the import.
 		expect(t, fmt.Sprint("the drops at version ", version), f.Leafs()[0].Dropped, codec.Bit(want == Refused))
 
@@ -91,11 +91,11 @@ func TestMessageForALeafQueueIsStoredOrRefusedFromVersion18(t *testing.T) {
 
 func TestSuccessorOfAQueuedValueCrossesAsAMessageFromVersion18(t *testing.T) {
 	for _, successor := range []string{"online", ""} {
-		for version, want := range map[rules.Version]Passage{17: Resync, 18: 0} { // order-free: independent cases
+		for version, want := range map[rules.Version]EnvelopeFlags{17: ResentRetained, 18: 0} { // order-free: independent cases
 			f := fixtureAt(version)
 			will := retainOp("status", "offline")
 			will.Message.QoS = 1
-			f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "status", Want: WantedByStream}), awayOp(hubConn))
+			f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "status", Want: WantedByStream}), awayOp(hubConn))
 			f.do(will, retainOp("status", successor), openOp(hubConn), openOp(shopConn), awayOp(hubConn), openOp(hubConn))
 
 			s := f.Gateway(1).Session(hubConn)
@@ -103,7 +103,7 @@ func TestSuccessorOfAQueuedValueCrossesAsAMessageFromVersion18(t *testing.T) {
 			if len(offered) != 2 || offered[1].Seq != f.last {
 				t.Fatalf("at version %v, the hub is offered %v, want the will and its successor", version, offered)
 			}
-			expect(t, fmt.Sprint("the passage at version ", version), f.CrossingOf(s, &offered[1], []byte("status")).Passage, want)
+			expect(t, fmt.Sprint("the passage at version ", version), f.EnvelopeOf(s, &offered[1], []byte("status")).Flags, want)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func TestFullQueueOfAStreamRefusesFromVersion18(t *testing.T) {
 		version rules.Version
 		stream  string
 		want    Outcome
-	}{{17, "S", Done}, {18, "S", NotParked}, {18, "S" + OfAccount + "B", Done}} {
+	}{{17, "S", Done}, {18, "S", NotParked}, {18, "S" + ImporterSeparator + "B", Done}} {
 		f := fixtureAt(test.version)
 		f.queues.LengthMax = 2
 		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
@@ -167,7 +167,7 @@ func TestSuccessorInFlightKeepsItsPositionFromVersion18(t *testing.T) {
 		f := fixtureAt(version)
 		will := retainOp("status", "offline")
 		will.Message.QoS = 1
-		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, Interest{Pattern: "*", Want: WantedByStream}))
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "*", Want: WantedByStream}))
 		f.do(will, retainOp("status", "online"), retainOp("other", "value"))
 		sent := slices.Clone(f.Gateway(1).Session(hubConn).Offered(0))
 
@@ -180,14 +180,15 @@ func TestSuccessorInFlightKeepsItsPositionFromVersion18(t *testing.T) {
 }
 
 func TestRepeatedCrossSaysWhatImportersMayLackFromVersion18(t *testing.T) {
-	cross := func(number uint64, passage Passage) Op {
-		op := Op{Kind: Cross, Conn: shopConn, Message: retainOp("t", fmt.Sprint(number)).Message}
-		op.Crossing = Crossing{Offer: marks.Offer{At: marks.Position{Run: 1, Number: number}}, Passage: passage, Version: Version{Stamp: int64(number)}}
+	cross := func(number uint64, flags EnvelopeFlags) Op {
+		op := Op{Kind: PublishFromLink, Conn: shopConn, Message: retainOp("t", fmt.Sprint(number)).Message}
+		op.Envelope = LinkEnvelope{Offer: marks.Offer{At: marks.Position{Run: 1, Number: number}}, Flags: flags, Version: Version{Stamp: int64(number)}}
 		return op
 	}
-	for version, want := range map[rules.Version][]uint64{17: {0, 0, 0}, 18: {noToken, RepeatedMessage, RepeatedValue}} { // order-free: independent cases
+	wants := map[rules.Version][]uint64{17: {0, 0, 0}, 18: {noToken, uint64(RepeatedUnretained), uint64(RepeatedRetained)}}
+	for version, want := range wants { // order-free: independent cases
 		f := fixtureAt(version)
-		ops := []Op{cross(1, Resync), cross(2, 0), cross(3, 0)}
+		ops := []Op{cross(1, ResentRetained), cross(2, 0), cross(3, 0)}
 		f.do(openOp(shopConn))
 		f.do(ops...)
 		f.do(ops...)
@@ -204,7 +205,7 @@ func TestEvictionsSpareTheQueueOfAnOwnStreamFromVersion18(t *testing.T) {
 		version rules.Version
 		stream  string
 		evicted bool
-	}{{17, "S", true}, {18, "S", false}, {18, "S" + OfAccount + "B", true}} {
+	}{{17, "S", true}, {18, "S", false}, {18, "S" + ImporterSeparator + "B", true}} {
 		f := fixtureAt(test.version)
 		park := Op{Kind: Park, Conn: shopConn, Message: publishOp(0, "t", 1, 1).Message, Leaf: &LeafArgs{Stream: test.stream}}
 		f.do(openOp(shopConn), park, park)

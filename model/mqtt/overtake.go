@@ -53,7 +53,7 @@ func (s *Session) overtake(m Queued) bool {
 		}
 	}
 
-	s.touch()
+	s.markChanged()
 	m.Expires = t.held.Hold(m.Seq).Expires()
 	s.window.Add(&Delivery{Queued: m, Number: number, Overtakes: true, Size: uint32(size)}, true)
 	return true

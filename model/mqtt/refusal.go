@@ -32,7 +32,7 @@ func (a *admission) noteBlockers(blockers []blocker) {
 			a.refusalSeries++
 			b.refusal = &Refusal{Series: a.refusalSeries}
 		}
-		b.refusal.At, b.refusal.messages, b.refusal.enqueued = now, b.messages(), b.queue.Enqueued()
+		b.refusal.At, b.refusal.messages, b.refusal.enqueued = now, b.messageCount(), b.queue.Enqueued()
 	}
 }
 
@@ -56,8 +56,8 @@ func (t *Table) LargestFull(limit int, now int64) []SessionInfo {
 		case r == nil:
 			return false
 		case time.Duration(now-r.At) < refusalGap:
-			return box.messages() >= (r.messages+1)/2
-		case box.messages() != r.messages || box.queue.Enqueued() != r.enqueued:
+			return box.messageCount() >= (r.messages+1)/2
+		case box.messageCount() != r.messages || box.queue.Enqueued() != r.enqueued:
 			return false
 		default: // an offline queue can be full while it is empty, if its share is less than one message
 			return r.messages > 0 || box.owner.absent() && box.owner.lastLeft() <= r.At
@@ -76,7 +76,7 @@ type refusing struct {
 func (a *admission) noteRefusal(box *mailbox) time.Duration {
 	c, now := &box.refusing, a.table.stream.Now()
 	if c.since == 0 || c.since > now { // the clock may have been set back
-		box.touch()
+		box.markChanged()
 		c.since, c.charged = now, box.charged()
 	}
 	return time.Duration(now - c.since)
@@ -93,7 +93,7 @@ func (a *admission) noteRecovery(box *mailbox) {
 	// Any refusal in the second of these two periods would have closed the session.
 	calm := time.Duration(a.table.stream.Now()-c.since) >= 2*SlowConsumerPatience
 	if box.charged() <= c.charged/2 || calm && a.full(box, 0) == "" {
-		box.touch()
+		box.markChanged()
 		c.since, c.charged = 0, 0
 	}
 }

@@ -66,7 +66,7 @@ func (r *route) share(m Queued) {
 	t := s.table
 	t.meter.Work += cost.Of(examined, cost.Examine)
 	t.meter.Steps += examined
-	s.touch()
+	s.markChanged()
 	t.serial++
 	t.stream.Changed(codec.HeadSection)
 	s.parts -= sub.hash()
@@ -74,7 +74,7 @@ func (r *route) share(m Queued) {
 	s.parts += sub.hash()
 	r.last = sub
 	m.Shared = sub.shared
-	m.Round, m.Passage, m.PublishedAtQoS0 = 0, 0, false
+	m.Round, m.EnvelopeFlags, m.PublishedAtQoS0 = 0, 0, false
 	if t.has(rules.MQTTSharedBacklog) {
 		r.addToBacklog(sub, m)
 		return

@@ -18,38 +18,38 @@ type source struct {
 
 	// isImport is set for an Import, which brings a message from another account or system.
 	isImport bool
-	// skipsLeafQueues is set for an Import without Op.Crosses, which is only for the clients of this table.
+	// skipsLeafQueues is set for an Import without Op.EntersLeafQueues, which is only for the clients of this table.
 	skipsLeafQueues bool
-	// sendingHub is the LeafLogin.FarSystem of the hub from which the exporting account has got the message of an
+	// sendingHub is the LeafLogin.FarSystemID of the hub from which the exporting account has got the message of an
 	// Import, or 0.
 	sendingHub uint64
 
-	// crossing is nil unless the message has just come over a link.
-	crossing *Crossing
-	// onward has those flags of the message's last crossing that it keeps on further links, even if another account has
+	// envelope is nil unless the message has just come over a link.
+	envelope *LinkEnvelope
+	// relayedFlags has those flags of the message's last crossing that it keeps on further links, even if another account has
 	// imported it since.
-	onward Passage
-	// verdict says whether a retained message becomes the value of its topic. It always does (newestValue), unless it
+	relayedFlags EnvelopeFlags
+	// retainDecision says whether a retained message becomes the value of its topic. It always does (newestValue), unless it
 	// has come over a link and has lost against another value; see leafversions.go.
-	verdict retainVerdict
+	retainDecision retainDecision
 }
 
-// becomesValue reports whether a message from this source becomes the retained value of its topic.
-func (src *source) becomesValue(m *Message) bool {
-	return m.Retain && (src.verdict == newestValue || src.verdict == onlyNewVersion)
+// becomesRetained reports whether a message from this source becomes the retained value of its topic.
+func (src *source) becomesRetained(m *Message) bool {
+	return m.Retain && (src.retainDecision == newestValue || src.retainDecision == onlyNewVersion)
 }
 
-// passage returns the flags with which the message has just crossed a link. There are none if it has not come over a
+// envelopeFlags returns the flags with which the message has just crossed a link. There are none if it has not come over a
 // link.
-func (src *source) passage() Passage {
-	if src.crossing == nil {
+func (src *source) envelopeFlags() EnvelopeFlags {
+	if src.envelope == nil {
 		return 0
 	}
-	return src.crossing.Passage
+	return src.envelope.Flags
 }
 
 // reaches reports whether a subscription of a client gets the message. A message that has waited out an outage is only
 // for persistent sessions, because a clean session may not even have existed when the message was published.
 func (src *source) reaches(sub *Subscription) bool {
-	return sub.gets(src.from) && (src.passage()&Late == 0 || sub.session.lasts())
+	return sub.gets(src.from) && (!src.envelopeFlags().Has(DelayedByOutage) || sub.session.isPersistent())
 }

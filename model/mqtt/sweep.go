@@ -64,7 +64,7 @@ func (box *mailbox) hasExpired() bool {
 func (t *Table) sweepNamed(r *fields.Reader) {
 	for r.Len() > 0 {
 		if box := t.findQueue(r); box != nil && box.queue.MayExpire() {
-			box.touch()
+			box.markChanged()
 			box.queue.RemoveExpired()
 			box.owner.advance() // the next one may have another QoS
 		}

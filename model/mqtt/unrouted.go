@@ -88,7 +88,7 @@ func (u *unroutedWills) keep(clientID string, will *Message) uint64 {
 // outdate notes that a client id has connected.
 func (u *unroutedWills) outdate(clientID string) {
 	if w := u.current[clientID]; w != nil {
-		w.touch()
+		w.markChanged()
 		w.outdated = true
 		delete(u.current, clientID)
 	}

@@ -107,7 +107,7 @@ func (f *fixture) lasting() (lines []string) {
 			add(state.expiry, s.window.Counters().LastNumber, slices.Sorted(maps.Keys(state.unreleased)))
 		}
 		for _, sub := range state.subscriptions {
-			add(sub.Filter, sub.Options, sub.want&^WantedLater, sub.Reader.withoutDigests()) // that want ends with the connection
+			add(sub.Filter, sub.Options, sub.want&^WantedBySlowStream, sub.Reader.withoutDigests()) // that want ends with the connection
 		}
 		for _, d := range s.window.Deliveries() {
 			if d.QoS > 0 {

@@ -49,12 +49,12 @@ func (t *Table) clientOf(sessionID string) string {
 // derivedSessions has the sessions with a derived id by their client ids, the oldest first. It follows Table.byClientID.
 type derivedSessions map[string][]*Session
 
-// name makes a session the one with its id.
-func (s *Session) name() {
+// register makes a session the one with its id.
+func (s *Session) register() {
 	t := s.table
 	t.byClientID[s.id] = s
 	if s.leaf != nil {
-		t.leafs.add(s.leaf)
+		t.leafQueues.add(s.leaf)
 		return
 	}
 	if clientID, derived := CutDerivedID(s.id); derived {
@@ -67,8 +67,8 @@ func (s *Session) unname() {
 	t := s.table
 	delete(t.byClientID, s.id)
 	if s.leaf != nil {
-		t.leafs.remove(s.leaf)
-		if !t.leafs.hasLinkQueues() {
+		t.leafQueues.remove(s.leaf)
+		if !t.leafQueues.hasLinkQueues() {
 			t.retained.DropRemovals() // they are kept only for other systems
 		}
 		return

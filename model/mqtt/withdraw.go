@@ -41,7 +41,7 @@ func (t *Table) withdrawWill(r *fields.Reader) (withdrawn int) {
 		return 0
 	}
 
-	s.touch()
+	s.markChanged()
 	s.setWill(nil, "")
 	return 1
 }

@@ -37,7 +37,7 @@ func (sub *Subscription) setSuspended(suspended bool) {
 	}
 
 	s := sub.session
-	s.touch()
+	s.markChanged()
 	s.parts -= sub.hash()
 	sub.suspended = suspended
 	s.parts += sub.hash()
@@ -55,7 +55,7 @@ func (s *Session) withhold(op *Op) Outcome {
 	if !found || at >= len(offered) || offered[at].Received || offered[at].Withheld {
 		return Done
 	}
-	s.touch()
+	s.markChanged()
 
 	d := &offered[at]
 	owed, toAnother := s.owes(op)

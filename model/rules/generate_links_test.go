@@ -33,15 +33,15 @@ func (g *generator) linkOp() mqtt.Op {
 	case n < 28:
 		op.Kind, op.SessionExpiry = mqtt.Disconnect, mqtt.NeverExpires
 	case n < 45:
-		op.Kind, op.Leaf.Whole = mqtt.SelectLeaf, g.oneIn(2)
-		op.Leaf.Interests = []mqtt.Interest{{Pattern: g.filter(), Want: mqtt.Want(g.IntN(8))}}
-		op.Leaf.Received = pick(g, nil, nil, &marks.List{})
+		op.Kind, op.Leaf.IsCompleteList = mqtt.SetLeafFilters, g.oneIn(2)
+		op.Leaf.Filters = []mqtt.LinkFilter{{Pattern: g.filter(), Want: mqtt.Want(g.IntN(8))}}
+		op.Leaf.ReceivedPositions = pick(g, nil, nil, &marks.List{})
 		if g.version.Has(rules.MQTTSendersKeepOverflow) && g.oneIn(3) {
-			op.Leaf.Interests[0].Want |= mqtt.WantedByStream | mqtt.WantedLater
+			op.Leaf.Filters[0].Want |= mqtt.WantedByStream | mqtt.WantedBySlowStream
 			op.Leaf.SlowStreams = "R"
 		}
 	case n < 55:
-		op.Kind, op.Leaf.Through, op.Leaf.Forbidden = mqtt.AckLeaf, g.Uint64N(20), g.Uint64N(2)
+		op.Kind, op.Leaf.AckedThrough, op.Leaf.ForbiddenCount = mqtt.AckLeaf, g.Uint64N(20), g.Uint64N(2)
 	case n < 60:
 		op.Kind, op.Message, op.Leaf.Stream = mqtt.Park, g.mqttMessage(), "R"
 		if g.version.Has(rules.MQTTSendersKeepOverflow) && marks.CanCarry(op.Message.Header) {
@@ -49,16 +49,16 @@ func (g *generator) linkOp() mqtt.Op {
 			op.Message.Header = offer.AppendHeader(nil, op.Message.Header)
 		}
 	case n < 80:
-		op.Kind, op.Message, op.Unshared = pick(g, mqtt.Cross, mqtt.Cross, mqtt.Cross, mqtt.CrossBy), g.mqttMessage(), g.oneIn(4)
-		op.Crossing = mqtt.Crossing{
-			Offer:   marks.Offer{At: marks.Position{Run: 1 + g.Uint64N(50), Number: g.Uint64N(30)}},
-			Passage: pick(g, 0, 0, mqtt.Passage(g.IntN(16))), Publisher: g.Uint32N(2),
+		op.Kind, op.Message, op.SkipsSharedSubs = pick(g, mqtt.PublishFromLink, mqtt.PublishFromLink, mqtt.PublishFromLink, mqtt.SkipFromLink), g.mqttMessage(), g.oneIn(4)
+		op.Envelope = mqtt.LinkEnvelope{
+			Offer: marks.Offer{At: marks.Position{Run: 1 + g.Uint64N(50), Number: g.Uint64N(30)}},
+			Flags: pick(g, 0, 0, mqtt.EnvelopeFlags(g.IntN(16))), Publisher: g.Uint32N(2),
 			Version: mqtt.Version{Stamp: g.now + g.Int64N(4e9) - 2e9},
 		}
 	case n < 90:
-		op.Kind, op.Message, op.Crosses, op.Delivered = mqtt.Import, g.mqttMessage(), g.oneIn(2), g.oneIn(8)
-		if g.version.Has(rules.MQTTImportsCrossOn) && op.Crosses && g.oneIn(2) {
-			op.Arrival = mqtt.Arrival{Passage: pick(g, 0, mqtt.Late, mqtt.Resync), Hub: pick(g, 0, g.leafLogin().FarSystem())}
+		op.Kind, op.Message, op.EntersLeafQueues, op.Delivered = mqtt.Import, g.mqttMessage(), g.oneIn(2), g.oneIn(8)
+		if g.version.Has(rules.MQTTImportsCrossOn) && op.EntersLeafQueues && g.oneIn(2) {
+			op.Arrival = mqtt.Arrival{Flags: pick(g, 0, mqtt.DelayedByOutage, mqtt.ResentRetained), Hub: pick(g, 0, g.leafLogin().FarSystemID())}
 			op.Arrival.At, op.Arrival.Repeated = marks.Position{Run: g.Uint64N(3), Number: g.Uint64N(8)}, g.oneIn(2)
 		}
 	default:
@@ -74,20 +74,20 @@ func (g *generator) linkOp() mqtt.Op {
 
 func (g *generator) leafLogin() *mqtt.LeafLogin {
 	if g.oneIn(10) {
-		return &mqtt.LeafLogin{Stream: "R"}
+		return &mqtt.LeafLogin{ParkedStream: "R"}
 	}
 
-	login := &mqtt.LeafLogin{Name: pick(g, "a", "b"), System: 1 + g.Uint64N(2), Sends: mqtt.FromLeafNode, Everything: !g.oneIn(4), Isolated: g.oneIn(6)}
+	login := &mqtt.LeafLogin{Name: pick(g, "a", "b"), SystemHash: 1 + g.Uint64N(2), MessageOrigin: mqtt.FromLeafNode, WantsEverything: !g.oneIn(4), Isolated: g.oneIn(6)}
 	if g.oneIn(3) {
-		login.Up, login.Sends, login.Remote = true, mqtt.FromHub, 1
+		login.IsHub, login.MessageOrigin, login.RemoteID = true, mqtt.FromHub, 1
 	}
 	if g.oneIn(6) {
-		login.Rules.Deny = []string{pick(g, "s.b", mqtt.RetainedPrefix+">")}
+		login.Permissions.Deny = []string{pick(g, "s.b", mqtt.RetainedPrefix+">")}
 	}
 	if g.version.Has(rules.MQTTSitesKeepQueues) && !g.oneIn(4) {
 		login.Identity = mqtt.LeafIdentity{
-			Account: 1, User: g.Uint64N(3), Directory: g.Uint64N(3), Domain: pick(g, "", "d"), Named: !g.oneIn(3), Restored: g.oneIn(4),
-			Continuity: mqtt.NewContinuity(g.Uint64N(3), []string{pick(g, "x", "y", "z")}),
+			Account: 1, User: g.Uint64N(3), Directory: g.Uint64N(3), Domain: pick(g, "", "d"), HasConfiguredName: !g.oneIn(3), Restored: g.oneIn(4),
+			History: mqtt.NewLinkHistory(g.Uint64N(3), []string{pick(g, "x", "y", "z")}),
 		}
 	}
 	return login

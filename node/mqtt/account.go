@@ -52,9 +52,9 @@ func (s *Service) accountFor(a *multiraft.Account) *account {
 	}
 	acct = &account{service: s}
 	acct.Gateway = gateway.New(&s.local, a, acct)
-	acct.imports = imports.New(&s.local, acct.Gateway, s.leafEnds.SpreadUnqueued)
-	acct.leafQueues = s.leafEnds.Bind(acct.Gateway, acct.imports)
-	acct.Core.Routes().Subscribe(&subs.Sub{Receiver: acct, Pattern: acct.Inbox + "*", NoImports: true})
+	acct.imports = imports.New(&s.local, acct.Gateway, s.leafLinks.SpreadUnqueued)
+	acct.leafQueues = s.leafLinks.Bind(acct.Gateway, acct.imports)
+	acct.BrokerAccount.Routes().Subscribe(&subs.Sub{Receiver: acct, Pattern: acct.Inbox + "*", NoImports: true})
 	s.accounts[a.Name()] = acct
 	return acct
 }
@@ -66,8 +66,8 @@ func (acct *account) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		acct.Created(m)
 	case bytes.HasPrefix(token, []byte(willToken)):
 		acct.willAnswered(token[len(willToken):], m)
-	case bytes.HasPrefix(token, []byte(leafqueue.BatchToken)):
-		acct.service.leafEnds.BatchAnswered(token[len(leafqueue.BatchToken):], m)
+	case bytes.HasPrefix(token, []byte(leafqueue.BatchReplyPrefix)):
+		acct.service.leafLinks.BatchAnswered(token[len(leafqueue.BatchReplyPrefix):], m)
 	default:
 		acct.captures.answered(token, m)
 	}
@@ -96,8 +96,8 @@ func (acct *account) needed() bool {
 	if acct.clients > 0 || acct.Ops.Len() > ofHolds || len(acct.posts.waiting) > 0 {
 		return true
 	}
-	// A hold does not bring back a stream that has been deleted; see leafqueue.Account.whyNoSessionStream.
-	return holds+ofHolds > 0 && acct.service.hasSessions(acct.Core)
+	// A link does not bring back a stream that has been deleted; see leafqueue.Account.whyNoSessionStream.
+	return holds+ofHolds > 0 && acct.service.hasSessions(acct.BrokerAccount)
 }
 
 // idle reports whether the account has no connection, and waits for nothing.
@@ -118,7 +118,7 @@ func (acct *account) flush() {
 	s.Accounts.WorkFor(acct.Account)
 	acct.dirty = false
 	if acct.Pauses.Active() && acct.Pauses.Advance() {
-		s.leafEnds.ReviewSoon() // Service.Flush reviews the ends before it comes here again
+		s.leafLinks.ReviewSoon() // Service.Flush reviews the links before it comes here again
 	}
 	acct.imports.Drain()
 	acct.advancePosts()
@@ -219,7 +219,9 @@ func (acct *account) Expelled() {
 }
 
 // Parked implements gateway.Owner.
-func (acct *account) Parked(streams gatewaywire.ParkedStreams) { acct.leafQueues.Parked(streams) }
+func (acct *account) Parked(streams gatewaywire.ParkedStreams) {
+	acct.leafQueues.SetParkedStreams(streams)
+}
 
 // Unblocked implements gateway.Owner.
 func (acct *account) Unblocked() { acct.leafQueues.Unblocked() }

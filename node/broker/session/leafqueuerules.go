@@ -32,7 +32,7 @@ func (q *QueueLink) restrict(granted auth.Rules) {
 	plain := func(entries []string) []string {
 		return slices.DeleteFunc(slices.Clone(entries), func(entry string) bool { return !subject.Valid(entry) })
 	}
-	q.rules.Listed, q.rules.Allow = len(granted.Allow) > 0, plain(granted.Allow)
+	q.rules.HasAllowList, q.rules.Allow = len(granted.Allow) > 0, plain(granted.Allow)
 	q.rules.Deny = append(q.rules.Deny, plain(granted.Deny)...)
 }
 
@@ -48,13 +48,13 @@ func (q *QueueLink) Login(system uint64) *mqtt.LeafLogin {
 	// The user is part of the identity, so that no leaf node can take the queue of another user by naming its system.
 	name := cmp.Or(l.remote.cluster, l.remote.name, "unnamed")
 	login := &mqtt.LeafLogin{
-		Name:   strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "?"),
-		System: digest(system, len(l.remote.account), l.remote.account, l.session.identity.User),
-		IsHub:  l.link.Up, Isolated: q.Isolated(), Rules: q.rules,
+		Name:       strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "?"),
+		SystemHash: digest(system, len(l.remote.account), l.remote.account, l.session.identity.User),
+		IsHub:      l.link.Up, Isolated: q.Isolated(), Permissions: q.rules,
 	}
 	login.Identity = mqtt.LeafIdentity{
 		Account: digest(l.remote.account), Domain: strings.ToValidUTF8(l.link.Domain[:min(len(l.link.Domain), nameBytesMax)], "?"),
-		Named: name != l.remote.id && cmp.Or(l.remote.cluster, l.remote.name) != "",
+		HasConfiguredName: name != l.remote.id && cmp.Or(l.remote.cluster, l.remote.name) != "",
 	}
 	if user, lasting := l.session.identity.SessionUser(); lasting {
 		login.Identity.User = digest(user)
@@ -63,13 +63,13 @@ func (q *QueueLink) Login(system uint64) *mqtt.LeafLogin {
 		login.Identity.Directory = digest(system)
 	}
 	if l.uplink != nil {
-		login.Remote, login.SoleRemote = digest(l.uplink.Remote), !l.uplink.HasSiblings
+		login.RemoteID, login.IsOnlyRemote = digest(l.uplink.Remote), !l.uplink.HasSiblings
 	}
 	if l.link.Up {
-		login.Sends |= mqtt.FromHub
+		login.MessageOrigin |= mqtt.FromHub
 	}
 	if !l.leadsToOwnHub() {
-		login.Sends |= mqtt.FromLeafNode
+		login.MessageOrigin |= mqtt.FromLeafNode
 	}
 	return login
 }
@@ -80,7 +80,7 @@ func (q *QueueLink) SendsNothing() string {
 		all := prefix + ">"
 		covers := func(denied string) bool { return subject.Subset(all, denied) }
 		overlaps := func(allowed string) bool { _, some := subject.Intersection(all, allowed); return some }
-		return !slices.ContainsFunc(q.rules.Deny, covers) && (!q.rules.Listed || slices.ContainsFunc(q.rules.Allow, overlaps))
+		return !slices.ContainsFunc(q.rules.Deny, covers) && (!q.rules.HasAllowList || slices.ContainsFunc(q.rules.Allow, overlaps))
 	}
 	if permitsSome(subs.QueuedPrefix) || permitsSome(subs.RetainedPrefix) {
 		return ""

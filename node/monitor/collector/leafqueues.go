@@ -127,7 +127,7 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 	case s.Leaf.Stream != "":
 		p.What = fmt.Sprintf("the stream %q does not take %s from leaf connections", s.Leaf.Stream, backlog)
 		p.Remedy = "Make room in that stream, or start its servers. It then gets the messages in order."
-		if !mqtt.OfImporter(s.Leaf.Stream) {
+		if !mqtt.IsImporterStream(s.Leaf.Stream) {
 			p.What += "; further messages wait at their senders"
 			d.add(p)
 			return
@@ -140,7 +140,7 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 		p.What = fmt.Sprintf("%.256q has been replaced by a system without a stream for %.256q, so the link keeps a backlog of %s",
 			s.Leaf.Name, s.Leaf.Awaited, backlog)
 		p.Remedy = fmt.Sprintf("Restore or create that stream there. The backlog crosses without it %.0f minutes after the new system first answered.",
-			mqtt.StreamPatience.Minutes())
+			mqtt.MissingStreamTimeout.Minutes())
 	case s.Connected:
 		p.What = fmt.Sprintf("the link to %.256q is up, but has yet to carry %s", s.Leaf.Name, backlog)
 		p.Remedy = "After an outage, the backlog shrinks by itself. If it grows, give the link more bandwidth, or deny topics that need not cross it."

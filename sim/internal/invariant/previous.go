@@ -98,8 +98,8 @@ func tooNewOperation(ops []byte) string {
 		if args := op.Leaf; args != nil && args.Login != nil && args.Login.Identity != (mqtt.LeafIdentity{}) {
 			return "the login of a leaf queue with an identity"
 		}
-		later := func(i mqtt.Interest) bool { return i.Want > previousWants }
-		if args := op.Leaf; args != nil && (args.SlowStreams != "" || slices.ContainsFunc(args.Interests, later)) {
+		later := func(i mqtt.LinkFilter) bool { return i.Want > previousWants }
+		if args := op.Leaf; args != nil && (args.SlowStreams != "" || slices.ContainsFunc(args.Filters, later)) {
 			return "filters for a stream that is far behind"
 		}
 	}

@@ -165,7 +165,7 @@ func (m *Monitor) noteQueuedMessages(at applied, effects []effect.Effect) {
 		op := &ops[i]
 		isNewCross := after.noteCrossed(s.MQTT(), op)
 		// The table skips a retained message from another site if it has a newer value.
-		if op.Kind == mqtt.Publish || op.Kind == mqtt.Cross && isNewCross && !op.Message.Retain {
+		if op.Kind == mqtt.Publish || op.Kind == mqtt.PublishFromLink && isNewCross && !op.Message.Retain {
 			m.checker.judgeQueues(op, before, after, storedUnder(op.Message.Subject, effects))
 		}
 	}
@@ -192,8 +192,8 @@ func (q *queueView) asksFor(op *mqtt.Op) bool {
 	promised := mqtt.WantedBySession
 	switch {
 	case op.Kind == mqtt.Publish && q.Connected:
-		promised |= mqtt.WantedByStream | mqtt.WantedLive
-	case op.Kind == mqtt.Publish, q.Leaf.Dialed && op.Crossing.Passage&(mqtt.Sideways|mqtt.Resync) == 0:
+		promised |= mqtt.WantedByStream | mqtt.WantedWhileLinked
+	case op.Kind == mqtt.Publish, q.Leaf.Dialed && op.Envelope.Flags&(mqtt.BetweenLeafNodes|mqtt.ResentRetained) == 0:
 		// The streams of one leaf node are not promised the messages of another, so a relayed message counts only on its way to a hub.
 		promised |= mqtt.WantedByStream
 	}
@@ -218,12 +218,12 @@ func mayHaveTaken(before, after *queueView, stored []uint64) bool {
 
 // noteCrossed reports whether the table has taken the position of an operation for the first time, as opposed to refusing or skipping it.
 func (v *tableView) noteCrossed(table *mqtt.Table, op *mqtt.Op) bool {
-	at := op.Crossing.At
-	if op.Kind != mqtt.Cross && op.Kind != mqtt.CrossBy || v.crossed.Passed(at) {
+	at := op.Envelope.At
+	if op.Kind != mqtt.PublishFromLink && op.Kind != mqtt.SkipFromLink || v.crossed.Passed(at) {
 		return false
 	}
 	for id := range v.queues { // order-free: any one decides
-		if table.Session(id).Received().Passed(at) {
+		if table.Session(id).ReceivedPositions().Passed(at) {
 			v.crossed.Advance(at)
 			return true
 		}

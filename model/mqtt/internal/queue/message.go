@@ -28,8 +28,8 @@ type Message struct {
 
 	// The last two fields are zero outside leaf queues.
 
-	// Passage has the bits of an mqtt.Passage, which say how the message has come into the queue. Passage < 1<<PassageBits.
-	Passage uint8
+	// EnvelopeFlags has the bits of an mqtt.EnvelopeFlags, which say how the message has come into the queue. EnvelopeFlags < 1<<EnvelopeFlagBits.
+	EnvelopeFlags uint8
 	// PublishedAtQoS0 is set if the publisher has got no acknowledgement. QoS cannot tell, because it is 1 for all messages of a leaf queue.
 	PublishedAtQoS0 bool
 }
@@ -37,12 +37,12 @@ type Message struct {
 // Kind says who receives the messages of a queue. The encoding of a message does not say that, and can be decoded only with it.
 type Kind struct{ Leaf bool }
 
-// A leaf queue has neither subscription identifiers nor rounds. So the encoding has Passage in the low bits of the identifier, and
+// A leaf queue has neither subscription identifiers nor rounds. So the encoding has EnvelopeFlags in the low bits of the identifier, and
 // PublishedAtQoS0 as the round 1.
 const (
-	// PassageBits is the number of bits in Message.Passage.
-	PassageBits = 4
-	roundOfQoS0 = 1
+	// EnvelopeFlagBits is the number of bits in Message.EnvelopeFlags.
+	EnvelopeFlagBits = 4
+	roundOfQoS0      = 1
 	// initialBit is set in the encoded round of an initial message. Only shared subscriptions have rounds, so earlier releases ignore it.
 	initialBit = 0x80
 )
@@ -50,7 +50,7 @@ const (
 // Expired reports whether the lifetime of the message has ended.
 func (m *Message) Expired(now int64) bool { return m.Expires != 0 && m.Expires <= now }
 
-func (m *Message) encodedIdentifier() uint64 { return uint64(m.Identifier) | uint64(m.Passage) }
+func (m *Message) encodedIdentifier() uint64 { return uint64(m.Identifier) | uint64(m.EnvelopeFlags) }
 
 func (m *Message) encodedRound() uint8 {
 	return m.Round | uint8(codec.Bit(m.PublishedAtQoS0))*roundOfQoS0 | uint8(codec.Bit(m.Initial))*initialBit
@@ -78,8 +78,8 @@ func (k Kind) Interpret(m *Message) {
 		return
 	}
 
-	const passageMask = 1<<PassageBits - 1
-	m.Passage, m.Identifier = uint8(m.Identifier&passageMask), m.Identifier&^passageMask
+	const flagsMask = 1<<EnvelopeFlagBits - 1
+	m.EnvelopeFlags, m.Identifier = uint8(m.Identifier&flagsMask), m.Identifier&^flagsMask
 	if m.Round == roundOfQoS0 {
 		m.PublishedAtQoS0, m.Round = true, 0
 	}

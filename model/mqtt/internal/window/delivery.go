@@ -31,8 +31,8 @@ type Delivery struct {
 // Queued names the message within a Delivery.
 type Queued = queue.Message
 
-// RunBits is the number of bits in Delivery.Run. The encoding has them in the identifier, above the passage.
-const RunBits = 32 - queue.PassageBits
+// RunBits is the number of bits in Delivery.Run. The encoding has them in the identifier, above the envelope flags.
+const RunBits = 32 - queue.EnvelopeFlagBits
 
 // Overhead stands for the subject and the framing of a stored message, which Delivery.Size lacks.
 const Overhead = 64
@@ -56,9 +56,9 @@ func (d *Delivery) charge() int64 {
 }
 
 // EncodedIdentifier returns the number that checkpoints and the frames between servers have in the place of Identifier. For a delivery
-// of a leaf queue it consists of the run and the passage.
+// of a leaf queue it consists of the run and the envelope flags.
 func (d *Delivery) EncodedIdentifier() uint32 {
-	return d.Identifier | d.Run<<queue.PassageBits | uint32(d.Passage)
+	return d.Identifier | d.Run<<queue.EnvelopeFlagBits | uint32(d.EnvelopeFlags)
 }
 
 // encoded returns the message with the run in the place that the encoding has for it.
@@ -71,7 +71,7 @@ func (d *Delivery) encoded() Queued {
 // interpret undoes encoded, for a delivery that has just been read.
 func (d *Delivery) interpret(kind queue.Kind) {
 	if kind.Interpret(&d.Queued); kind.Leaf {
-		d.Run, d.Identifier = d.Identifier>>queue.PassageBits, 0
+		d.Run, d.Identifier = d.Identifier>>queue.EnvelopeFlagBits, 0
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 
 // Checkpoints and archives have the fields of a leaf queue in the places of the identifier and the round.
 func TestTheKindOfAQueueDecidesWhatAnEncodingMeans(t *testing.T) {
-	ofLeafQueue := Delivery{Queued: Queued{Seq: 7, QoS: 1, Passage: 5, PublishedAtQoS0: true, Initial: true}, Run: 1<<RunBits - 1}
+	ofLeafQueue := Delivery{Queued: Queued{Seq: 7, QoS: 1, EnvelopeFlags: 5, PublishedAtQoS0: true, Initial: true}, Run: 1<<RunBits - 1}
 	ofClient := Delivery{Queued: Queued{Seq: 7, QoS: 1, Identifier: 0xfffffff5, Round: 1, Initial: true}}
 	if ofLeafQueue.hash() != ofClient.hash() {
 		t.Error("two deliveries with one encoding have different hashes")

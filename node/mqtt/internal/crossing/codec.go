@@ -29,15 +29,15 @@ import (
 // The flags of a Message, which take the lower half of one byte.
 const (
 	flagRetain = 1 << iota
-	flagUnshared
+	flagSkipsSharedSubs
 	// flagNewRun says that the run of the position follows. Without this flag, the run is that of the previous message
 	// with a position.
 	flagNewRun
 	flagForbidden
 )
 
-// passageShift puts the mqtt.Passage of a Message into the upper half of the byte with its flags.
-const passageShift = 4
+// envelopeFlagsShift puts the mqtt.EnvelopeFlags of a Message into the upper half of the byte with its flags.
+const envelopeFlagsShift = 4
 
 // Writer encodes the frames of one connection. The zero value is ready to use.
 type Writer struct {
@@ -53,44 +53,48 @@ func (w *Writer) Add(f *Frame) {
 	w.head = append(w.head[:0], byte(f.Kind))
 	var payload []byte
 	switch f.Kind {
-	case Greeting:
-		w.addHello(&f.Hello)
-	case Wanted:
-		w.head = mqtt.AppendInterests(w.head, f.Interests)
-		w.head = fields.AppendBool(w.head, f.Complete)
-		w.head = mqtt.AppendReceived(w.head, f.Received)
+	case GreetingFrame:
+		w.addGreeting(&f.Greeting)
+	case FiltersFrame:
+		w.head = mqtt.AppendLinkFilters(w.head, f.Filters)
+		w.head = fields.AppendBool(w.head, f.IsCompleteList)
+		w.head = mqtt.AppendReceivedPositions(w.head, f.ReceivedPositions)
 		if f.SlowStreams != "" {
-			w.head = fields.AppendText(w.head, f.SlowStreams[:min(len(f.SlowStreams), textBytesMax)])
+			w.head = fields.AppendText(w.head, truncated(f.SlowStreams))
 		}
-	case Message:
+	case MessageFrame:
 		w.addItem(&f.Item)
 		payload = f.Item.Payload
-	case Ack:
-		w.head = binary.AppendUvarint(f.Through.Append(w.head), f.Forbidden)
+	case AckFrame:
+		w.head = binary.AppendUvarint(f.AckedThrough.Append(w.head), f.ForbiddenCount)
 	}
 	w.Bytes = binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload)))
 	w.Bytes = append(append(w.Bytes, w.head...), payload...)
 }
 
-// addHello appends the fields of a Greeting to w.head.
-func (w *Writer) addHello(h *Hello) {
-	w.head = append(w.head, byte(h.Readiness))
-	w.head = fields.AppendText(w.head, h.Reason[:min(len(h.Reason), textBytesMax)])
-	w.head = binary.AppendUvarint(w.head, h.System)
-	for _, flag := range [...]bool{h.HasSessionStream, h.WantsEverything, h.IsPrimary, h.JetStreamElsewhere, h.Restored, h.KeepsOverflow} {
+// truncated cuts a text for operators to the length that a frame may carry.
+func truncated(text string) string { return text[:min(len(text), textBytesMax)] }
+
+// addGreeting appends the fields of a Greeting to w.head.
+func (w *Writer) addGreeting(g *Greeting) {
+	w.head = append(w.head, byte(g.Readiness))
+	w.head = fields.AppendText(w.head, truncated(g.Reason))
+	w.head = binary.AppendUvarint(w.head, g.SystemID)
+	flags := [...]bool{g.HasSessionStream, g.WantsEverything, g.IsPrimary, g.JetStreamElsewhere, g.Restored, g.KnowsSlowStreams}
+	for _, flag := range flags {
 		w.head = fields.AppendBool(w.head, flag)
 	}
-	w.head = h.Continuity.Append(w.head)
+	w.head = g.History.Append(w.head)
 }
 
 // addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
 func (w *Writer) addItem(it *Item) {
-	flags := byte(it.Passage) << passageShift
+	flags := byte(it.Flags) << envelopeFlagsShift
 	if it.Retain {
 		flags |= flagRetain
 	}
-	if it.Unshared {
-		flags |= flagUnshared
+	if it.SkipsSharedSubs {
+		flags |= flagSkipsSharedSubs
 	}
 	if it.Forbidden {
 		flags |= flagForbidden
@@ -145,14 +149,14 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	r.rest = r.rest[n+int(size):]
 	*f = Frame{Kind: Kind(body.Byte())}
 	switch f.Kind {
-	case Greeting:
-		f.Hello = readHello(&body)
-	case Wanted:
-		readWanted(&body, f)
-	case Message:
+	case GreetingFrame:
+		f.Greeting = readGreeting(&body)
+	case FiltersFrame:
+		readFilters(&body, f)
+	case MessageFrame:
 		r.readItem(&body, &f.Item)
-	case Ack:
-		f.Through, f.Forbidden = marks.ReadPosition(&body), body.Uvarint()
+	case AckFrame:
+		f.AckedThrough, f.ForbiddenCount = marks.ReadPosition(&body), body.Uvarint()
 	}
 	if body.Failed() {
 		return false, ErrMalformed
@@ -160,24 +164,24 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	return true, nil
 }
 
-// readHello decodes the output of addHello.
-func readHello(body *fields.Reader) Hello {
-	h := Hello{
-		Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), System: body.Uvarint(),
+// readGreeting decodes the output of addGreeting.
+func readGreeting(body *fields.Reader) Greeting {
+	g := Greeting{
+		Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), SystemID: body.Uvarint(),
 		HasSessionStream: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
 	}
 	if body.Len() > 0 { // Weir 0.14.0 ends the frame here
-		h.Restored, h.KeepsOverflow, h.Continuity = body.Bool(), body.Bool(), mqtt.ReadContinuity(body)
+		g.Restored, g.KnowsSlowStreams, g.History = body.Bool(), body.Bool(), mqtt.ReadLinkHistory(body)
 	}
-	if h.Readiness > Unable || len(h.Reason) > textBytesMax {
+	if g.Readiness > CannotQueue || len(g.Reason) > textBytesMax {
 		body.Fail()
 	}
-	return h
+	return g
 }
 
-// readWanted decodes the fields of a frame of the kind Wanted.
-func readWanted(body *fields.Reader, f *Frame) {
-	f.Interests, f.Complete, f.Received = mqtt.ReadInterests(body), body.Bool(), mqtt.ReadReceived(body)
+// readFilters decodes the fields of a FiltersFrame.
+func readFilters(body *fields.Reader, f *Frame) {
+	f.Filters, f.IsCompleteList, f.ReceivedPositions = mqtt.ReadLinkFilters(body), body.Bool(), mqtt.ReadReceivedPositions(body)
 	if body.Len() > 0 { // an empty SlowStreams is left out
 		f.SlowStreams = string(body.Bytes())
 	}
@@ -189,7 +193,9 @@ func readWanted(body *fields.Reader, f *Frame) {
 // readItem decodes the output of addItem, and the payload behind it.
 func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	flags := body.Byte()
-	it.Retain, it.Unshared, it.Passage = flags&flagRetain != 0, flags&flagUnshared != 0, mqtt.Passage(flags>>passageShift)
+	it.Flags = mqtt.EnvelopeFlags(flags >> envelopeFlagsShift)
+	it.Retain = flags&flagRetain != 0
+	it.SkipsSharedSubs = flags&flagSkipsSharedSubs != 0
 	it.Forbidden = flags&flagForbidden != 0
 	if flags&flagNewRun != 0 {
 		r.run = body.Fixed64()
@@ -207,5 +213,5 @@ func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	}
 	it.Expiry = uint32(body.Uvarint())
 	it.Subject, it.Header, it.Payload = body.Bytes(), body.Bytes(), body.Bytes()
-	it.Ack = it.At
+	it.AckPosition = it.At
 }

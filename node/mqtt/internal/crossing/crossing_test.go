@@ -25,19 +25,19 @@ func marksAt(number uint64) *marks.List {
 }
 
 func TestMarksAreSubmittedUntilTheyAreRecorded(t *testing.T) {
-	var s Selection
-	for _, f := range []Frame{{Complete: true, Received: marksAt(9)}, {Complete: true, Received: marksAt(2)}, {}} {
+	var s IncomingFilters
+	for _, f := range []Frame{{IsCompleteList: true, ReceivedPositions: marksAt(9)}, {IsCompleteList: true, ReceivedPositions: marksAt(2)}, {}} {
 		if err := s.Apply(&f); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s.Recorded(&mqtt.LeafArgs{})
-	s.Recorded(&mqtt.LeafArgs{Received: marksAt(9)})
-	if got := s.CompleteArgs().Received; got == nil || got.Sum() != marksAt(2).Sum() {
+	s.Recorded(&mqtt.LeafArgs{ReceivedPositions: marksAt(9)})
+	if got := s.CompleteArgs().ReceivedPositions; got == nil || got.Sum() != marksAt(2).Sum() {
 		t.Errorf("the marks %v are submitted, want those of the restored end", got)
 	}
-	s.Recorded(&mqtt.LeafArgs{Received: marksAt(2)})
-	if got := s.CompleteArgs().Received; got != nil {
+	s.Recorded(&mqtt.LeafArgs{ReceivedPositions: marksAt(2)})
+	if got := s.CompleteArgs().ReceivedPositions; got != nil {
 		t.Errorf("the marks %v are submitted again", got)
 	}
 }
@@ -45,25 +45,25 @@ func TestMarksAreSubmittedUntilTheyAreRecorded(t *testing.T) {
 func TestFramesSurviveAnyCuts(t *testing.T) {
 	numbered := func(run, number uint64) Item {
 		at := marks.Position{Run: run, Number: number}
-		it := Item{Message: mqtt.Message{Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p"), Expiry: 3}, Ack: at}
-		it.At, it.Publisher, it.Passage = at, 77, mqtt.Late|mqtt.Replaced
+		it := Item{Message: mqtt.Message{Subject: []byte("a"), Header: []byte("h"), Payload: []byte("p"), Expiry: 3}, AckPosition: at}
+		it.At, it.Publisher, it.Flags = at, 77, mqtt.DelayedByOutage|mqtt.ReplacedRetained
 		return it
 	}
 	retained := numbered(6, 3)
 	retained.Retain, retained.Version = true, mqtt.Version{Stamp: 1 << 60, Checksum: 9}
 	frames := []Frame{
-		{Kind: Greeting, Hello: Hello{Readiness: Unable, Reason: strings.Repeat("x", textBytesMax), System: 1 << 63, IsPrimary: true}},
-		{Kind: Greeting, Hello: Hello{Readiness: Able, Continuity: mqtt.NewContinuity(3, strings.Fields("a b c d e f g h i"))}},
-		{Kind: Wanted, Interests: []mqtt.Interest{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, Complete: true, Received: marksAt(4)},
-		{Kind: Wanted, Received: &marks.List{}},
-		{Kind: Wanted},
-		{Kind: Message, Item: numbered(5, 1)},
-		{Kind: Message, Item: Item{Message: mqtt.Message{Subject: []byte("plain")}, Unshared: true}},
-		{Kind: Message, Item: numbered(5, 2)},
-		{Kind: Message, Item: retained},
-		{Kind: Ack, Through: marks.Position{Run: 8, Number: 9}},
-		{Kind: Lost},
-		{Kind: Lost + 1},
+		{Kind: GreetingFrame, Greeting: Greeting{Readiness: CannotQueue, Reason: strings.Repeat("x", textBytesMax), SystemID: 1 << 63, IsPrimary: true}},
+		{Kind: GreetingFrame, Greeting: Greeting{Readiness: CanQueue, History: mqtt.NewLinkHistory(3, strings.Fields("a b c d e f g h i"))}},
+		{Kind: FiltersFrame, Filters: []mqtt.LinkFilter{{Pattern: "a.>", Want: mqtt.WantedByStream}, {Pattern: "b"}}, IsCompleteList: true, ReceivedPositions: marksAt(4)},
+		{Kind: FiltersFrame, ReceivedPositions: &marks.List{}},
+		{Kind: FiltersFrame},
+		{Kind: MessageFrame, Item: numbered(5, 1)},
+		{Kind: MessageFrame, Item: Item{Message: mqtt.Message{Subject: []byte("plain")}, SkipsSharedSubs: true}},
+		{Kind: MessageFrame, Item: numbered(5, 2)},
+		{Kind: MessageFrame, Item: retained},
+		{Kind: AckFrame, AckedThrough: marks.Position{Run: 8, Number: 9}},
+		{Kind: QueueLostFrame},
+		{Kind: QueueLostFrame + 1},
 	}
 	var w Writer
 	for i := range frames {
@@ -94,8 +94,8 @@ func TestMalformedFramesFail(t *testing.T) {
 		"too large":       {0xff, 0x7f},
 		"endless length":  bytes.Repeat([]byte{0xff}, 11),
 		"empty":           {0},
-		"cut message":     {2, byte(Message), 0},
-		"invalid pattern": {7, byte(Wanted), 1, 1, '.', 1, 0, 0},
+		"cut message":     {2, byte(MessageFrame), 0},
+		"invalid pattern": {7, byte(FiltersFrame), 1, 1, '.', 1, 0, 0},
 	} {
 		var r Reader
 		r.Add(data)
@@ -108,17 +108,17 @@ func TestMalformedFramesFail(t *testing.T) {
 // TestFiltersCoverAllThatIsWanted holds the other end's selection to what is wanted, below and beyond the bounds.
 func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 	for _, test := range []struct{ count, tokenBytes int }{{FiltersMax, 1}, {FiltersMax + 1, 1}, {5 * FiltersMax, 1}, {100, FilterBytesMax / 50}} {
-		var f Filters
-		var s Selection
+		var f OutgoingFilters
+		var s IncomingFilters
 		f.Reset()
 		name := func(i int) string {
 			return fmt.Sprintf("cmd.shop%d.%s%d", i%40, strings.Repeat("x", test.tokenBytes), i)
 		}
 		sent := 0
 		set := func(i int, want mqtt.Want) {
-			f.Set(Sessions, name(i), want)
+			f.SetForSessions(name(i), want)
 			if frame, due := f.TakeFrame(); due {
-				sent += len(frame.Interests)
+				sent += len(frame.Filters)
 				if err := s.Apply(&frame); err != nil {
 					t.Fatalf("%+v: %v", test, err)
 				}
@@ -129,9 +129,9 @@ func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 		}
 		set(0, 0)
 
-		told := s.CompleteArgs().Interests
+		told := s.CompleteArgs().Filters
 		covered := func(i int) bool {
-			return slices.ContainsFunc(told, func(in mqtt.Interest) bool { return subject.Subset(name(i), in.Pattern) })
+			return slices.ContainsFunc(told, func(in mqtt.LinkFilter) bool { return subject.Subset(name(i), in.Pattern) })
 		}
 		for i := 1; i < test.count; i++ {
 			if !covered(i) {
@@ -146,18 +146,18 @@ func TestFiltersCoverAllThatIsWanted(t *testing.T) {
 
 // TestFiltersThatHardlyMergeBecomeOne uses pairs of filters. A wildcard cannot stand for their first token, so each column merges one pair.
 func TestFiltersThatHardlyMergeBecomeOne(t *testing.T) {
-	var f Filters
+	var f OutgoingFilters
 	f.Reset()
 	for i := range FiltersMax + columnsMax {
-		f.Set(Sessions, fmt.Sprintf("$p%d.%d", i/2, i%2), mqtt.WantedBySession)
+		f.SetForSessions(fmt.Sprintf("$p%d.%d", i/2, i%2), mqtt.WantedBySession)
 	}
-	if frame, _ := f.TakeFrame(); len(frame.Interests) != FiltersMax {
-		t.Fatalf("%d columns leave %d filters, want %d", columnsMax, len(frame.Interests), FiltersMax)
+	if frame, _ := f.TakeFrame(); len(frame.Filters) != FiltersMax {
+		t.Fatalf("%d columns leave %d filters, want %d", columnsMax, len(frame.Filters), FiltersMax)
 	}
 
-	f.Set(Sessions, "$one.more", mqtt.WantedBySession)
+	f.SetForSessions("$one.more", mqtt.WantedBySession)
 	frame, _ := f.TakeFrame()
-	if diff := cmp.Diff([]mqtt.Interest{{Pattern: ">", Want: mqtt.WantedBySession}}, frame.Interests); diff != "" {
+	if diff := cmp.Diff([]mqtt.LinkFilter{{Pattern: ">", Want: mqtt.WantedBySession}}, frame.Filters); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -209,7 +209,7 @@ func TestPipelineStoresOnceAndInOrder(t *testing.T) {
 			for range min(count-sent, 3) {
 				sent++
 				at := marks.Position{Run: 1 + sent/8, Number: sent}
-				inbox.Add(&Item{Message: mqtt.Message{Subject: []byte("a")}, Crossing: mqtt.Crossing{Offer: marks.Offer{At: at}}, Ack: at})
+				inbox.Add(&Item{Message: mqtt.Message{Subject: []byte("a")}, LinkEnvelope: mqtt.LinkEnvelope{Offer: marks.Offer{At: at}}, AckPosition: at})
 			}
 			for _, it := range inbox.TakeUnrouted() {
 				if len(it.Subject) > 0 {
@@ -258,21 +258,21 @@ func TestTooManyFiltersLoseTheirMostVariedToken(t *testing.T) {
 		"devices.%d.ids.%[1]d.>": "devices.*.ids.*.>",
 		"%d.ids.%[1]d":           "*.ids.*",
 	} {
-		var f Filters
+		var f OutgoingFilters
 		f.Reset()
 		for _, pattern := range others {
-			f.Set(Catalog, pattern, mqtt.WantedByStream)
+			f.AddForCatalog(pattern, mqtt.WantedByStream)
 		}
 		reports := 0
 		for i := range 3 * FiltersMax {
-			if f.Set(Sessions, fmt.Sprintf(format, i), mqtt.WantedBySession) {
+			if f.SetForSessions(fmt.Sprintf(format, i), mqtt.WantedBySession) {
 				reports++
 			}
 		}
 
 		frame, _ := f.TakeFrame()
 		var got []string
-		for _, i := range frame.Interests {
+		for _, i := range frame.Filters {
 			got = append(got, i.Pattern)
 		}
 		if all := slices.Sorted(slices.Values(append(others, want))); !slices.Equal(got, all) || reports != 1 {
@@ -282,20 +282,20 @@ func TestTooManyFiltersLoseTheirMostVariedToken(t *testing.T) {
 }
 
 func TestFiltersWithoutACommonShapeAreCovered(t *testing.T) {
-	var f Filters
+	var f OutgoingFilters
 	f.Reset()
 	var patterns []string
 	for i := range 2 * FiltersMax {
 		patterns = append(patterns, fmt.Sprint("$", i, ".x"))
-		f.Set(Sessions, patterns[i], mqtt.WantedBySession)
+		f.SetForSessions(patterns[i], mqtt.WantedBySession)
 	}
 
 	frame, _ := f.TakeFrame()
-	if err := new(Selection).Apply(&frame); err != nil {
+	if err := new(IncomingFilters).Apply(&frame); err != nil {
 		t.Fatal(err)
 	}
 	for _, pattern := range patterns {
-		if !slices.ContainsFunc(frame.Interests, func(i mqtt.Interest) bool { return subject.Subset(pattern, i.Pattern) }) {
+		if !slices.ContainsFunc(frame.Filters, func(i mqtt.LinkFilter) bool { return subject.Subset(pattern, i.Pattern) }) {
 			t.Fatalf("the other end does not know %s", pattern)
 		}
 	}

@@ -53,7 +53,7 @@ func (b *Inbox) Add(arrived *Item) {
 	case b.seen.Passed(arrived.At):
 		// A sender repeats all unacknowledged messages whenever it takes its queue anew. The first arrival is earlier
 		// in this inbox, or is settled, so the repetition only needs an ack in its turn.
-		it.Ack, it.Forbidden = arrived.Ack, arrived.Forbidden
+		it.AckPosition, it.Forbidden = arrived.AckPosition, arrived.Forbidden
 	default:
 		*it = *arrived
 		b.seen.Advance(it.At)
@@ -82,16 +82,18 @@ func (b *Inbox) TakeUnrouted() []*Item {
 // TakeSettled removes the settled items from the front. It returns the position for a cumulative ack of them, which is
 // zero if none needs an ack, and the number of those that are Forbidden.
 func (b *Inbox) TakeSettled() (ack marks.Position, forbidden uint64) {
-	for b.routed > 0 && b.items[0].pipelines == 0 {
+	for b.firstIsSettled() {
 		it := b.items[0]
-		if it.Ack.Number != 0 {
-			ack = it.Ack
+		if it.AckPosition.Number != 0 {
+			ack = it.AckPosition
 		}
 		if it.Forbidden {
 			forbidden++
 		}
 		b.bytes -= it.bytes()
-		b.items[0], b.items, b.routed = nil, b.items[1:], b.routed-1
+		b.items[0] = nil // lets the item be collected
+		b.items = b.items[1:]
+		b.routed--
 	}
 
 	if len(b.items) == 0 {
@@ -100,3 +102,6 @@ func (b *Inbox) TakeSettled() (ack marks.Position, forbidden uint64) {
 	}
 	return ack, forbidden
 }
+
+// firstIsSettled reports whether the oldest item has been routed, and all its destinations have committed it.
+func (b *Inbox) firstIsSettled() bool { return b.routed > 0 && b.items[0].pendingPipelines == 0 }

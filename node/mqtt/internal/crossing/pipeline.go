@@ -39,8 +39,8 @@ type Pipeline struct {
 	items    []*Item
 	inFlight int
 	batches  []batch
-	// inFlightMax bounds inFlight after a failure, and is otherwise 0. Nothing is offered before the monotonic time
-	// retryAt.
+	// inFlightMax bounds inFlight after a failure, and is otherwise unlimited. Nothing is offered before the monotonic
+	// time retryAt.
 	inFlightMax int
 	retryAt     int64
 	// waitingSince is the monotonic time of the last success, or of the first offer if none has succeeded since the
@@ -48,17 +48,20 @@ type Pipeline struct {
 	waitingSince int64
 }
 
-// NoToken is the token of no batch. It accompanies the items that need no answer.
-const NoToken = 0
+// NoBatch is the id of no batch. It accompanies the items that need no answer.
+const NoBatch = 0
+
+// unlimited is the Pipeline.inFlightMax of a pipeline that is not recovering from a failure.
+const unlimited = 0
 
 // recoveredInFlight is the value of Pipeline.inFlightMax from which the last failure is forgotten, and the bound is
 // lifted.
 const recoveredInFlight = 1 << 16
 
-// batch stands for count consecutive items that await one answer. The caller chooses the token, by which it later names
+// batch stands for count consecutive items that await one answer. The caller chooses the id, by which it later names
 // the batch.
 type batch struct {
-	token uint64
+	id    uint64
 	count int
 }
 
@@ -83,19 +86,22 @@ func (p *Pipeline) WaitingSince() int64 { return p.waitingSince }
 
 // Due reports whether Offer would offer anything.
 func (p *Pipeline) Due(now int64) bool {
-	return p.HasUnoffered() && now >= p.retryAt && (p.inFlightMax == 0 || p.inFlight < p.inFlightMax)
+	if !p.HasUnoffered() || now < p.retryAt {
+		return false
+	}
+	return p.inFlightMax == unlimited || p.inFlight < p.inFlightMax
 }
 
-// Offer calls offer for each item of the next batch. It passes token with the item that must ask for an answer, and
-// NoToken with the others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be
+// Offer calls offer for each item of the next batch. It passes batchID with the item that must ask for an answer, and
+// NoBatch with the others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be
 // true.
 //
 // The destination could not recognize the repetition of an item without a position. So such an item is offered once,
 // and is then settled.
-func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uint64)) {
-	assert.True(p.Due(now) && token != NoToken, "a batch is offered when it is due, and has a token")
+func (p *Pipeline) Offer(now int64, batchID uint64, offer func(it *Item, batchID uint64)) {
+	assert.True(p.Due(now) && batchID != NoBatch, "a batch is offered when it is due, and has an id")
 	end := len(p.items)
-	if p.inFlightMax != 0 {
+	if p.inFlightMax != unlimited {
 		end = min(end, p.inFlightMax)
 	}
 	asksForAnswer := p.lastWithPosition(p.inFlight, end)
@@ -109,9 +115,9 @@ func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uin
 			it.After = p.items[kept-1].At
 		}
 		if i == asksForAnswer {
-			offer(it, token)
+			offer(it, batchID)
 		} else {
-			offer(it, NoToken)
+			offer(it, NoBatch)
 		}
 
 		if it.HasPosition() {
@@ -124,7 +130,7 @@ func (p *Pipeline) Offer(now int64, token uint64, offer func(it *Item, token uin
 	p.items = slices.Delete(p.items, kept, end)
 
 	if count := kept - p.inFlight; count > 0 {
-		p.addBatch(batch{token: token, count: count}, now)
+		p.addBatch(batch{id: batchID, count: count}, now)
 	}
 }
 
@@ -148,26 +154,26 @@ func (p *Pipeline) addBatch(b batch, now int64) {
 }
 
 // find returns the index of a batch in batches, or -1.
-func (p *Pipeline) find(token uint64) int {
-	return slices.IndexFunc(p.batches, func(b batch) bool { return b.token == token })
+func (p *Pipeline) find(batchID uint64) int {
+	return slices.IndexFunc(p.batches, func(b batch) bool { return b.id == batchID })
 }
 
 // Awaits reports whether a batch awaits its answer.
-func (p *Pipeline) Awaits(token uint64) bool { return p.find(token) >= 0 }
+func (p *Pipeline) Awaits(batchID uint64) bool { return p.find(batchID) >= 0 }
 
-// SoleSuspect returns the item that must have caused the failure of a batch, or nil if several items may have. The
-// batch has to be the oldest in flight, and to consist of that item.
-func (p *Pipeline) SoleSuspect(token uint64) *Item {
-	if p.find(token) == 0 && p.batches[0].count == 1 {
+// SoleCauseOfFailure returns the item that must have caused the failure of a batch, or nil if several items may have.
+// The batch has to be the oldest in flight, and to consist of that item.
+func (p *Pipeline) SoleCauseOfFailure(batchID uint64) *Item {
+	if p.find(batchID) == 0 && p.batches[0].count == 1 {
 		return p.items[0]
 	}
 	return nil
 }
 
-// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores NoToken, and the
-// token of a batch that Rewind or Restart has forgotten.
-func (p *Pipeline) Succeeded(token uint64, now int64) {
-	at := p.find(token)
+// Succeeded settles a batch that the destination has committed, and all batches before it. It ignores NoBatch, and the
+// id of a batch that Rewind or Restart has forgotten.
+func (p *Pipeline) Succeeded(batchID uint64, now int64) {
+	at := p.find(batchID)
 	if at < 0 {
 		return
 	}
@@ -182,7 +188,7 @@ func (p *Pipeline) Succeeded(token uint64, now int64) {
 
 	p.inFlightMax *= 2
 	if hasRecovered := p.inFlightMax >= recoveredInFlight || p.Empty(); hasRecovered {
-		p.inFlightMax = 0
+		p.inFlightMax = unlimited
 	}
 }
 
@@ -215,5 +221,5 @@ func (p *Pipeline) Rewind(retryAt int64) {
 // again at once.
 func (p *Pipeline) Restart() {
 	p.inFlight, p.batches = 0, nil
-	p.inFlightMax, p.retryAt, p.waitingSince = 0, 0, 0
+	p.inFlightMax, p.retryAt, p.waitingSince = unlimited, 0, 0
 }

@@ -18,7 +18,7 @@ import (
 // The site then sends a little more than is wanted, but never less, and "devices.17.reading" still stays off the link.
 // If the list is still too long, another token is widened, and as a last resort everything becomes ">".
 //
-// Nothing counts the filters that a widened filter stands for, so it stays until Filters.Reset.
+// Nothing counts the filters that a widened filter stands for, so it stays until OutgoingFilters.Reset.
 
 // column names the token at one index in all patterns of one shape. A shape is a first token and a number of tokens. In
 // the example above, the column is {first: "devices", index: 1, tokens: 3}. A pattern of another shape, such as
@@ -48,14 +48,15 @@ const columnsMax = 256
 // widening says which tokens are replaced by wildcards. The zero value replaces none.
 type widening struct {
 	columns map[column]bool
-	// total is set once no further column can be widened, or columnsMax are. Every pattern then becomes ">".
-	total bool
+	// matchesEverything is set once no further column can be widened, or columnsMax are. Every pattern then becomes
+	// ">".
+	matchesEverything bool
 }
 
 // apply returns a pattern with wildcards in the widened columns. isMerged reports whether other patterns may have the
 // same result.
 func (w *widening) apply(pattern string) (_ string, isMerged bool) {
-	if w.total {
+	if w.matchesEverything {
 		return ">", true
 	}
 	if len(w.columns) == 0 {
@@ -83,8 +84,8 @@ func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 // extend widens one more column. patterns are the present ones, to which the widening so far has been applied.
 func (w *widening) extend(patterns []string) {
 	c, found := mostVariedColumn(patterns)
-	w.total = !found || len(w.columns) == columnsMax
-	if w.total {
+	w.matchesEverything = !found || len(w.columns) == columnsMax
+	if w.matchesEverything {
 		return
 	}
 	if w.columns == nil {

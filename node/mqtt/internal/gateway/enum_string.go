@@ -9,13 +9,13 @@ func _() {
 	// Re-run the stringer command to generate them again.
 	var x [1]struct{}
 	_ = x[unpaused-0]
-	_ = x[asking-1]
-	_ = x[creating-2]
+	_ = x[awaitingAnswers-1]
+	_ = x[creatingQueues-2]
 }
 
-const _pauseState_name = "unpausedaskingcreating"
+const _pauseState_name = "unpausedawaitingAnswerscreatingQueues"
 
-var _pauseState_index = [...]uint8{0, 8, 14, 22}
+var _pauseState_index = [...]uint8{0, 8, 23, 37}
 
 func (i pauseState) String() string {
 	if i < 0 || i > 2 {

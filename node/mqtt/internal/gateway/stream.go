@@ -62,7 +62,7 @@ func (g *Gateway) FindStream() *multiraft.Group {
 		config = group.Entry.JSON // an operator may have set its limits
 	}
 	to := []byte("$JS.API.STREAM.CREATE." + StreamName)
-	g.Core.Publish(to, subs.Message{Subject: to, Reply: []byte(g.Inbox + CreateToken), Own: true, Payload: config})
+	g.BrokerAccount.Publish(to, subs.Message{Subject: to, Reply: []byte(g.Inbox + CreateToken), Own: true, Payload: config})
 	return nil
 }
 

@@ -53,14 +53,14 @@ func _() {
 	_ = x[DeliverAhead-10]
 	_ = x[Delivered-11]
 	_ = x[DeliverLeaf-12]
-	_ = x[Wanted-13]
+	_ = x[LinkFilters-13]
 	_ = x[Parked-14]
-	_ = x[ParkedLong-15]
+	_ = x[ParkedSlow-15]
 }
 
-const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDeliveredDeliverLeafWantedParkedParkedLong"
+const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDeliveredDeliverLeafLinkFiltersParkedParkedSlow"
 
-var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87, 98, 104, 110, 120}
+var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87, 98, 109, 115, 125}
 
 func (i EventKind) String() string {
 	if i < 1 || i > 15 {

@@ -169,49 +169,49 @@ const (
 	// Delivered answers a Question with a sequence: Conn, Key, Seq.
 	Delivered
 
-	// DeliverLeaf is DeliverAt for a leaf queue: also Crossing, Overtakes and the Key of the publisher.
+	// DeliverLeaf is DeliverAt for a leaf queue: also Envelope, Overtakes and the Key of the publisher.
 	DeliverLeaf
-	// Wanted says what to ask of the far end of a leaf queue: Conn, Interests. A complete list begins with an event that has
-	// BeginsList, QueueID and Received, and ends with one that has EndsList. Events outside such a list are changes.
-	Wanted
-	// Parked names the streams that have a leaf queue of their own: Parked, without Long.
+	// LinkFilters says what to ask of the far end of a leaf queue: Conn, Filters. A complete list begins with an event that has
+	// BeginsList, QueueID and ReceivedPositions, and ends with one that has EndsList. Events outside such a list are changes.
+	LinkFilters
+	// Parked names the streams that have a leaf queue of their own: Parked, without Slow.
 	Parked
-	// ParkedLong is Parked with Long. It needs rules.MQTTSendersKeepOverflow.
-	ParkedLong
+	// ParkedSlow is Parked with Slow. It needs rules.MQTTSendersKeepOverflow.
+	ParkedSlow
 )
 
 // ParkedStreams names the streams for which messages from leaf connections wait in a queue.
 type ParkedStreams struct {
 	All []string
-	// The senders are asked to keep further messages for the Long ones among them, and nothing more is parked for the Stalled ones.
-	Long, Stalled []string
+	// The senders are asked to keep further messages for the Slow ones among them, and nothing more is parked for the Stalled ones.
+	Slow, Stalled []string
 }
 
 // Equal reports whether both name the same streams in the same order.
 func (p *ParkedStreams) Equal(other *ParkedStreams) bool {
-	return slices.Equal(p.All, other.All) && slices.Equal(p.Long, other.Long) && slices.Equal(p.Stalled, other.Stalled)
+	return slices.Equal(p.All, other.All) && slices.Equal(p.Slow, other.Slow) && slices.Equal(p.Stalled, other.Stalled)
 }
 
 // Event returns the event that carries the names.
 func (p *ParkedStreams) Event() *Event {
-	if len(p.Long) > 0 {
-		return &Event{Kind: ParkedLong, Parked: *p}
+	if len(p.Slow) > 0 {
+		return &Event{Kind: ParkedSlow, Parked: *p}
 	}
 	return &Event{Kind: Parked, Parked: *p}
 }
 
 // encodedLists returns the lists that an event of a kind has, in the order of their encoding.
 func (p *ParkedStreams) encodedLists(kind EventKind) []*[]string {
-	if kind == ParkedLong {
-		return []*[]string{&p.All, &p.Stalled, &p.Long}
+	if kind == ParkedSlow {
+		return []*[]string{&p.All, &p.Stalled, &p.Slow}
 	}
 	return []*[]string{&p.All, &p.Stalled}
 }
 
 // ForLeafQueue reports whether an event with a Conn is for the holder of a leaf queue, and not for a client.
-func (k EventKind) ForLeafQueue() bool { return k == DeliverLeaf || k == Wanted }
+func (k EventKind) ForLeafQueue() bool { return k == DeliverLeaf || k == LinkFilters }
 
-// The flags in the encoding of a Wanted.
+// The flags in the encoding of a LinkFilters.
 const (
 	flagBeginsList = 1 << iota
 	flagEndsList
@@ -229,15 +229,15 @@ type Event struct {
 	Notice        mqtt.Notice
 	Subscriptions []*mqtt.Subscription
 	Delivery      Delivery
-	Crossing      mqtt.Crossing
+	Envelope      mqtt.LinkEnvelope
 	Overtakes     bool
-	Interests     []mqtt.Interest
+	Filters       []mqtt.LinkFilter
 	Parked        ParkedStreams
 
 	BeginsList, EndsList bool
-	// QueueID is the id of a leaf queue among the sessions, and Received has the marks of the messages that the table has taken from its link.
-	QueueID  []byte
-	Received *marks.List
+	// QueueID is the id of a leaf queue among the sessions, and ReceivedPositions has the marks of the messages that the table has taken from its link.
+	QueueID           []byte
+	ReceivedPositions *marks.List
 }
 
 // head returns the integer that follows the kind in the encoding of every event. The kind decides which field that integer holds.
@@ -249,7 +249,7 @@ func (e *Event) head() (head uint64) {
 		return e.Seq
 	case Lagging, CaughtUp:
 		return uint64(e.Conn)
-	case Wanted:
+	case LinkFilters:
 		if e.BeginsList {
 			head |= flagBeginsList
 		}
@@ -271,7 +271,7 @@ func (e *Event) setHead(head uint64) {
 		e.Seq = head
 	case Lagging, CaughtUp:
 		e.Conn = ident.Conn(head)
-	case Wanted:
+	case LinkFilters:
 		e.BeginsList, e.EndsList = head&flagBeginsList != 0, head&flagEndsList != 0
 	default:
 		e.Number = head
@@ -311,10 +311,10 @@ func (e *Event) Append(dst []byte) []byte {
 		}
 	case Delivered:
 		dst = Question{Conn: e.Conn, Key: e.Key}.Append(dst)
-	case Wanted:
-		dst = mqtt.AppendInterests(fields.AppendBytes(binary.AppendUvarint(dst, uint64(e.Conn)), e.QueueID), e.Interests)
-		dst = mqtt.AppendReceived(dst, e.Received)
-	case Parked, ParkedLong:
+	case LinkFilters:
+		dst = mqtt.AppendLinkFilters(fields.AppendBytes(binary.AppendUvarint(dst, uint64(e.Conn)), e.QueueID), e.Filters)
+		dst = mqtt.AppendReceivedPositions(dst, e.ReceivedPositions)
+	case Parked, ParkedSlow:
 		parked := e.Parked // a copy, so that the event does not escape
 		for _, names := range parked.encodedLists(e.Kind) {
 			dst = binary.AppendUvarint(dst, uint64(len(*names)))
@@ -339,7 +339,7 @@ func (e *Event) Append(dst []byte) []byte {
 			dst = binary.AppendUvarint(dst, uint64(e.Key))
 		}
 		if e.Kind == DeliverLeaf {
-			dst = binary.AppendUvarint(fields.AppendBool(e.Crossing.Append(dst), e.Overtakes), uint64(e.Key))
+			dst = binary.AppendUvarint(fields.AppendBool(e.Envelope.Append(dst), e.Overtakes), uint64(e.Key))
 		}
 	}
 	return dst
@@ -363,10 +363,10 @@ func (e *Event) Read(r *fields.Reader) {
 	case Delivered:
 		q := ReadQuestion(r)
 		e.Conn, e.Key = q.Conn, q.Key
-	case Wanted:
-		e.Conn, e.QueueID, e.Interests = ident.Conn(r.Uvarint()), r.Bytes(), mqtt.ReadInterests(r)
-		e.Received = mqtt.ReadReceived(r)
-	case Parked, ParkedLong:
+	case LinkFilters:
+		e.Conn, e.QueueID, e.Filters = ident.Conn(r.Uvarint()), r.Bytes(), mqtt.ReadLinkFilters(r)
+		e.ReceivedPositions = mqtt.ReadReceivedPositions(r)
+	case Parked, ParkedSlow:
 		var parked ParkedStreams
 		for _, names := range parked.encodedLists(e.Kind) {
 			for range r.Count() {
@@ -384,7 +384,7 @@ func (e *Event) Read(r *fields.Reader) {
 			e.Delivery.Seq = r.Uvarint()
 		}
 		if e.Kind == DeliverLeaf {
-			e.Crossing, e.Overtakes, e.Key = mqtt.ReadCrossing(r), r.Bool(), mqtt.Key(r.Uvarint())
+			e.Envelope, e.Overtakes, e.Key = mqtt.ReadLinkEnvelope(r), r.Bool(), mqtt.Key(r.Uvarint())
 		}
 		if e.Kind == DeliverAhead {
 			if e.Key = mqtt.Key(r.Uvarint()); e.Key == mqtt.TopicKey(e.Delivery.Subject) {

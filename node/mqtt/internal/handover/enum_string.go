@@ -11,12 +11,12 @@ func _() {
 	_ = x[Stored-0]
 	_ = x[Unavailable-1]
 	_ = x[NoRoom-2]
-	_ = x[Never-3]
+	_ = x[RefusedForGood-3]
 }
 
-const _Verdict_name = "StoredUnavailableNoRoomNever"
+const _Verdict_name = "StoredUnavailableNoRoomRefusedForGood"
 
-var _Verdict_index = [...]uint8{0, 6, 17, 23, 28}
+var _Verdict_index = [...]uint8{0, 6, 17, 23, 37}
 
 func (i Verdict) String() string {
 	if i < 0 || i > 3 {

@@ -53,12 +53,12 @@ const (
 	Unavailable
 	// NoRoom means that the stream may take the message later.
 	NoRoom
-	// Never means that the stream objects to the message itself.
-	Never
+	// RefusedForGood means that the stream objects to the message itself.
+	RefusedForGood
 )
 
-// Judge returns the verdict in the answer of a stream, and the error in that answer, if any. oversized is as for Final.
-func Judge(answer []byte, oversized bool) (Verdict, *jsapi.Error) {
+// ClassifyAnswer returns the verdict in the answer of a stream, and the error in that answer, if any. oversized is as for Final.
+func ClassifyAnswer(answer []byte, oversized bool) (Verdict, *jsapi.Error) {
 	// Decoding every PubAck would cost as much as storing its message.
 	if bytes.HasPrefix(answer, []byte(`{"stream":`)) && !bytes.Contains(answer, []byte(`"error"`)) {
 		return Stored, nil
@@ -75,7 +75,7 @@ func Judge(answer []byte, oversized bool) (Verdict, *jsapi.Error) {
 	case jsapi.CodeClusterNotAvail.Is(ack.Error):
 		return Unavailable, ack.Error
 	case Final(ack.Error, oversized):
-		return Never, ack.Error
+		return RefusedForGood, ack.Error
 	}
 	return NoRoom, ack.Error
 }

@@ -25,8 +25,8 @@ func (q *Queue) NewFence() Fence {
 	return f
 }
 
-// Holds reports whether the sender should go on waiting.
-func (f *Fence) Holds() bool {
+// IsPending reports whether the sender should go on waiting.
+func (f *Fence) IsPending() bool {
 	q := f.queue
 	if allSubmitted := q.drained >= f.drained; allSubmitted {
 		if f.op == 0 {

@@ -44,8 +44,8 @@ type leafEvictions struct {
 	planAt int64
 }
 
-// upkeepLeafQueues does the periodic work for leaf queues. It notices the changes that no operation of a gateway
-// causes.
+// upkeepLeafQueues does the periodic work for the leaf queues of a session table that this server leads (a ledStream).
+// It notices the changes that no operation of a gateway causes.
 func (ls *ledStream) upkeepLeafQueues() {
 	table := ls.group.Stream.MQTT()
 	if !table.HasLeafQueues() {
@@ -56,7 +56,7 @@ func (ls *ledStream) upkeepLeafQueues() {
 	if ls.interest.changed() {
 		ls.markBusy() // a session has expired, and its filters have to be withdrawn
 	}
-	for queue := range table.Parked() {
+	for queue := range table.ParkedQueues() {
 		ls.leader.ReadParked(ls.group, queue.Stream)
 	}
 	if ls.measureParked() {
@@ -68,23 +68,19 @@ func (ls *ledStream) upkeepLeafQueues() {
 // about to be stored.
 func (ls *ledStream) evictFromLeafQueues(incomingBytes int64) {
 	l, evictions, table := ls.leader, &ls.leafEvictions, ls.group.Stream.MQTT()
-	mayPlan := !evictions.proposed && l.Step.Mono >= evictions.planAt
-	if table == nil || !table.HasLeafQueues() || !mayPlan || ls.group.Account == nil {
+	if table == nil || !table.HasLeafQueues() || ls.group.Account == nil {
+		return
+	}
+	if evictions.proposed || l.Step.Mono < evictions.planAt {
 		return
 	}
 
-	var plan mqtt.Eviction
-	if excess, spared := ls.leafStorageExcess(incomingBytes); excess > 0 {
-		plan = table.PlanLeafEviction(excess, spared, false)
-	}
-	if excess, spared := ls.leafMemoryExcess(); excess > 0 && plan.Control == nil {
-		plan = table.PlanLeafEviction(excess, spared, true)
-	}
-
+	plan := ls.planLeafEviction(table, incomingBytes)
+	evictsAny := plan.Control != nil // Control is the log entry that carries out the plan
 	switch {
-	case plan.Control != nil && ls.controllable():
+	case evictsAny && ls.controllable():
 		evictions.proposed = true
-		ls.control(plan.Control, func() {
+		ls.control(plan.Control, func() { // proposes the entry, and calls back once it is applied
 			evictions.proposed = false
 			l.upkeepAt = 0 // more may have arrived meanwhile, so the next step measures again
 		})
@@ -93,6 +89,18 @@ func (ls *ledStream) evictFromLeafQueues(incomingBytes int64) {
 		// server.
 		evictions.planAt = l.Step.Mono + max(int64(leafPlanPause), int64(plan.Steps)*int64(pausePerStep))
 	}
+}
+
+// planLeafEviction plans to free the excess storage or, if that would evict nothing, the excess memory.
+func (ls *ledStream) planLeafEviction(table *mqtt.Table, incomingBytes int64) (plan mqtt.Eviction) {
+	const ofStorage, ofMemory = false, true
+	if excess, spared := ls.leafStorageExcess(incomingBytes); excess > 0 {
+		plan = table.PlanLeafEviction(excess, spared, ofStorage)
+	}
+	if excess, spared := ls.leafMemoryExcess(); excess > 0 && plan.Control == nil {
+		plan = table.PlanLeafEviction(excess, spared, ofMemory)
+	}
+	return plan
 }
 
 // lacksStorageForLeafQueues reports whether a batch of publishes has to be refused for the sake of leaf queues. bytes
@@ -104,9 +112,9 @@ func (ls *ledStream) lacksStorageForLeafQueues(bytes uint64) bool {
 	return mayBeQueued && !groups.HasStorageFor(ls.group, bytes)
 }
 
-// leafRoom returns the storage that is free or taken by queued messages, under the tightest limit of the server, the
-// account and the session stream.
-func (ls *ledStream) leafRoom() int64 {
+// storageForQueues returns the storage that is free or taken by queued messages, under the tightest limit of the
+// server, the account and the session stream.
+func (ls *ledStream) storageForQueues() int64 {
 	queued, room := ls.group.Stream.MQTT().QueueStorage(), int64(math.MaxInt64)
 	ofServer, ofAccount := ls.leader.Groups.Room(ls.group)
 	_, ofStream := multiraft.StreamRoom(ls.group.Stream)
@@ -126,7 +134,7 @@ func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int6
 	// They count as if their stream had already stored them: not as queued, but as taken from the room.
 	table := ls.group.Stream.MQTT()
 	parked := table.UnevictableBytes()
-	queued, room := table.QueueStorage()-parked, max(ls.leafRoom()-parked, 0)
+	queued, room := table.QueueStorage()-parked, max(ls.storageForQueues()-parked, 0)
 	bound := room / leafRoomShare
 	if queued <= 0 || queued+incomingBytes <= bound {
 		return 0, 0
@@ -138,13 +146,14 @@ func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int6
 // leafMemoryExcess is leafStorageExcess for the memory of the queues, which has a bound only under a memory limit. Leaf
 // queues lose messages a margin below the bound at which the queues of clients are full.
 func (ls *ledStream) leafMemoryExcess() (excess, spared int64) {
-	if ls.leader.Step.Budget <= 0 {
+	if hasMemoryLimit := ls.leader.Step.Budget > 0; !hasMemoryLimit {
 		return 0, 0
 	}
 
 	clientsFull, _, _ := ls.memoryBounds()
 	margin := clientsFull.Bytes / leafSparedShare
-	if over := ls.group.Stream.MQTT().QueueMemory() - (clientsFull.Bytes - margin); over > 0 {
+	table, bound := ls.group.Stream.MQTT(), clientsFull.Bytes-margin
+	if over := table.QueueMemory() - bound; over > 0 {
 		return over + margin, margin
 	}
 	return 0, 0

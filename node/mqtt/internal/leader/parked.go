@@ -16,8 +16,8 @@ import (
 // (leafqueue/parking.go). The sender then deletes its copy, so a queue of parked messages must never overflow. The
 // leader prevents that by slowing the inflow in three stages:
 //
-//	the queue has used   it is     and then
-//	1/4 of its bound     long      the gateways ask the senders to keep the stream's messages, until the queue is empty
+//	the queue has used   stage     and then
+//	1/4 of its bound     slow      the gateways ask the senders to keep the stream's messages, until the queue is empty
 //	2/4 of its bound     stalled   the gateways park no more, so a link that still brings such messages waits
 //	3/4 of its bound     overfull  the leader refuses to park, and the senders repeat those messages later
 //
@@ -25,11 +25,11 @@ import (
 // may bring a burst of messages. That is why the leader itself has to refuse in the last stage.
 //
 // The queues of all streams share one bound equally. For example, with 1,200 MB of room, leaf queues may hold 400 MB
-// (leafroom.go). The queue of a single stream is then long from 100 MB on, and each of two queues from 50 MB on.
+// (leafroom.go). A single queue then reaches the first stage at 100 MB, and each of two queues at 50 MB.
 
 // The stages, in quarters of a queue's bound.
 const (
-	longQuarters     = 1
+	slowQuarters     = 1
 	stalledQuarters  = 2
 	overfullQuarters = 3
 )
@@ -42,22 +42,23 @@ type parkedStreams struct {
 	scratch gatewaywire.ParkedStreams
 }
 
-// measureParked brings parkedStreams.latest up to date, and reports whether it has changed.
+// measureParked brings parkedStreams.latest up to date for a session table that this server leads (a ledStream), and
+// reports whether it has changed.
 func (ls *ledStream) measureParked() (changed bool) {
 	parked, table := &ls.parked, ls.group.Stream.MQTT()
 	next := &parked.scratch
-	next.All, next.Long, next.Stalled = next.All[:0], next.Long[:0], next.Stalled[:0]
-	for queue := range table.Parked() {
+	next.All, next.Slow, next.Stalled = next.All[:0], next.Slow[:0], next.Stalled[:0]
+	for queue := range table.ParkedQueues() {
 		next.All = append(next.All, queue.Stream)
 	}
 
-	for queue := range table.Parked() {
+	for queue := range table.ParkedQueues() {
 		quarters := ls.quartersUsed(queue, int64(len(next.All)))
-		// A long queue stays long until it is empty. Otherwise the filters at all senders would change with every few
+		// A queue stays slow until it is empty. Otherwise the filters at all senders would change with every few
 		// messages.
-		isLong := quarters >= longQuarters || slices.Contains(parked.latest.Long, queue.Stream)
-		if isLong && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
-			next.Long = append(next.Long, queue.Stream)
+		isSlow := quarters >= slowQuarters || slices.Contains(parked.latest.Slow, queue.Stream)
+		if isSlow && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
+			next.Slow = append(next.Slow, queue.Stream)
 		}
 		if quarters >= stalledQuarters {
 			next.Stalled = append(next.Stalled, queue.Stream)
@@ -77,7 +78,7 @@ func (ls *ledStream) measureParked() (changed bool) {
 func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
 	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
 	if ls.group.Account != nil {
-		storage = ls.leafRoom() / leafRoomShare
+		storage = ls.storageForQueues() / leafRoomShare
 	}
 	if hasMemoryLimit := ls.leader.Step.Budget > 0; hasMemoryLimit {
 		bound, _, _ := ls.memoryBounds()
@@ -87,14 +88,14 @@ func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int6
 	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
 	messages := int64(queue.Messages)
 	return max(
-		quarters(messages, int64(queue.Bound)),
+		quarters(messages, int64(queue.MessagesMax)),
 		quarters(queue.Bytes, storage/queueCount),
 		quarters(messages*mqtt.BytesPerMessage, memory/queueCount),
 	)
 }
 
-// parkedFor returns the stream for which an operation parks a message, or "" for any other operation.
-func parkedFor(op *mqtt.Op) string {
+// parkedStreamOf returns the stream for which an operation parks a message, or "" for any other operation.
+func parkedStreamOf(op *mqtt.Op) string {
 	if op.Kind == mqtt.Park {
 		return op.Leaf.Stream
 	}
@@ -102,16 +103,17 @@ func parkedFor(op *mqtt.Op) string {
 }
 
 // overfillsParked reports whether so many more bytes would make the queue of a stream overfull. stream is a result of
-// parkedFor.
+// parkedStreamOf.
 func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
 	// A refusal holds up the whole link. A stream of an importing account must not be able to do that, so its queue
 	// drops messages instead.
-	if stream == "" || mqtt.OfImporter(stream) {
+	if stream == "" || mqtt.IsImporterStream(stream) {
 		return false
 	}
 
-	queue, queueCount := mqtt.ParkedQueue{Bound: mqtt.LeafQueueMax}, int64(1) // as for a stream that has no queue yet
-	for existing := range ls.group.Stream.MQTT().Parked() {
+	queue, queueCount := mqtt.ParkedQueue{MessagesMax: mqtt.LeafQueueMax}, int64(1) // as for a stream that has no queue yet
+	table := ls.group.Stream.MQTT()
+	for existing := range table.ParkedQueues() {
 		if existing.Stream == stream {
 			queue = existing
 		} else {
@@ -127,17 +129,18 @@ func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
 	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
 }
 
-// addParked tells the gateway which streams have parked messages, if that has changed. It must precede the confirmation
-// of the operations that have parked them. Otherwise the gateway would take a stream's queue for empty, and let later
-// messages overtake the parked ones.
-func (a *attachment) addParked() {
-	if a.stream.group.Stream.MQTT() == nil {
+// reportParkedStreams tells the gateway of one server, to which an attachment leads, which streams have parked
+// messages, if that has changed. It must precede the confirmation of the operations that have parked them. Otherwise
+// the gateway would take a stream's queue for empty, and let later messages overtake the parked ones.
+func (a *attachment) reportParkedStreams() {
+	ls := a.stream
+	if ls.group.Stream.MQTT() == nil {
 		return
 	}
-	if a.stream.measureParked() {
-		a.stream.markBusy() // other attachments may have had their turn in this flush already
+	if ls.measureParked() {
+		ls.markBusy() // other attachments may have had their turn in this flush already
 	}
-	if latest := &a.stream.parked.latest; !latest.Equal(&a.parkedSent) {
+	if latest := &ls.parked.latest; !latest.Equal(&a.parkedSent) {
 		a.parkedSent = *latest
 		a.add(latest.Event())
 	}

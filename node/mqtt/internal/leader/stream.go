@@ -151,12 +151,12 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			if r.Failed() {
 				return gatewaywire.Malformed("operation")
 			}
-			size, imported := ls.storedSize(op), op.Kind == mqtt.Import || op.Kind == mqtt.Cross
-			if size > 0 && stored > 0 && (imported != (imports > 0) || parkedFor(op) != parksFor) {
+			size, imported := ls.storedSize(op), op.Kind == mqtt.Import || op.Kind == mqtt.PublishFromLink
+			if size > 0 && stored > 0 && (imported != (imports > 0) || parkedStreamOf(op) != parksFor) {
 				break
 			}
 			if size > 0 {
-				parksFor = parkedFor(op)
+				parksFor = parkedStreamOf(op)
 			}
 			if imported {
 				imports++
@@ -165,7 +165,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 				ls.expectClient(b.Server)
 			}
 			count++
-			crosses, selects = crosses || op.Kind == mqtt.Cross, selects || op.Kind.Selects()
+			crosses, selects = crosses || op.Kind == mqtt.PublishFromLink, selects || op.Kind.MayAddLeafFilters()
 			end = len(ops) - r.Len()
 			stored += size
 			if table == nil || !table.PassesBy(op) {
@@ -195,7 +195,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		}
 		proposed := ops[:end]
 		if crosses && !selects && table != nil {
-			proposed = ls.withoutUnwanted(&b, proposed)
+			proposed = ls.stripUnwantedMessages(&b, proposed)
 		}
 		if b.Full {
 			ls.proposeCommand(&b, withoutPayloads(proposed), from, done)
@@ -205,7 +205,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			ls.group.Replica.Proposals.Reserve(min(stored, 1))
 		}
 		if selects {
-			ls.interest.lastChange = ls.group.Replica.Proposals.Newest()
+			ls.interest.lastFilterProposal = ls.group.Replica.Proposals.Newest()
 		}
 		ls.addWork(work)
 		b.First += count
@@ -232,7 +232,7 @@ func withoutPayloads(ops []byte) (short []byte) {
 func (ls *ledStream) storedSize(op *mqtt.Op) uint64 {
 	var m *mqtt.Message
 	switch op.Kind {
-	case mqtt.Publish, mqtt.Import, mqtt.Post, mqtt.Cross, mqtt.Park:
+	case mqtt.Publish, mqtt.Import, mqtt.Post, mqtt.PublishFromLink, mqtt.Park:
 		m = &op.Message
 	case mqtt.Connect, mqtt.TryConnect:
 		m = op.Login.Will
@@ -271,7 +271,7 @@ func ignoreResult(*effect.Effect) {}
 
 // flush sends events, and deliveries for about so much work.
 func (ls *ledStream) flush(budget cost.Work) {
-	ls.sendInterestChanges()
+	ls.sendFilterChanges()
 	for _, a := range ls.attachments {
 		a.enablePositions()
 		a.flush(budget / cost.Work(len(ls.attachments)))

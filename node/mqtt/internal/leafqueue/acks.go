@@ -23,8 +23,8 @@ import (
 // for step 3. One account must not be able to stop the link of another, however, so the ack waits for two seconds at
 // most.
 
-// pendingAcks holds the acks of a receiver until the importers have their messages. Without importers, an ack leaves at
-// once.
+// pendingAcks holds the acks of a receiver, the incoming half of a leaf connection, until the importers have their
+// messages. Without importers, an ack leaves at once.
 type pendingAcks struct {
 	// importers are the accounts that have been given messages since the last ack was added, each once.
 	importers []*Account
@@ -35,9 +35,9 @@ type pendingAcks struct {
 // pendingAck is an acknowledgement that has not been sent yet. It covers all messages through a position in the far
 // end's queue, of which the link's permissions have kept out the number forbidden.
 type pendingAck struct {
-	through   marks.Position
-	forbidden uint64
-	awaited   []awaitedImports
+	through        marks.Position
+	forbiddenCount uint64
+	awaited        []awaitedImports
 }
 
 // awaitedImports stands for the messages that an importing account had been given when an ack was added. The fence
@@ -56,7 +56,7 @@ func (p *pendingAcks) awaitImporter(a *Account) {
 
 // add appends the ack for messages that all other destinations have committed.
 func (p *pendingAcks) add(through marks.Position, forbidden uint64) {
-	ack := pendingAck{through: through, forbidden: forbidden}
+	ack := pendingAck{through: through, forbiddenCount: forbidden}
 	for _, a := range p.importers {
 		ack.awaited = append(ack.awaited, awaitedImports{importer: a, fence: a.imports.NewFence()})
 	}
@@ -65,14 +65,14 @@ func (p *pendingAcks) add(through marks.Position, forbidden uint64) {
 
 // sendDue sends the acks that need not wait any longer. This is the only place that sends an ack, after which the far
 // end deletes the messages.
-func (p *pendingAcks) sendDue(e *end) {
+func (p *pendingAcks) sendDue(l *link) {
 	sent := 0
 	for _, ack := range p.waiting {
 		if importer := ack.missingImporter(); importer != nil {
-			importer.block(e) // the link is flushed again when that account has committed something
+			importer.block(l) // the link is flushed again when that account has committed something
 			break
 		}
-		e.send(&crossing.Frame{Kind: crossing.Ack, Through: ack.through, Forbidden: ack.forbidden})
+		l.send(&crossing.Frame{Kind: crossing.AckFrame, AckedThrough: ack.through, ForbiddenCount: ack.forbiddenCount})
 		sent++
 	}
 	p.waiting = slices.Delete(p.waiting, 0, sent)
@@ -81,7 +81,7 @@ func (p *pendingAcks) sendDue(e *end) {
 // missingImporter returns an account for which the ack still has to wait, or nil.
 func (ack *pendingAck) missingImporter() *Account {
 	for i := range ack.awaited {
-		if awaited := &ack.awaited[i]; awaited.fence.Holds() {
+		if awaited := &ack.awaited[i]; awaited.fence.IsPending() {
 			return awaited.importer
 		}
 	}

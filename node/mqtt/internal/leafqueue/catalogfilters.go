@@ -22,6 +22,10 @@ import (
 //	an importer of "sales.>" with a stream for "sales.eu.*"    sales.eu.*
 //	an importer of "alarms.>" with MQTT sessions               alarms.>
 
+// wantedByAnyReader asks for messages whose readers we do not know. They are kept through an outage, as for a stream,
+// and while the link is up they also come from other leaf nodes, as for a subscriber.
+const wantedByAnyReader = mqtt.WantedByStream | mqtt.WantedWhileLinked
+
 // updateCatalogFilters brings Account.catalogFilters and Account.slowStreams up to date.
 func (a *Account) updateCatalogFilters() {
 	var filters filterList
@@ -30,9 +34,9 @@ func (a *Account) updateCatalogFilters() {
 
 	// The far end knows neither the mappings nor the importers of this account, so it is asked for all that may reach a
 	// reader through them.
-	core := a.ends.Broker.Account(a.name)
-	filters.add(mqtt.WantedByStream|mqtt.WantedLive, core.MappedPatterns()...)
-	for _, importer := range core.Importers() {
+	brokerAccount := a.server.Broker.Account(a.name)
+	filters.add(wantedByAnyReader, brokerAccount.MappedPatterns()...)
+	for _, importer := range brokerAccount.Importers() {
 		a.addImporterFilters(&filters, importer)
 	}
 
@@ -45,10 +49,10 @@ func (a *Account) updateCatalogFilters() {
 // addStreamFilters adds the subjects of the account's own streams. It returns the names of the slow streams, for which
 // so many messages are already waiting here that further ones had better stay at their senders.
 func (a *Account) addStreamFilters(filters *filterList) (slow []string) {
-	for _, s := range a.ends.Groups.Catalog().Streams(a.name) {
+	for _, s := range a.server.Groups.Catalog().Streams(a.name) {
 		want := mqtt.WantedByStream
-		if isSlow := slices.Contains(a.parked.Long, s.Name); isSlow {
-			want |= mqtt.WantedLater
+		if isSlow := slices.Contains(a.parkedStreams.Slow, s.Name); isSlow {
+			want |= mqtt.WantedBySlowStream
 			slow = append(slow, s.Name)
 		}
 		filters.add(want, s.Config.Subjects...)
@@ -56,33 +60,35 @@ func (a *Account) addStreamFilters(filters *filterList) (slow []string) {
 	return slow
 }
 
-// addImporterFilters adds what another account needs through one import. An import may rename subjects: Names.There is
-// the pattern in this account, and Names.Here is what the importer calls it.
+// addImporterFilters adds what another account needs through one import. An import may rename subjects, and the far end
+// knows only the names in this account, the exporter.
 func (a *Account) addImporterFilters(filters *filterList, importer *broker.Importer) {
-	groups, importingAccount := a.ends.Groups, importer.Account.Name()
+	groups, importingAccount := a.server.Groups, importer.Account.Name()
+	atExporter, atImporter := importPatterns(importer)
 	if hasSessions := groups.Named(importingAccount, gateway.StreamName) != nil; hasSessions {
 		// We do not follow the subscriptions of the importer's MQTT clients, so they may want anything that it imports.
-		filters.add(mqtt.WantedByStream|mqtt.WantedLive, importer.Names.There())
+		filters.add(wantedByAnyReader, atExporter)
 		return
 	}
 
 	for _, s := range groups.Catalog().Streams(importingAccount) {
 		for _, captured := range s.Config.Subjects {
-			if imported, overlaps := subject.Intersection(captured, importer.Names.Here()); overlaps {
-				filters.add(mqtt.WantedByStream, string(importer.Names.AppendThere(nil, []byte(imported))))
+			if needed, overlaps := subject.Intersection(captured, atImporter); overlaps {
+				neededAtExporter := importer.Names.AppendThere(nil, []byte(needed)) // undoes the renaming
+				filters.add(mqtt.WantedByStream, string(neededAtExporter))
 			}
 		}
 	}
 }
 
 // filterList collects filters.
-type filterList []mqtt.Interest
+type filterList []mqtt.LinkFilter
 
 // add appends a filter for each pattern, except for the subjects that the server uses for MQTT itself.
 func (l *filterList) add(want mqtt.Want, patterns ...string) {
 	for _, pattern := range patterns {
 		if !strings.HasPrefix(pattern, gateway.ReservedPrefix) {
-			*l = append(*l, mqtt.Interest{Pattern: pattern, Want: want})
+			*l = append(*l, mqtt.LinkFilter{Pattern: pattern, Want: want})
 		}
 	}
 }

@@ -19,11 +19,11 @@
 //	operation       a change of the table (mqtt.Op). It is confirmed when the leader has reported its outcome.
 //	gateway         submits the operations of one account on one server to the leader, exactly once and in order (package gateway)
 //	catalog         the replicated list of all streams, which nats-server calls the meta group
-//	step            one turn of the server's event loop. Ends.Flush runs at its end.
-//	hold            a server's exclusive use of a queue (hold.go)
+//	step            one turn of the server's event loop. Server.Flush runs at its end.
+//	queue handle    a server's exclusive use of a queue (handle.go)
 //	review          a pass that corrects what each link does with its queue (review.go)
 //	primary         the one server of a leaf cluster whose link carries the queues
-//	greeting        the frame by which an end describes itself (crossing.Hello)
+//	greeting        the frame by which one end of a link describes itself (crossing.Greeting)
 //	live message    the ordinary NATS message of a publish, which crosses at once and outside the queue
 //	parked message  a message that has crossed, and waits in the table because its stream takes nothing at present (parking.go)
 //	importer        another account that imports subjects from the account of a link
@@ -35,7 +35,7 @@
 //
 //  1. A publish enters the queue in the same log entry whose commit its PUBACK waits for.
 //  2. The queue deletes a message when the far end acknowledges it (sender.handleAck). Whoever takes the queue next, after any failure,
-//     is sent all unacknowledged messages again (hold.take).
+//     is sent all unacknowledged messages again (queueHandle.take).
 //  3. The far end acknowledges a message only when every destination has committed it (receiver.flush, crossing.Inbox). The destinations are
 //     the session table, the tables of importers, and the streams that capture the subject. If a stream takes nothing, the message is
 //     committed to a queue for that stream instead (parking.go), which hands it on by the same rules (parked.go).
@@ -50,7 +50,7 @@
 //  6. Skipping by the highest number is right only if a destination takes messages in order. So each offer names its predecessor, and is
 //     refused without it (crossing.Pipeline). For the same reason, no message bypasses a parked one (parking.go).
 //  7. NATS subscribers at the far end get a live message at once, outside the queue. The link marks that message as queued, so that the
-//     sessions and streams there ignore it, and wait for the queue (end.queueMode).
+//     sessions and streams there ignore it, and wait for the queue (link.queueMode).
 //
 // For example, a leaf node sends the numbers 7 to 9. The hub's server dies after a stream has committed all three, and the table only 7.
 // No ack was sent, so all three go to another server of the hub. The stream skips them, the table takes 8 and 9, and the ack follows.
@@ -60,7 +60,7 @@
 // A message is dropped, and that is counted or logged, in these cases:
 //
 //   - A queue beyond its bounds drops its oldest messages.
-//   - The permissions or limits of the link do not admit a message that has waited in the queue (end.discard).
+//   - The permissions or limits of the link do not admit a message that has waited in the queue (link.discard).
 //   - A stream rejects the message for good (streamPipeline.handleRefusal).
 //
 // These destinations can miss a message without a report:
@@ -74,8 +74,8 @@
 //
 // A message can arrive twice in these cases:
 //
-//   - A queue that is restored from a backup sends its messages again, with a warning in the log (end.creationConfirmed).
-//   - While a link changes from copies to a new queue, a message that another server relays may take both ways (end.queueMode). If a
+//   - A queue that is restored from a backup sends its messages again, with a warning in the log (link.creationConfirmed).
+//   - While a link changes from copies to a new queue, a message that another server relays may take both ways (link.queueMode). If a
 //     server is too slow for that change, a few messages may be doubled or lost, with a warning (gateway.PauseStepMax).
 //   - A site that the hub does not recognize gets a new queue, and with it new marks for the hub's sessions (findSite in model/mqtt).
 //   - A destination remembers marks.RunsMax runs, and does not recognize a repetition from a run that it has forgotten.
@@ -84,25 +84,29 @@
 //
 // # Files
 //
-//	ends.go            all links of a server, and when their work is done
-//	account.go         what the links of one account share
-//	readiness.go       whether the account can have queues
-//	end.go             one link and its lifecycle; frames.go reads and writes its frames
-//	greeting.go        what the two ends tell each other about themselves
-//	review.go          whether a link uses a queue or sends copies; queuestate.go has the operations for that
-//	hold.go            a server's exclusive use of a queue; backoff.go paces its attempts
-//	filters.go         what each end wants from the other; catalogfilters.go has what its streams want
-//	sender.go          messages to the far end
-//	receiver.go        messages from the far end; acks.go lets their acks wait for importers
-//	totable.go         hands those messages to the session table
-//	streams.go         hands them to streams, whose answers are in answers.go; importers.go is for other accounts
-//	parking.go         parks the messages for a stream that takes nothing; parked.go hands them to the stream later
-//	livesend.go        keeps messages at QoS 0 in order with those of the queue, as livereceive.go does at the other end
-//	nojetstream.go     a link to a server of the hub that has no JetStream
-//	unqueued.go        imported messages for which the queues have no storage
-//	drain.go           lets a stopping server wait for its queues
+//	server.go           all links of a server, and when their work is done
+//	account.go          what the links of one account share; accountevents.go has the news from its gateway
+//	lookup.go           finds the session table and the streams of an account
+//	readiness.go        whether the account can have queues
+//	link.go             one link and its lifecycle; frames.go reads and writes its frames
+//	greeting.go         what the two ends tell each other about themselves
+//	review.go           whether a link uses a queue or sends copies; queuestate.go has the operations for that
+//	handle.go           a server's exclusive use of a queue; backoff.go paces its attempts
+//	filters.go          what each end wants from the other; catalogfilters.go has what its streams want
+//	sender.go           messages to the far end
+//	receiver.go         messages from the far end; acks.go lets their acks wait for importers
+//	totable.go          hands those messages to the session table; export.go gives them to the clients of importers
+//	streams.go          hands them to streams, whose answers are in answers.go; importers.go is for other accounts
+//	parking.go          parks the messages for a stream that takes nothing; parked.go hands them to the stream later
+//	qos0send.go         keeps messages at QoS 0 in order with those of the queue, as qos0receive.go does at the other end
+//	nojetstream.go      a link to a server of the hub that has no JetStream
+//	unqueued.go         imported messages for which the queues have no storage
+//	drain.go            lets a stopping server wait for its queues
+//	discard.go          messages that the permissions of a link do not admit
+//	sourcingstreams.go  streams that store the live message, and not the one from the queue
+//	broadcast.go        sends an operation to all servers
 //
 // Package crossing has the protocol between the two ends. docs/internals/protocols.md describes the whole design.
 package leafqueue
 
-//go:generate go tool stringer -type=linkState,queueState,holdState,pipelineState -output=enum_string.go
+//go:generate go tool stringer -type=linkState,queueState,handleState,pipelineState -output=enum_string.go

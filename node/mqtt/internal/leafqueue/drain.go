@@ -12,18 +12,18 @@ package leafqueue
 
 // Drain is the wait for one link's far end to acknowledge all queued messages up to lastSeq.
 type Drain struct {
-	end     *end
+	link    *link
 	lastSeq uint64
 }
 
 // Drains returns a Drain for each link that may have a queue. They cover all messages that this server has seen
 // committed so far.
-func (es *Ends) Drains() (drains []Drain) {
-	for _, e := range es.all {
-		g := e.account.sessionStream()
+func (srv *Server) Drains() (drains []Drain) {
+	for _, l := range srv.links {
+		g := l.account.sessionStream()
 		hasReplica := g != nil && g.Stream != nil
-		if e.hasUsedTable() && hasReplica {
-			drains = append(drains, Drain{end: e, lastSeq: g.Stream.LastSeq()})
+		if l.hasDataPath() && hasReplica {
+			drains = append(drains, Drain{link: l, lastSeq: g.Stream.LastSeq()})
 		}
 	}
 	return drains
@@ -31,16 +31,16 @@ func (es *Ends) Drains() (drains []Drain) {
 
 // Pending reports whether waiting may still get one of the Drain's messages across the link.
 func (d Drain) Pending() bool {
-	if d.end.isClosed() {
+	if d.link.isClosed() {
 		return false
 	}
-	h := &d.end.transfer.hold
-	if h.state == taking {
+	h := &d.link.data.queue
+	if h.state == requested {
 		return true // what the queue has is not known yet
 	}
 	_, queue := h.queueIfLeader()
 	if queue == nil {
 		return false // either this link does not hold the queue, or this server is not the leader and cannot see what is acknowledged
 	}
-	return queue.HasThrough(d.lastSeq)
+	return queue.HasUnackedThrough(d.lastSeq)
 }

@@ -17,105 +17,126 @@ import (
 // Suppose that a persistent session at the hub subscribes to "alarms.*". The filter takes this way:
 //
 //	hub    1. The leader of the session table, which knows all subscriptions, tells the server with the link.
-//	       2. ownFilters adds the subjects of the hub's streams, and sends what has changed in a frame Wanted.
-//	site   3. farFilters receives the frame, and submits an operation SelectLeaf to the site's session table.
+//	       2. ownFilters adds the subjects of the hub's streams, and sends what has changed in a FiltersFrame.
+//	site   3. farFilters receives the frame, and submits an operation SetLeafFilters to the site's session table.
 //	       4. The queue for the hub stores the filter. From now on it keeps alarms, even through an outage.
 //
-// Each end of a link has both halves.
+// Each of the two systems has both halves.
 
 // ownFilters tells the far end what this system wants.
 type ownFilters struct {
-	end     *end
-	filters crossing.Filters
-	// complete is set once the leader has listed all filters of the sessions. Nothing is sent before, because the far
-	// end would replace its filters by a partial list, and miss messages.
-	complete bool
-	// fromCatalog is the list of filters for streams (Account.catalogFilters) that was last added to filters. Setting
-	// it to nil has the list added again.
-	fromCatalog []mqtt.Interest
-	// received has the highest positions that our table has taken from the far end's queue. It travels with the first
-	// list of filters, so that the far end notices if we have lost data, and is nil afterwards.
-	received *marks.List
+	link    *link
+	filters crossing.OutgoingFilters
+	// hasCompleteList is set once the leader has listed all filters of the sessions. Nothing is sent before, because
+	// the far end would replace its filters by a partial list, and miss messages.
+	hasCompleteList bool
+	// fromCatalog is the list of filters for streams (Account.catalogFilters) that was last added to filters.
+	fromCatalog []mqtt.LinkFilter
+	// receivedPositions has the highest positions that our table has taken from the far end's queue. It travels with
+	// the first list of filters, so that the far end notices if we have lost data, and is nil afterwards.
+	receivedPositions *marks.List
 }
 
-// handleEvent handles the leader's event Wanted, which has either a part of the complete list of filters, or later
+// handleEvent handles the leader's event LinkFilters, which has either a part of the complete list of filters, or later
 // changes to that list.
 func (f *ownFilters) handleEvent(ev *gatewaywire.Event) {
 	if ev.BeginsList {
 		f.filters.Reset()
-		f.complete, f.fromCatalog, f.received = false, nil, ev.Received
-		f.end.link.SetSession(string(ev.QueueID))
+		f.hasCompleteList, f.fromCatalog, f.receivedPositions = false, nil, ev.ReceivedPositions
+		f.link.conn.SetSession(string(ev.QueueID))
 	}
-	for _, interest := range ev.Interests {
-		f.set(crossing.Sessions, interest)
+	for _, filter := range ev.Filters {
+		if want, ok := f.sendableWant(filter); ok {
+			f.reportIfWidened(f.filters.SetForSessions(filter.Pattern, want))
+		}
 	}
-	f.complete = f.complete || ev.EndsList
+	if ev.EndsList {
+		f.hasCompleteList = true
+	}
 	f.sendChanges()
-	f.end.sendFrames() // at once, so that a filter precedes whatever its subscriber publishes after the SUBACK
+	f.link.sendFrames() // at once, so that a filter precedes whatever its subscriber publishes after the SUBACK
 }
 
-// set records one filter, unless the link's permissions admit no message that matches it.
-func (f *ownFilters) set(asker crossing.Asker, interest mqtt.Interest) {
-	e := f.end
-	if !e.link.Receives(interest.Pattern) {
+// sendableWant returns the Want of a filter as the far end may be sent it. It reports false if the link's permissions
+// admit no message that matches the filter.
+func (f *ownFilters) sendableWant(filter mqtt.LinkFilter) (_ mqtt.Want, ok bool) {
+	l := f.link
+	if !l.conn.Receives(filter.Pattern) {
+		return 0, false
+	}
+	if !l.farGreeting.KnowsSlowStreams {
+		return filter.Want &^ mqtt.WantedBySlowStream, true // an older far end would take this bit for malformed
+	}
+	return filter.Want, true
+}
+
+// reportIfWidened tells operators that there are so many filters that they had to be merged into wider ones.
+func (f *ownFilters) reportIfWidened(widened bool) {
+	if l := f.link; widened {
+		l.server.Step.Reached(limits.MQTTLinkFilters, l.account.name, l.conn.Session())
+	}
+}
+
+// invalidateCatalogFilters makes the next sendChanges compute the filters for streams anew.
+func (f *ownFilters) invalidateCatalogFilters() { f.fromCatalog = nil }
+
+// refreshCatalogFilters replaces the filters for streams, if the account's list of them has changed.
+func (f *ownFilters) refreshCatalogFilters() {
+	current := f.link.account.catalogFilters
+	if isSameSlice(current, f.fromCatalog) {
 		return
 	}
-	if !e.farHello.KeepsOverflow {
-		interest.Want &^= mqtt.WantedLater // an older far end does not know this bit, and would take the frame for malformed
-	}
-	if widened := f.filters.Set(asker, interest.Pattern, interest.Want); widened {
-		e.ends.Step.Reached(limits.MQTTLinkFilters, e.account.name, e.link.Session())
+	f.fromCatalog = current
+	f.filters.ClearCatalog()
+	for _, filter := range current {
+		if want, ok := f.sendableWant(filter); ok {
+			f.reportIfWidened(f.filters.AddForCatalog(filter.Pattern, want))
+		}
 	}
 }
 
 // sendChanges brings the filters of the catalog up to date, and sends all filters that have changed.
 func (f *ownFilters) sendChanges() {
-	if !f.complete {
+	if !f.hasCompleteList {
 		return
 	}
 
-	e := f.end
-	if current := e.account.catalogFilters; !isSameSlice(current, f.fromCatalog) {
-		f.fromCatalog = current
-		f.filters.ClearCatalog()
-		for _, interest := range current {
-			f.set(crossing.Catalog, interest)
-		}
-	}
+	l := f.link
+	f.refreshCatalogFilters()
 	if frame, due := f.filters.TakeFrame(); due {
-		frame.Received, f.received = f.received, nil
-		if e.farHello.KeepsOverflow {
-			frame.SlowStreams = e.account.slowStreams
+		frame.ReceivedPositions, f.receivedPositions = f.receivedPositions, nil
+		if l.farGreeting.KnowsSlowStreams {
+			frame.SlowStreams = l.account.slowStreams
 		}
-		e.send(&frame)
+		l.send(&frame)
 	}
 }
 
 // isSameSlice reports whether two slices are the same memory, or both empty. Account.catalogFilters is replaced
 // whenever it changes, so this detects a change without comparing a thousand filters for each link.
-func isSameSlice(a, b []mqtt.Interest) bool {
+func isSameSlice(a, b []mqtt.LinkFilter) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
 // farFilters passes the filters of the far end on to this system's queue.
 type farFilters struct {
-	// hold is the way to the queue, and selection has all filters that the far end has sent.
-	hold      *hold
-	selection crossing.Selection
+	// queue submits operations to the session table, and received has all filters that the far end has sent.
+	queue    *queueHandle
+	received crossing.IncomingFilters
 	// missedChange is set if a change could not be submitted. Only the complete list can then bring the queue up to
 	// date.
 	missedChange bool
 }
 
-// handleFrame handles the far end's frame Wanted.
+// handleFrame handles the far end's FiltersFrame.
 func (f *farFilters) handleFrame(frame *crossing.Frame) error {
-	if err := f.selection.Apply(frame); err != nil {
+	if err := f.received.Apply(frame); err != nil {
 		return err
 	}
 	if f.missedChange || !f.maySubmit() {
 		f.submitAll()
 	} else {
-		f.submit(f.selection.ChangeArgs(frame))
+		f.submit(f.received.ChangeArgs(frame))
 	}
 	return nil
 }
@@ -129,20 +150,24 @@ func (f *farFilters) retry() {
 
 // submitAll gives the queue the complete list. If that is not possible now, it leaves the list to retry.
 func (f *farFilters) submitAll() {
-	f.missedChange = !f.maySubmit()
-	if !f.missedChange {
-		f.submit(f.selection.CompleteArgs())
+	if !f.maySubmit() {
+		f.missedChange = true
+		return
 	}
+	f.missedChange = false
+	f.submit(f.received.CompleteArgs())
 }
 
-// maySubmit reports whether the hold has asked for the queue, and has room for another change. A far end may change its
-// filters faster than the log commits them, so skipping changes keeps the pending operations bounded.
-func (f *farFilters) maySubmit() bool { return f.hold.state != released && !f.hold.hasFilterBacklog() }
+// maySubmit reports whether the handle has asked for the queue, and has room for another change. A far end may change
+// its filters faster than the log commits them, so skipping changes keeps the pending operations bounded.
+func (f *farFilters) maySubmit() bool {
+	return f.queue.isHeldOrRequested() && !f.queue.hasFilterBacklog()
+}
 
-// submit gives filters to the queue. args is nil if the selection has no current filters, and the queue then keeps
+// submit gives filters to the queue. args is nil if there are no current filters, and the queue then keeps
 // those that it has.
 func (f *farFilters) submit(args *mqtt.LeafArgs) {
 	if args != nil {
-		f.hold.submit(&mqtt.Op{Kind: mqtt.SelectLeaf, Leaf: args})
+		f.queue.submit(&mqtt.Op{Kind: mqtt.SetLeafFilters, Leaf: args})
 	}
 }

@@ -3,11 +3,8 @@ package leafqueue
 import (
 	"cmp"
 	"errors"
-	"fmt"
 
-	"weir/model/mqtt"
 	"weir/node/broker/session"
-	"weir/node/event"
 	"weir/node/mqtt/internal/crossing"
 	"weir/spec/assert"
 )
@@ -18,48 +15,48 @@ import (
 //
 //	site                          hub
 //	Greeting              -->                  who I am, and whether I can keep a queue
-//	                      <--     Wanted       the subjects that I want from you
+//	                      <--     Filters      the subjects that I want from you
 //	Message 1, Message 2  -->                  from my queue
 //	                      <--     Ack 2        both are committed, so you may delete them
 //
 // Outgoing frames are collected, and leave together at the end of the step, which is one turn of the server's event
-// loop. Each incoming frame goes to the part of the end that deals with its kind.
+// loop. Each incoming frame goes to the part of the link that deals with its kind.
 
 // errOtherSystem keeps one link from creating any number of queues, by naming one system after another.
 var errOtherSystem = errors.New("the other end has changed the identity of its system")
 
 // send encodes a frame. It leaves at the end of the step, or with an earlier call of sendFrames.
-func (e *end) send(f *crossing.Frame) {
-	e.writer.Add(f)
-	e.schedule()
+func (l *link) send(f *crossing.Frame) {
+	l.writer.Add(f)
+	l.schedule()
 }
 
 // sendFrames hands the encoded frames to the connection.
-func (e *end) sendFrames() {
+func (l *link) sendFrames() {
 	const keptBufferBytes = 64 << 10
-	e.link.Send(e.writer.Bytes)
-	e.writer.Bytes = e.writer.Bytes[:0]
-	if cap(e.writer.Bytes) > keptBufferBytes {
-		e.writer.Bytes = nil
+	l.conn.Send(l.writer.Bytes)
+	l.writer.Bytes = l.writer.Bytes[:0]
+	if cap(l.writer.Bytes) > keptBufferBytes {
+		l.writer.Bytes = nil
 	}
 }
 
 // Receive implements session.QueueEnd. It handles the frames that a piece of the far end's bytes completes. An error
 // closes the link.
-func (e *end) Receive(piece []byte) error {
-	if e.ends.Step.Phase.Draining() {
+func (l *link) Receive(piece []byte) error {
+	if l.server.Step.Phase.Draining() {
 		return nil // the server is stopping, and the far end repeats whatever is not acknowledged
 	}
 
 	// A frame exceeds max_payload by the subject of its message, or else holds a complete list of filters.
 	const overheadBytesMax = 4 * crossing.FilterBytesMax
-	e.reader.Add(piece)
+	l.reader.Add(piece)
 	var f crossing.Frame
-	for !e.isClosed() {
-		if complete, err := e.reader.Next(&f, e.link.ReceiveBytesMax()+overheadBytesMax); !complete {
+	for !l.isClosed() {
+		if complete, err := l.reader.Next(&f, l.conn.ReceiveBytesMax()+overheadBytesMax); !complete {
 			return err
 		}
-		if err := e.handleFrame(&f); err != nil {
+		if err := l.handleFrame(&f); err != nil {
 			return err
 		}
 	}
@@ -67,97 +64,73 @@ func (e *end) Receive(piece []byte) error {
 }
 
 // handleFrame handles one frame of the far end. An error closes the link.
-func (e *end) handleFrame(f *crossing.Frame) error {
-	if e.state == ungreeted && f.Kind != crossing.Greeting {
+func (l *link) handleFrame(f *crossing.Frame) error {
+	if l.state == ungreeted && f.Kind != crossing.GreetingFrame {
 		return crossing.ErrMalformed
 	}
 
 	switch f.Kind {
-	case crossing.Greeting:
-		return e.handleGreeting(f.Hello)
-	case crossing.Lost:
+	case crossing.GreetingFrame:
+		return l.handleGreeting(f.Greeting)
+	case crossing.QueueLostFrame:
 		// The far end has lost its queue, and takes it again only once it has seen that this link is alive.
-		e.send(&crossing.Frame{Kind: crossing.Greeting, Hello: *e.ownHello})
-	case crossing.Idle:
-		e.forwardIdle()
+		l.send(&crossing.Frame{Kind: crossing.GreetingFrame, Greeting: *l.ownGreeting})
+	case crossing.IdleQueueFrame:
+		l.forwardIdle()
 	default:
-		return e.handleQueueFrame(f)
+		return l.handleQueueFrame(f)
 	}
 	return nil
 }
 
 // handleQueueFrame handles the frames that only a server with JetStream may be sent. Such a server ignores kinds that
 // it does not know.
-func (e *end) handleQueueFrame(f *crossing.Frame) error {
-	if !e.ends.hasJetStream() {
+func (l *link) handleQueueFrame(f *crossing.Frame) error {
+	if !l.server.hasJetStream() {
 		return crossing.ErrMalformed // the first greeting has said that this end cannot have a queue
 	}
 
 	switch f.Kind {
-	case crossing.Wanted:
-		return e.ensureTransfer().farFilters.handleFrame(f)
-	case crossing.Message:
-		return e.ensureTransfer().receiver.handleMessage(&f.Item)
-	case crossing.Ack:
-		e.ensureTransfer().sender.handleAck(f.Through, f.Forbidden)
+	case crossing.FiltersFrame:
+		return l.ensureDataPath().farFilters.handleFrame(f)
+	case crossing.MessageFrame:
+		return l.ensureDataPath().receiver.handleMessage(&f.Item)
+	case crossing.AckFrame:
+		l.ensureDataPath().sender.handleAck(f.AckedThrough, f.ForbiddenCount)
 	}
 	return nil
 }
 
-// handleGreeting records how the far end describes itself, and then reviews what this end should do with its queue.
-func (e *end) handleGreeting(hello crossing.Hello) error {
-	assert.True(!e.isClosed(), "a closed link reads no frames", uint64(e.state))
-	e.farSystem = cmp.Or(e.farSystem, hello.System)
-	if hello.System != crossing.UnknownSystem && hello.System != e.farSystem {
+// handleGreeting records how the far end describes itself, and then reviews what this link should do with its queue.
+func (l *link) handleGreeting(greeting crossing.Greeting) error {
+	assert.True(!l.isClosed(), "a closed link reads no frames", uint64(l.state))
+	l.farSystem = cmp.Or(l.farSystem, greeting.SystemID)
+	if greeting.SystemID != crossing.UnknownSystem && greeting.SystemID != l.farSystem {
 		return errOtherSystem
 	}
-	betterServerExists := e.state == ungreeted && hello.JetStreamElsewhere
-	if betterServerExists && e.rejectFarServer() {
+	betterServerExists := l.state == ungreeted && greeting.JetStreamElsewhere
+	if betterServerExists && l.rejectFarServer() {
 		return session.ErrElsewhere // closes the link, so that the hub's next address is dialed (nojetstream.go)
 	}
 
-	if e.hasUsedTable() {
-		e.outdateFilters(&hello)
+	if l.hasDataPath() {
+		l.outdateFilters(&greeting)
 	}
-	e.state, e.farHello = greeted, new(hello)
-	e.review()
+	l.state, l.farGreeting = greeted, new(greeting)
+	l.review()
 	return nil
 }
 
 // outdateFilters discards the filters that a new greeting has made obsolete.
-func (e *end) outdateFilters(hello *crossing.Hello) {
-	t := e.transfer
+func (l *link) outdateFilters(greeting *crossing.Greeting) {
+	d := l.data
 	// Only one server of a leaf cluster, its primary, sends filters. If this link's server is not that one, what it has
 	// sent earlier is stale.
-	if isHub := !e.link.Spoke(); isHub && !hello.IsPrimary {
-		t.farFilters.selection.Outdate()
+	if weAreHub := !l.conn.Spoke(); weAreHub && !greeting.IsPrimary {
+		d.farFilters.received.MarkOutdated()
 	}
 	// Our filters for streams depend on which flags the far end understands, and an upgrade there changes that.
-	if e.state != ungreeted && e.farHello.KeepsOverflow != hello.KeepsOverflow {
-		t.ownFilters.fromCatalog = nil
+	if l.state != ungreeted && l.farGreeting.KnowsSlowStreams != greeting.KnowsSlowStreams {
+		d.ownFilters.invalidateCatalogFilters()
 	}
-}
-
-// discard removes the message from an item that the link's permissions or limits do not admit, in either direction. The
-// item keeps its position, so that it is still acknowledged and leaves the sender's queue.
-func (e *end) discard(it *crossing.Item) {
-	if isUnnoticedLoss(it) {
-		it.Forbidden = true // the sender's queue counts a drop
-		if !e.logged.discard {
-			e.logged.discard = true
-			e.ends.Step.Log(event.Warn, fmt.Sprintf("MQTT session %.256q of account %q discards queued messages that its leaf connection "+
-				"does not admit, beginning with %.256q; check the permissions of that connection", e.link.Session(), e.account.name, it.Subject))
-		}
-	}
-	it.Message = mqtt.Message{}
-}
-
-// isUnnoticedLoss reports whether discarding an item has to be reported. While a link is up, each message also crosses
-// as an ordinary NATS message, whose refusal has been noticed already. So only a message that may have waited out an
-// outage counts.
-func isUnnoticedLoss(it *crossing.Item) bool {
-	fromQueue := !it.AckOnly() && it.HasPosition()
-	mayHaveWaited := it.Passage&mqtt.Late != 0 || it.Retain // the present value of a retained topic is never marked as Late
-	isResentValue := it.Passage&mqtt.Resync != 0            // a retained value that is sent only because the far end may lack it
-	return fromQueue && mayHaveWaited && !isResentValue
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gatewaywire"
@@ -25,14 +24,14 @@ import (
 // send the same messages again when the site next reaches hub-2. hub-1 cannot write to the session table that holds the
 // queue, so the request is passed on:
 //
-//	site --frame Idle--> hub-1 --broadcast--> leader of the session table --operation IdleLeaf--> the queue
+//	site --IdleQueueFrame--> hub-1 --broadcast--> leader of the session table --operation IdleLeaf--> the queue
 
 const (
 	// rejectedServersMax ends the search if each dial of one address reaches a different server, as behind a load
 	// balancer.
 	rejectedServersMax = 8
-	// idleInterval is the time between two frames of the kind Idle. The frame is repeated because it has no effect
-	// while the session table has no leader, or while the previous link still holds the queue.
+	// idleInterval is the time between two frames of the kind IdleQueueFrame. The frame is repeated because it has no
+	// effect while the session table has no leader, or while the previous link still holds the queue.
 	idleInterval = time.Second
 	// idleForwardInterval limits how often a leaf node can make the hub's server broadcast. It is shorter than
 	// idleInterval, so that a frame is not ignored just because its predecessor was delayed.
@@ -58,108 +57,91 @@ func (r rejectedServers) reject(key remoteKey, server string) bool {
 }
 
 // remoteKey returns the remote of the link. Its field remote is 0 if the far end has dialed.
-func (e *end) remoteKey() remoteKey {
-	return remoteKey{account: e.account.name, remote: e.loginWithoutSystem().Remote}
+func (l *link) remoteKey() remoteKey {
+	return remoteKey{account: l.account.name, remote: l.loginWithoutSystem().RemoteID}
 }
 
 // rejectFarServer reports whether to close a new link to a server without JetStream, so that another server is dialed.
 // It records the rejection, so call it once for each link.
-func (e *end) rejectFarServer() bool {
-	key := e.remoteKey()
+func (l *link) rejectFarServer() bool {
+	key := l.remoteKey()
 	hasDialed := key.remote != 0
-	return hasDialed && e.mayHaveQueue() && e.ends.rejectedServers.reject(key, e.link.FarServer())
+	return hasDialed && l.mayHaveQueue() && l.server.rejectedServers.reject(key, l.conn.FarServer())
 }
 
 // forgetRejectedServers lets the search begin anew after the next outage. It is called for a link that can use its
 // queue.
-func (e *end) forgetRejectedServers() {
-	if len(e.ends.rejectedServers) > 0 { // this usually saves the cost of remoteKey, which computes digests
-		delete(e.ends.rejectedServers, e.remoteKey())
+func (l *link) forgetRejectedServers() {
+	if len(l.server.rejectedServers) > 0 { // this usually saves the cost of remoteKey, which computes digests
+		delete(l.server.rejectedServers, l.remoteKey())
 	}
 }
 
 // mayHaveQueue reports false only if this system is known to have no queue for the remote of a dialed link.
-func (e *end) mayHaveQueue() bool {
-	if own := e.account.hello; !own.HasSessionStream {
+func (l *link) mayHaveQueue() bool {
+	if own := l.account.greeting; !own.HasSessionStream {
 		// A starting server does not know its streams yet. It is likely to have a queue if it serves MQTT clients or
 		// relays messages.
 		return own.Readiness == crossing.Starting && own.WantsEverything
 	}
-	table := e.account.localTable()
+	table := l.account.localTable()
 	if table == nil {
 		return true // only other servers have the table
 	}
-	exists, _ := table.HasLeafQueue(e.loginWithoutSystem())
+	exists, _ := table.HasLeafQueue(l.loginWithoutSystem())
 	return exists
 }
 
-// askHubToIdleQueue sends the frame Idle if it is due. Each review of a link without queues calls it.
-func (e *end) askHubToIdleQueue() {
+// askHubToIdleQueue sends an IdleQueueFrame if it is due. Each review of a link without queues calls it.
+func (l *link) askHubToIdleQueue() {
 	// Each server of a site has a link, and one of them, the primary, speaks for all.
-	speaksForLeafNode := e.ownHello.IsPrimary && e.ownHello.HasSessionStream
-	// A server that has JetStream names its system even if it is Unable, and makes its queue idle by itself.
-	hubLacksJetStream := e.link.Agreed() && e.farHello.Readiness == crossing.Unable && e.farHello.System == crossing.UnknownSystem
+	speaksForLeafNode := l.ownGreeting.IsPrimary && l.ownGreeting.HasSessionStream
+	// A server that has JetStream names its system even if it cannot have queues, and makes its queue idle by itself.
+	far := l.farGreeting
+	hubLacksJetStream := l.conn.Agreed() && far.Readiness == crossing.CannotQueue && far.SystemID == crossing.UnknownSystem
 	if !speaksForLeafNode || !hubLacksJetStream {
 		return
 	}
 
-	now := e.ends.Step.Mono
-	if now >= e.nextIdleAt {
-		e.nextIdleAt = now + int64(idleInterval)
-		if e.mayHaveQueue() {
-			e.send(&crossing.Frame{Kind: crossing.Idle})
+	now := l.server.Step.Mono
+	if now >= l.nextIdleAt {
+		l.nextIdleAt = now + int64(idleInterval)
+		if l.mayHaveQueue() {
+			l.send(&crossing.Frame{Kind: crossing.IdleQueueFrame})
 		}
 	}
-	e.ends.ReviewAfter(time.Duration(e.nextIdleAt - now))
+	l.server.ReviewAfter(time.Duration(l.nextIdleAt - now))
 }
 
-// forwardIdle handles the frame Idle at the hub's server without JetStream. That server does not know the leader of the
-// session table, so it tells all other servers.
-func (e *end) forwardIdle() {
-	es := e.ends
-	if es.hasJetStream() || es.Step.Mono < e.nextIdleAt {
+// forwardIdle handles an IdleQueueFrame at the hub's server without JetStream. That server does not know the leader of
+// the session table, so it tells all other servers.
+func (l *link) forwardIdle() {
+	srv := l.server
+	if srv.hasJetStream() || srv.Step.Mono < l.nextIdleAt {
 		return
 	}
-	e.nextIdleAt = es.Step.Mono + int64(idleForwardInterval)
+	l.nextIdleAt = srv.Step.Mono + int64(idleForwardInterval)
 
 	// The login has the user of this link, so no leaf node can make the queue of another user idle.
-	es.broadcast(gatewaywire.Idle, e.account.name, &mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: e.login()}})
+	srv.broadcast(gatewaywire.Idle, l.account.name, &mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: l.login()}})
 }
 
 // HandleIdle handles the message Idle of a server without JetStream. Only the leader of the session table acts on it.
-func (es *Ends) HandleIdle(m *gatewaywire.Message) error {
+func (srv *Server) HandleIdle(m *gatewaywire.Message) error {
 	op, err := decodeBroadcast(m, mqtt.IdleLeaf)
 	if err != nil {
 		return err
 	}
 
-	table := es.tableIfLeader(string(m.Account))
+	table := srv.tableIfLeader(string(m.Account))
 	if table == nil {
 		return nil
 	}
 	// The message is repeated every second, and must not cost a log entry each time.
 	if _, isFilling := table.HasLeafQueue(op.Leaf.Login); isFilling {
-		es.account(string(m.Account)).withGateway().gateway.Submit(&op, nil, crossing.NoToken, urgent) // nobody needs the outcome
+		a := srv.account(string(m.Account))
+		a.ensureGateway()
+		a.gateway.Submit(&op, nil, crossing.NoBatch, urgent) // nobody needs the outcome
 	}
 	return nil
-}
-
-// broadcast sends an operation to each other server that has JetStream.
-func (es *Ends) broadcast(kind gatewaywire.Kind, account string, op *mqtt.Op) {
-	m := &gatewaywire.Message{Kind: kind, Account: []byte(account), Body: op.Append(nil)}
-	for _, peer := range es.Peers.All() {
-		if peer.Hello.JetStream {
-			es.SendToPeer(peer, m)
-		}
-	}
-}
-
-// decodeBroadcast returns the operation that broadcast has sent, which must be of the given kind.
-func decodeBroadcast(m *gatewaywire.Message, kind mqtt.OpKind) (op mqtt.Op, err error) {
-	r := fields.NewReader(m.Body)
-	op.Read(&r)
-	if r.Failed() || op.Kind != kind {
-		return op, gatewaywire.Malformed("operation")
-	}
-	return op, nil
 }

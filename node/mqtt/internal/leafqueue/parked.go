@@ -23,8 +23,8 @@ import (
 // A message has two numbers meanwhile. Suppose that the site north sent it as number 907, and that it was the third to
 // be parked:
 //
-//	Item.At    north's 907   The stream is offered this position, and skips the message if it already has 907.
-//	Item.Ack   3             The reader acknowledges this position to the parked queue, which deletes the message.
+//	Item.At           north's 907   The stream is offered this position, and skips the message if it already has 907.
+//	Item.AckPosition  3             The reader acknowledges this position to the parked queue, which deletes the message.
 //
 // If the leader crashes between those two steps, the next leader offers 907 again, and the stream skips it.
 
@@ -32,27 +32,29 @@ import (
 type parkedReader struct {
 	// queueName names the queue; see parkedQueueName.
 	queueName string
-	// hold makes this reader the only user of the queue. The queue's messages wait in inbox, and a pipeline in streams
-	// offers them to the stream until it has committed them.
-	hold    hold
+	// queue is the handle that makes this reader the only user of the parked queue. The queue's messages wait in inbox,
+	// and a pipeline in streams offers them to the stream until it has committed them.
+	queue   queueHandle
 	inbox   crossing.Inbox
 	streams streamPipelines
-	// scheduled is set while the reader is in Ends.scheduled.
+	// scheduled is set while the reader is in Server.scheduled.
 	scheduled bool
 }
 
 // ReadParked makes sure that a queue of parked messages in a session stream has a reader. The leader of that stream
 // calls it again and again for as long as the queue has messages. The reader ends by itself.
-func (es *Ends) ReadParked(sessions *multiraft.Group, queueName string) {
-	a := es.account(sessions.Account.Name()).withGateway()
-	if slices.ContainsFunc(es.readers, func(r *parkedReader) bool { return r.hold.account == a && r.queueName == queueName }) {
+func (srv *Server) ReadParked(sessions *multiraft.Group, queueName string) {
+	a := srv.account(sessions.Account.Name())
+	a.ensureGateway()
+	readsQueue := func(r *parkedReader) bool { return r.queue.account == a && r.queueName == queueName }
+	if slices.ContainsFunc(srv.parkedReaders, readsQueue) {
 		return
 	}
 
 	r := &parkedReader{queueName: queueName}
-	r.hold = hold{account: a, holder: r}
-	r.streams = streamPipelines{hold: &r.hold, schedule: r.schedule}
-	es.readers = append(es.readers, r)
+	r.queue = queueHandle{account: a, owner: r}
+	r.streams = streamPipelines{queue: &r.queue, schedule: r.schedule}
+	srv.parkedReaders = append(srv.parkedReaders, r)
 	r.schedule()
 }
 
@@ -60,19 +62,19 @@ func (es *Ends) ReadParked(sessions *multiraft.Group, queueName string) {
 func (r *parkedReader) schedule() {
 	if !r.scheduled {
 		r.scheduled = true
-		es := r.hold.account.ends
-		es.scheduled = append(es.scheduled, r)
+		srv := r.queue.account.server
+		srv.scheduled = append(srv.scheduled, r)
 	}
 }
 
 // isNeeded reports whether this server still leads the session table, and the queue still has messages.
 func (r *parkedReader) isNeeded() bool {
-	a := r.hold.account
-	table := a.ends.tableIfLeader(a.name)
+	a := r.queue.account
+	table := a.server.tableIfLeader(a.name)
 	if table == nil {
 		return false
 	}
-	for queue := range table.Parked() {
+	for queue := range table.ParkedQueues() {
 		if queue.Stream == r.queueName {
 			return true
 		}
@@ -82,22 +84,22 @@ func (r *parkedReader) isNeeded() bool {
 
 // flush takes the queue, moves its messages on, or ends the reader.
 func (r *parkedReader) flush() {
-	es := r.hold.account.ends
+	srv := r.queue.account.server
 	r.scheduled = false
 	if !r.isNeeded() {
-		r.hold.release()
+		r.queue.release()
 		r.streams.restart()
-		es.readers = slices.DeleteFunc(es.readers, func(other *parkedReader) bool { return other == r })
+		srv.parkedReaders = slices.DeleteFunc(srv.parkedReaders, func(other *parkedReader) bool { return other == r })
 		return
 	}
 
-	if r.hold.state == released {
-		r.hold.take(&mqtt.LeafLogin{Stream: r.queueName})
-	} else if r.hold.canDeliver() {
+	if !r.queue.isHeldOrRequested() {
+		r.queue.take(&mqtt.LeafLogin{ParkedStream: r.queueName})
+	} else if r.queue.canDeliver() {
 		r.moveMessages()
 	}
 	// A stream does not say when it has room again, so the reader polls. Each review of the server's links flushes it.
-	es.ReviewAfter(gateway.WatchInterval)
+	srv.ReviewAfter(gateway.WatchInterval)
 }
 
 // moveMessages offers the delivered messages to their stream, and deletes from the queue those that the stream has
@@ -113,19 +115,19 @@ func (r *parkedReader) moveMessages() {
 	if through, _ := r.inbox.TakeSettled(); through.Number != 0 {
 		// The ack also sets how many bytes the queue may deliver ahead. There is no slow link to protect, so it asks
 		// for the most.
-		args := &mqtt.LeafArgs{Through: through.Number, WindowBytes: mqtt.LeafWindowBytesMax}
-		r.hold.submit(&mqtt.Op{Kind: mqtt.AckLeaf, Leaf: args})
+		args := &mqtt.LeafArgs{AckedThrough: through.Number, WindowBytes: mqtt.LeafWindowBytesMax}
+		r.queue.submit(&mqtt.Op{Kind: mqtt.AckLeaf, Leaf: args})
 	}
 }
 
-// confirmed implements holder.
+// confirmed implements handleOwner.
 func (r *parkedReader) confirmed(op *mqtt.Op, _ gateway.Result) {
 	if hasEnded := op.Kind == mqtt.Disconnect; !hasEnded {
 		r.schedule()
 	}
 }
 
-// handleEvent implements holder. It puts a delivery of the queue into the inbox.
+// handleEvent implements handleOwner. It puts a delivery of the queue into the inbox.
 func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 	if ev.Kind != gatewaywire.DeliverLeaf {
 		return
@@ -133,7 +135,7 @@ func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 
 	// The position in the original sender's queue was saved in the message's header when it was parked. A message that
 	// has expired since then comes without a header, and only has to be deleted.
-	d, it := &ev.Delivery, crossing.Item{Ack: ev.Crossing.At}
+	d, it := &ev.Delivery, crossing.Item{AckPosition: ev.Envelope.At}
 	if offer, hdr, found := marks.CutHeader(d.Header); found {
 		it.At, it.Message = offer.At, mqtt.Message{Subject: d.Subject, Header: hdr, Payload: d.Payload}
 		byteslices.Own(&it.Subject, &it.Header, &it.Payload)
@@ -142,9 +144,9 @@ func (r *parkedReader) handleEvent(ev *gatewaywire.Event) {
 	r.schedule()
 }
 
-// lost implements holder. It empties the inbox, because the next take may find a new queue, in which the same numbers
-// mean other messages.
-func (r *parkedReader) lost() {
+// queueLost implements handleOwner. It empties the inbox, because the next take may find a new queue, in which the same
+// numbers mean other messages.
+func (r *parkedReader) queueLost() {
 	r.streams.restart()
 	r.inbox, r.streams.all = crossing.Inbox{}, nil
 	r.schedule()

@@ -28,17 +28,18 @@ import (
 //	5 s       The pipeline holds new messages back for up to 250 ms.
 //	5.1 s     The queue is empty, and the pipeline publishes to the stream directly again.
 
-// pipelineState says where a streamPipeline sends its messages: to the stream, to its parked queue, or nowhere.
+// pipelineState says where a streamPipeline, which has the uncommitted messages for one stream, sends them: to the
+// stream, to its parked queue, or nowhere.
 //
-//	direct      --the stream refuses, is silent, or has parked messages-->  parking
+//	publishing  --the stream refuses, is silent, or has parked messages-->  parking
 //	parking     --parkingTime has passed-->                                 catchingUp
 //	catchingUp  --catchUpTime has passed-->                                 parking
 //
-// Both later states return to direct as soon as no message is parked for the stream.
+// Both later states return to publishing as soon as no message is parked for the stream.
 type pipelineState uint8
 
 const (
-	direct pipelineState = iota
+	publishing pipelineState = iota
 	parking
 	catchingUp
 )
@@ -53,8 +54,8 @@ const (
 func (p *streamPipeline) enter(state pipelineState) {
 	// The stream and the table each answer only for their own batches, so whatever is in flight to one is offered anew
 	// to the other.
-	if state == direct || p.state == direct {
-		p.forgetTokens()
+	if state == publishing || p.state == publishing {
+		p.forgetAwaitedBatches()
 		p.Restart()
 	}
 	p.state, p.enteredAt, p.parkAnswered = state, p.now(), false
@@ -62,15 +63,15 @@ func (p *streamPipeline) enter(state pipelineState) {
 
 // updateState makes the transitions of pipelineState that depend on time, or on the leader's report of parked messages.
 func (p *streamPipeline) updateState() {
-	if p.state == direct {
-		p.updateDirect()
+	if p.state == publishing {
+		p.updatePublishing()
 	} else {
 		p.updateParking()
 	}
 }
 
-// updateDirect is updateState for the state direct.
-func (p *streamPipeline) updateDirect() {
+// updatePublishing is updateState for the state publishing.
+func (p *streamPipeline) updatePublishing() {
 	isSilent := p.WaitingSince() != 0 && p.since(p.WaitingSince()) >= answerTimeout
 	if p.owner.mayPark {
 		if isSilent || p.streamHasParked() {
@@ -81,7 +82,7 @@ func (p *streamPipeline) updateDirect() {
 
 	// These messages come from the parked queue, so they cannot be parked again. They are offered once more when the
 	// latest attempt has had its own time for an answer.
-	if isSilent && len(p.tokens) > 0 && p.since(p.awaitingSince) >= answerTimeout {
+	if isSilent && len(p.awaitedBatchIDs) > 0 && p.since(p.awaitingSince) >= answerTimeout {
 		p.retry(p.now())
 	}
 }
@@ -90,7 +91,7 @@ func (p *streamPipeline) updateDirect() {
 func (p *streamPipeline) updateParking() {
 	switch {
 	case p.hasCaughtUp():
-		p.enter(direct)
+		p.enter(publishing)
 	case p.state == parking && p.since(p.enteredAt) >= parkingTime:
 		p.enter(catchingUp)
 	case p.state == catchingUp && p.since(p.enteredAt) >= catchUpTime:
@@ -113,7 +114,8 @@ func (p *streamPipeline) hasCaughtUp() bool {
 
 // streamHasParked reports whether the leader has reported parked messages for the stream, from this link or any other.
 func (p *streamPipeline) streamHasParked() bool {
-	return slices.Contains(p.owner.hold.account.parked.All, p.queueName)
+	linkAccount := p.owner.queue.account
+	return slices.Contains(linkAccount.parkedStreams.All, p.queueName)
 }
 
 // parkOrRetryLater handles a stream that takes nothing at present.
@@ -127,10 +129,10 @@ func (p *streamPipeline) parkOrRetryLater() {
 
 // hasRoomToPark reports whether the gateway and the stream's queue take more messages. If not, the whole link waits.
 func (p *streamPipeline) hasRoomToPark() bool {
-	linkAccount := p.owner.hold.account
+	linkAccount := p.owner.queue.account
 	// An importing account must not be able to stop the link. The queue of its stream drops the oldest messages instead
 	// of stalling.
-	isStalled := !p.isOfImporter() && slices.Contains(linkAccount.parked.Stalled, p.queueName)
+	isStalled := !p.isOfImporter() && slices.Contains(linkAccount.parkedStreams.Stalled, p.queueName)
 	return linkAccount.gateway.HasRoomForImports() && !isStalled
 }
 
@@ -138,7 +140,7 @@ func (p *streamPipeline) hasRoomToPark() bool {
 func (p *streamPipeline) parkBatch() {
 	ps := p.owner
 	args := &mqtt.LeafArgs{Stream: p.queueName}
-	p.Offer(p.now(), p.account.ends.batches.newToken(), func(it *crossing.Item, token uint64) {
+	p.Offer(p.now(), p.server.batches.newID(), func(it *crossing.Item, batchID uint64) {
 		if !it.HasPosition() {
 			return // a message at QoS 0 is not worth keeping
 		}
@@ -146,22 +148,22 @@ func (p *streamPipeline) parkBatch() {
 		// message. It also names the message before this one, without which the table does not park it.
 		ps.header = it.Offer.AppendHeader(ps.header[:0], it.Header)
 		m := mqtt.Message{Subject: it.Subject, Header: ps.header, Payload: it.Payload, QoS: 1, Expiry: it.Expiry}
-		ps.hold.submitOffer(&mqtt.Op{Kind: mqtt.Park, Message: m, Leaf: args}, token)
+		ps.queue.submitOffer(&mqtt.Op{Kind: mqtt.Park, Message: m, Leaf: args}, batchID)
 	})
 }
 
 // parkConfirmed handles the table's answer to a batch for the queue of parked messages with a name. The outcome of the
 // batch's last message stands for all, because the table parks no message without the one before it.
-func (ps *streamPipelines) parkConfirmed(queueName string, outcome mqtt.Outcome, token uint64) {
+func (ps *streamPipelines) parkConfirmed(queueName string, outcome mqtt.Outcome, batchID uint64) {
 	at := slices.IndexFunc(ps.all, func(p *streamPipeline) bool { return p.queueName == queueName })
-	if at < 0 || !ps.all[at].Awaits(token) {
+	if at < 0 || !ps.all[at].Awaits(batchID) {
 		return
 	}
 
 	p := ps.all[at]
 	p.parkAnswered = true
 	if outcome == mqtt.Done {
-		p.Succeeded(token, p.now())
+		p.Succeeded(batchID, p.now())
 	} else {
 		p.retry(p.now() + int64(gateway.WatchInterval))
 	}

@@ -13,7 +13,7 @@ import (
 // message at once, which is lost if the link is down. A message must go exactly one of the two ways. With both it would
 // arrive twice, and with neither it would be lost.
 //
-// The facts can change at any time, so each end is reviewed again and again. A review compares the greetings, in which
+// The facts can change at any time, so each link is reviewed again and again. A review compares the greetings, in which
 // the two ends describe themselves, and takes one step in the right direction:
 //
 //	situation                                    step
@@ -26,88 +26,90 @@ import (
 // No new queue begins in the fourth case because the far end may fail to create its stream, and would then never fetch
 // the messages. queuestate.go has the operations behind these steps.
 
-// review is one review of this end. It tells the far end of any change here, takes the next step from the table above,
+// review is one review of this link. It tells the far end of any change here, takes the next step from the table above,
 // and then tells the connection whether to send copies.
-func (e *end) review() {
-	if e.isClosed() {
+func (l *link) review() {
+	if l.isClosed() {
 		return
 	}
-	own := e.greet()
-	if e.state == ungreeted {
+	own := l.greet()
+	if l.state == ungreeted {
 		return // nothing can be decided before the far end has described itself
 	}
 
-	obstacle := e.whyNoQueues()
+	obstacle := l.whyNoQueues()
 	if obstacle != "" { // the link sends copies, so neither system's queue may go on filling
-		e.queue.state = absent
-		e.releaseQueue()
-		e.idleQueue()
-		e.askHubToIdleQueue()
+		l.knownQueue.state = absent
+		l.releaseQueue()
+		l.idleQueue()
+		l.askHubToIdleQueue()
 	} else {
-		e.reviewOwnSide(own)
+		l.reviewOwnSide(own)
 	}
-	e.link.SetMode(e.queueMode(own, obstacle))
+	l.conn.SetMode(l.queueMode(own, obstacle))
 }
 
 // reviewOwnSide takes the next step for a link that may have queues. First this system needs its session stream. own is
 // this end's greeting.
-func (e *end) reviewOwnSide(own crossing.Hello) {
+func (l *link) reviewOwnSide(own crossing.Greeting) {
 	// Without a session stream there can be no queue. A server that is still starting may have one, and not know it
 	// yet.
-	if own.Readiness == crossing.Able && !own.HasSessionStream {
-		e.queue.state = absent
+	if own.Readiness == crossing.CanQueue && !own.HasSessionStream {
+		l.knownQueue.state = absent
 	}
 	// A site that listens for MQTT clients may get its first client during an outage, so it needs the queue beforehand.
 	// A site is the leaf node (the spoke) of its link, or the end that has dialed.
-	expectsClients := (e.link.Spoke() || e.link.Dialed()) && e.ends.listensForClients()
-	if usesMQTT := own.HasSessionStream || e.farHello.HasSessionStream || expectsClients; !usesMQTT {
-		e.releaseQueue()
+	isSite := l.conn.Spoke() || l.conn.Dialed()
+	expectsClients := isSite && l.server.listensForClients()
+	eitherHasSessionStream := own.HasSessionStream || l.farGreeting.HasSessionStream
+	if !eitherHasSessionStream && !expectsClients {
+		l.releaseQueue()
 		return
 	}
 
 	switch {
 	case own.Readiness == crossing.Starting:
-		e.ends.ReviewAfter(gateway.RetryInterval)
+		l.server.ReviewAfter(gateway.RetryInterval)
 	case !own.HasSessionStream:
-		e.releaseQueue()
-		e.account.createSessionStream()
+		l.releaseQueue()
+		l.account.createSessionStream()
 	default:
-		e.reviewFarSide()
+		l.reviewFarSide()
 	}
 }
 
 // reviewFarSide takes the next step once this system has its session stream.
-func (e *end) reviewFarSide() {
-	if e.farHello.System == crossing.UnknownSystem {
+func (l *link) reviewFarSide() {
+	if l.farGreeting.SystemID == crossing.UnknownSystem {
 		return // the far end is starting, and its queue cannot be found before its next greeting names its system
 	}
-	if e.farHello.HasSessionStream {
-		e.useQueue()
+	if l.farGreeting.HasSessionStream {
+		l.useQueue()
 		return
 	}
 
 	// No new queue may begin, but one that is already filling goes on.
-	switch e.queue.state {
+	switch l.knownQueue.state {
 	case filling:
-		e.useQueue()
-	case assumed: // an earlier link may have left a queue, so the end asks the table
-		e.probeQueue()
-	case probing, absent: // the end waits for the outcome of its probe, or for the far end's session stream
+		l.useQueue()
+	case assumedFilling: // an earlier link may have left a queue, so the link asks the table
+		l.probeQueue()
+	case probing, absent: // the link waits for the outcome of its probe, or for the far end's session stream
 	}
 }
 
 // queueMode tells the connection which messages it can leave to the queue. It sends copies of the others. If the queue
 // keeps nothing, the reason is a phrase for operators. own is this end's greeting, and obstacle the result of
 // whyNoQueues.
-func (e *end) queueMode(own crossing.Hello, obstacle string) (_ session.QueueMode, reason string) {
+func (l *link) queueMode(own crossing.Greeting, obstacle string) (_ session.QueueMode, reason string) {
 	if obstacle != "" {
 		return session.KeepsNothing, obstacle
 	}
-	if e.queue.state != absent {
+	if l.knownQueue.state != absent {
 		// The reason is empty unless the link's permissions keep every message out of the queue.
-		return session.KeepsAll, e.link.SendsNothing()
+		return session.KeepsAll, l.conn.SendsNothing()
 	}
-	if own.HasSessionStream && !e.farHello.HasSessionStream {
+	if own.HasSessionStream && !l.farGreeting.HasSessionStream {
 		return session.KeepsNothing, "the other end has no stream " + gateway.StreamName + " yet"
 	}
 
@@ -115,53 +117,53 @@ func (e *end) queueMode(own crossing.Hello, obstacle string) (_ session.QueueMod
 	// can be left to it already. At first that is certain only on this server (KeepsRelayedHere). Once the other
 	// servers have confirmed that they hold theirs back too, it is true of all (KeepsRelayed). Until then, their
 	// messages cross as copies, and may arrive twice, which is less bad than losing them.
-	awaitsPause := e.hasUsedTable() && e.account.gateway.Pauses.AwaitsAnswers()
-	if awaitsPause && e.link.Mode() != session.KeepsRelayed {
+	awaitsPause := l.hasDataPath() && l.account.gateway.Pauses.AwaitsAnswers()
+	if awaitsPause && l.conn.Mode() != session.KeepsRelayed {
 		return session.KeepsRelayedHere, ""
 	}
 	return session.KeepsRelayed, ""
 }
 
 // useQueue takes the next step for a link that should have a queue.
-func (e *end) useQueue() {
-	t := e.ensureTransfer()
-	e.queue.idleSubmitted = false
-	e.forgetRejectedServers()
+func (l *link) useQueue() {
+	d := l.ensureDataPath()
+	l.knownQueue.idleSubmitted = false
+	l.forgetRejectedServers()
 
-	if e.isPrimaryLink() {
-		e.keepQueueHeld()
+	if l.isPrimaryLink() {
+		l.keepQueueHeld()
 		return
 	}
-	e.releaseQueue()
-	if e.link.Spoke() {
-		t.farFilters.selection.Outdate() // the hub sends its filters over the primary link
+	l.releaseQueue()
+	if farEndIsHub := l.conn.Spoke(); farEndIsHub {
+		d.farFilters.received.MarkOutdated() // the hub sends its filters over the primary link
 	}
-	e.prepareQueue()
+	l.prepareQueue()
 }
 
 // isPrimaryLink reports whether this link carries the queues. Each server of a leaf cluster has a link to the hub, and
 // only one of them may. The leaf node (the spoke) chooses it, and the hub follows.
-func (e *end) isPrimaryLink() bool {
-	if e.link.Spoke() {
-		return e.ownHello.IsPrimary
+func (l *link) isPrimaryLink() bool {
+	if l.conn.Spoke() {
+		return l.ownGreeting.IsPrimary
 	}
-	return e.farHello.IsPrimary
+	return l.farGreeting.IsPrimary
 }
 
 // keepQueueHeld takes the queue for the primary link, or keeps it up to date if the link has it already.
-func (e *end) keepQueueHeld() {
-	t := e.transfer
-	facts := loginFacts{farWantsEverything: e.farHello.WantsEverything, version: e.ends.Groups.Version()}
-	if t.hold.state == held && e.queue.takenWith != facts {
-		// The table learns about the far end only when the queue is taken. So the end takes the queue over from itself.
-		// It does not tell the table that it lets go, because that would count as an outage.
-		t.hold.releaseLocally()
-		e.holdEnded()
+func (l *link) keepQueueHeld() {
+	d := l.data
+	facts := loginFacts{farWantsEverything: l.farGreeting.WantsEverything, version: l.server.Groups.Version()}
+	if d.queue.isHeld() && l.knownQueue.takenWith != facts {
+		// The table learns about the far end only when the queue is taken. So the link takes the queue over from
+		// itself. It does not tell the table that it lets go, because that would count as an outage.
+		d.queue.releaseLocally()
+		l.resetAfterRelease()
 	}
-	if t.hold.state == released {
-		e.takeQueue(facts)
+	if !d.queue.isHeldOrRequested() {
+		l.takeQueue(facts)
 		return
 	}
-	t.ownFilters.sendChanges()
-	e.schedule() // the receiver checks its timeouts when it is flushed
+	d.ownFilters.sendChanges()
+	l.schedule() // the receiver checks its timeouts when it is flushed
 }

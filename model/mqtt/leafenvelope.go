@@ -14,14 +14,14 @@ import (
 // several links, and waits in a queue before each. Three values describe its journey:
 //
 //   - Its Origin says how it has entered the present system, and so on which links it may leave again.
-//   - Its Passage says under which circumstances it crosses a link, and so who gets it on the other side.
-//   - A Crossing is all that is sent along with it: the Passage, and the position by which the receiver recognizes it
-//     when it is sent a second time.
+//   - Its EnvelopeFlags say under which circumstances it crosses a link, and so who gets it on the other side.
+//   - A LinkEnvelope is all that is sent along with it: those flags, and the position by which the receiver recognizes
+//     it when it is sent a second time.
 //
 // For example, a device publishes at the site north, and a session at the site south subscribes:
 //
-//	north --------------------> hub ----------------------> south
-//	Origin 0      Passage 0     FromLeafNode    Sideways    FromHub|FromSibling
+//	north ---------------> hub -------------------------------> south
+//	Origin 0   no flags    FromLeafNode    BetweenLeafNodes     FromHub|FromSibling
 //
 // The encodings are part of the log format and of the protocol between systems.
 
@@ -53,53 +53,62 @@ func (o Origin) fromOtherLeafNode() bool {
 	return fromOwnLeafNode || o&FromSibling != 0
 }
 
-// Passage says under which circumstances a message crosses a link. It decides who at the far end gets the message. The
-// zero value is an ordinary message, which all subscribers and streams get.
-type Passage uint8
+// EnvelopeFlags say under which circumstances a message crosses a link. They decide who at the far end gets the
+// message. The zero value is an ordinary message, which all subscribers and streams get.
+type EnvelopeFlags uint8
 
-// The bits of a Passage.
+// The bits of EnvelopeFlags.
 const (
-	// Sideways is set for a message that a hub passes from one leaf node to another. Streams do not get it from the
-	// queue, but only as the plain NATS message that crosses while both links are up.
-	Sideways Passage = 1 << iota
-	// Late is set for a message that has waited in a queue while a link was down. Clean sessions do not get it.
-	Late
-	// Resync is set for a retained value that is sent only because the far end may lack it. Streams do not get it.
-	Resync
-	// Replaced is set for a message with the retain flag that is no longer the value of its topic. It is delivered, but
-	// not retained.
-	Replaced
+	// BetweenLeafNodes is set for a message that a hub passes from one leaf node to another. Streams do not get it from
+	// the queue, but only as the plain NATS message that crosses while both links are up.
+	BetweenLeafNodes EnvelopeFlags = 1 << iota
+	// DelayedByOutage is set for a message that has waited in a queue while a link was down. Clean sessions do not get
+	// it.
+	DelayedByOutage
+	// ResentRetained is set for a retained value that is sent only because the far end may lack it. Streams do not get
+	// it.
+	ResentRetained
+	// ReplacedRetained is set for a message with the retain flag that is no longer the value of its topic. It is
+	// delivered, but not retained.
+	ReplacedRetained
 
-	// Onward are the bits that a message keeps on further links.
-	Onward Passage = Late | Resync
+	// FlagsKeptOnRelay are the bits that a message keeps on further links.
+	FlagsKeptOnRelay EnvelopeFlags = DelayedByOutage | ResentRetained
 
-	// passageMask has all valid bits.
-	passageMask = 1<<queue.PassageBits - 1
+	// allEnvelopeFlags has all valid bits.
+	allEnvelopeFlags = 1<<queue.EnvelopeFlagBits - 1
 )
 
-// Crossing is what accompanies a message on a link.
-type Crossing struct {
+// LinkEnvelope is what accompanies a message on a link.
+type LinkEnvelope struct {
 	// Offer.At is the message's position in the sender's queue, or zero for a message at QoS 0 that was in no queue.
 	// The receiving server adds Offer.After, the position of the message that has to be taken before this one.
 	marks.Offer
 	// Publisher is a hash of the client that has published the message. The receiver keeps the messages of one
 	// publisher in order.
 	Publisher uint32
-	Passage   Passage
+	Flags     EnvelopeFlags
 	// Version is that of the topic's value at the sender. It is set only with the retain flag.
 	Version Version
 }
 
-// Append appends the encoding of the crossing.
-func (c *Crossing) Append(dst []byte) []byte {
-	dst = append(c.After.Append(c.At.Append(dst)), byte(c.Passage))
-	return c.Version.Append(binary.AppendUvarint(dst, uint64(c.Publisher)))
+// Append appends the encoding of the envelope.
+func (e *LinkEnvelope) Append(dst []byte) []byte {
+	dst = append(e.After.Append(e.At.Append(dst)), byte(e.Flags))
+	return e.Version.Append(binary.AppendUvarint(dst, uint64(e.Publisher)))
 }
 
-// ReadCrossing decodes the output of Crossing.Append.
-func ReadCrossing(r *fields.Reader) Crossing {
-	return Crossing{
-		Offer:   marks.Offer{At: marks.ReadPosition(r), After: marks.ReadPosition(r)},
-		Passage: Passage(r.Byte()) & passageMask, Publisher: uint32(r.Uvarint()), Version: ReadVersion(r),
+// ReadLinkEnvelope decodes the output of LinkEnvelope.Append.
+func ReadLinkEnvelope(r *fields.Reader) LinkEnvelope {
+	return LinkEnvelope{
+		Offer: marks.Offer{At: marks.ReadPosition(r), After: marks.ReadPosition(r)},
+		Flags: EnvelopeFlags(r.Byte()) & allEnvelopeFlags, Publisher: uint32(r.Uvarint()), Version: ReadVersion(r),
 	}
 }
+
+// Has reports whether any of some flags is set.
+func (f EnvelopeFlags) Has(flags EnvelopeFlags) bool { return f&flags != 0 }
+
+// HasPosition reports whether the message has a position in the sender's queue. A message at QoS 0 that was in no queue
+// has none, and is neither acknowledged nor repeated.
+func (e *LinkEnvelope) HasPosition() bool { return e.At.Number != 0 }

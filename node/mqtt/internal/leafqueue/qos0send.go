@@ -20,43 +20,43 @@ import (
 //
 // A subscriber at the far end would be left with "opening". So the sender defers the live message: a gateway.Merger
 // keeps it until the queue's earlier messages are on the link. It then follows them the way they went, but without a
-// position, so it is neither acknowledged nor repeated. livereceive.go keeps the same order at the other end.
+// position, so it is neither acknowledged nor repeated. qos0receive.go keeps the same order at the other end.
 
 // Defer implements session.QueueEnd. The broker calls it before it sends a live message over the link. If Defer reports
 // true, it has kept the message for later, and the broker must not send it. shared says that a shared subscription at
 // the far end has been chosen to get the message.
-func (e *end) Defer(m *subs.Message, shared bool) bool {
-	if !e.holdsQueue() {
+func (l *link) Defer(m *subs.Message, shared bool) bool {
+	if !l.holdsQueue() {
 		return false
 	}
 	if qos, _ := mapping.QoS(m.Header); qos > 0 || !imports.FromMQTTClient(m) {
 		return false // only MQTT messages at QoS 0 have to be kept in order with the queue
 	}
 
-	merger := &e.transfer.sender.merger
+	merger := &l.data.sender.merger
 	if merger.MaySend() {
-		e.sendFrames() // the deliveries of this step must be on the link before the live message
+		l.sendFrames() // the deliveries of this step must be on the link before the live message
 		return false
 	}
-	merger.Defer(m, gateway.Deferred{Remaining: mapping.Expiry(m.Header), Sideways: e.link.Sideways(m), Shared: shared})
+	merger.Defer(m, gateway.Deferred{Remaining: mapping.Expiry(m.Header), BetweenLeafNodes: l.conn.Sideways(m), Shared: shared})
 	return true
 }
 
 // SendDeferred implements gateway.Sink. It sends a deferred message whose turn has come.
 func (s *sender) SendDeferred(d *gateway.Deferred) {
-	remaining, alive := d.Lifetime(s.end.ends.Step.Mono)
+	remaining, alive := d.Lifetime(s.link.server.Step.Mono)
 	if !alive {
 		return // the message has expired while it waited
 	}
 
 	it := &s.frame.Item
 	it.Message = mqtt.Message{Subject: d.Subject, Header: d.Header, Payload: d.Payload, Expiry: remaining}
-	it.Unshared = !d.Shared
-	if d.Sideways {
-		it.Passage = mqtt.Sideways // this hub passes the message on from another leaf node
+	it.SkipsSharedSubs = !d.Shared
+	if d.BetweenLeafNodes {
+		it.Flags = mqtt.BetweenLeafNodes // this hub passes the message on from another leaf node
 	}
 	s.sendItem()
 }
 
 // SessionID implements gateway.Sink. It returns the id of the link's queue.
-func (s *sender) SessionID() string { return s.end.link.Session() }
+func (s *sender) SessionID() string { return s.link.conn.Session() }

@@ -21,17 +21,18 @@ import (
 //     the receiver's inbox, and goes the same way behind them.
 //   - It is delayed if the earlier messages are all handed over, and only the table's confirmation is missing. It waits
 //     in memory for that confirmation, and is then delivered without a commit of its own.
+// The receiver is the incoming half of a leaf connection, and its inbox has the messages that are not acknowledged yet.
 //
 // This order is a courtesy, not a promise. A live message goes on at once if there is no room to keep it, and it does
-// not wait for a stream that is refusing messages. livesend.go keeps the same order at the sending end.
+// not wait for a stream that is refusing messages. qos0send.go keeps the same order at the sending end.
 
 // For divertTime after a queued message, live messages are diverted even where delaying them would do. They then pass
 // through the table's log, which keeps their order on further links too. Each diverted message is itself unconfirmed
 // for a moment, so without a time limit a steady flow of them would be diverted for ever.
 const divertTime = 250 * time.Millisecond
 
-// liveOrder holds the delayed messages of one receiver, and knows what they wait for.
-type liveOrder struct {
+// qos0Order holds the delayed messages of one receiver, and knows what they wait for.
+type qos0Order struct {
 	// lastOp is the number of the last operation by which the receiver has given the session table a message, or 0. The
 	// table confirms operations in the order of their numbers.
 	lastOp uint64
@@ -45,8 +46,8 @@ type liveOrder struct {
 
 // KeepInOrder is called for each live message at QoS 0 that has come over a link. It diverts or delays the message if
 // necessary. At most one of the results is true, and if neither is, the caller delivers the message as usual.
-func (es *Ends) KeepInOrder(m *imports.Message) (diverted, delayed bool) {
-	r := es.receiverOf(m.From)
+func (srv *Server) KeepInOrder(m *imports.Message) (diverted, delayed bool) {
+	r := srv.receiverOf(m.From)
 	if r == nil {
 		return false, false
 	}
@@ -54,35 +55,39 @@ func (es *Ends) KeepInOrder(m *imports.Message) (diverted, delayed bool) {
 		r.divert(m)
 		return true, false
 	}
-	return false, r.live.delay(r.end.account, *m)
+	return false, r.qos0.delay(r.link.account, *m)
 }
 
 // receiverOf returns the receiver of a connection, or nil if that is no link, or a link that has never used the session
 // table.
-func (es *Ends) receiverOf(id ident.Conn) *receiver {
-	conn := es.Broker.Session(id)
+func (srv *Server) receiverOf(id ident.Conn) *receiver {
+	conn := srv.Broker.Session(id)
 	if conn == nil || conn.QueueLink() == nil {
 		return nil
 	}
-	e, _ := conn.QueueLink().End().(*end)
-	if e == nil || !e.hasUsedTable() {
+	l, _ := conn.QueueLink().End().(*link)
+	if l == nil || !l.hasDataPath() {
 		return nil
 	}
-	return &e.transfer.receiver
+	return &l.data.receiver
 }
 
 // mustDivert reports whether a live message on a subject has to pass through the inbox.
 func (r *receiver) mustDivert(subject []byte) bool {
-	// The inbox does not move without the queue, and half of its room is reserved for the messages of the queue.
-	canDivert := r.hold.state == held && r.inbox.Bytes() <= InboxBytesMax/2
-	return canDivert && (r.hasJustSubmittedQueued() || r.couldOvertakeInbox(subject))
+	if !r.queue.isHeld() {
+		return false // the inbox does not move without the queue
+	}
+	if r.inbox.Bytes() > InboxBytesMax/2 {
+		return false // the other half is reserved for the messages of the queue
+	}
+	return r.hasJustSubmittedQueued() || r.couldOvertakeInbox(subject)
 }
 
 // hasJustSubmittedQueued reports whether the table has unconfirmed messages of this link, and has got one from the far
 // end's queue within divertTime.
 func (r *receiver) hasJustSubmittedQueued() bool {
-	a := r.end.account
-	return r.live.awaitsTable(a) && time.Duration(a.ends.Step.Mono-r.live.lastQueuedAt) < divertTime
+	a := r.link.account
+	return r.qos0.awaitsTable(a) && time.Duration(a.server.Step.Mono-r.qos0.lastQueuedAt) < divertTime
 }
 
 // couldOvertakeInbox reports whether the inbox has a message that is still on its way to the session table, or to a
@@ -91,25 +96,28 @@ func (r *receiver) couldOvertakeInbox(subject []byte) bool {
 	if r.inbox.Empty() {
 		return false
 	}
-	return r.inbox.HasUnrouted() || !r.toTable.Empty() || r.streams.haveUnoffered(r.end.account.capturingStream(subject))
+	if r.inbox.HasUnrouted() || !r.toTable.Empty() {
+		return true
+	}
+	return r.streams.haveUnoffered(r.link.account.capturingStream(subject))
 }
 
 // divert puts a copy of a live message into the inbox, as an item without a position.
 func (r *receiver) divert(m *imports.Message) {
 	// The far end may have chosen which shared subscriptions get the message. If it has chosen none of ours, none may
 	// get it.
-	noSharedSubscriptions := m.Chosen && len(m.Groups) == 0
-	it := crossing.Item{Message: m.Message, Unshared: noSharedSubscriptions}
+	noSharedSubscriptions := m.OnlyListedGroups && len(m.Groups) == 0
+	it := crossing.Item{Message: m.Message, SkipsSharedSubs: noSharedSubscriptions}
 	byteslices.Own(&it.Subject, &it.Header, &it.Payload)
 	r.inbox.Add(&it)
-	r.end.schedule()
+	r.link.schedule()
 }
 
 // awaitsTable reports whether the receiver has submitted messages that the table has yet to confirm.
-func (o *liveOrder) awaitsTable(a *Account) bool { return o.lastOp > a.gateway.Ops.LastConfirmed() }
+func (o *qos0Order) awaitsTable(a *Account) bool { return o.lastOp > a.gateway.Ops.LastConfirmed() }
 
 // delay keeps a copy of a live message if it has to wait and there is room for it, and reports whether it has.
-func (o *liveOrder) delay(a *Account, m imports.Message) bool {
+func (o *qos0Order) delay(a *Account, m imports.Message) bool {
 	if !o.awaitsTable(a) || o.delayedBytes > InboxBytesMax {
 		return false
 	}
@@ -120,7 +128,7 @@ func (o *liveOrder) delay(a *Account, m imports.Message) bool {
 }
 
 // release gives the delayed messages to the sessions.
-func (o *liveOrder) release(a *Account) {
+func (o *qos0Order) release(a *Account) {
 	for _, m := range o.delayed {
 		a.imports.Add(m)
 	}
@@ -129,7 +137,7 @@ func (o *liveOrder) release(a *Account) {
 
 // releaseThroughLog is called just before a later message is submitted to the table. The delayed messages cannot wait
 // any longer then, and go into the table's log ahead of it. Those for which the log has no room are released as usual.
-func (o *liveOrder) releaseThroughLog(a *Account) {
+func (o *qos0Order) releaseThroughLog(a *Account) {
 	const byLog = true
 	for _, m := range o.delayed {
 		if submitted := a.imports.Try(&m, byLog); !submitted {
@@ -137,4 +145,11 @@ func (o *liveOrder) releaseThroughLog(a *Account) {
 		}
 	}
 	o.delayed, o.delayedBytes = nil, 0
+}
+
+// releaseQoS0IfDue lets the delayed messages at QoS 0 go, once the table has confirmed all messages before them.
+func (r *receiver) releaseQoS0IfDue() {
+	if a := r.link.account; !r.qos0.awaitsTable(a) {
+		r.qos0.release(a)
+	}
 }
