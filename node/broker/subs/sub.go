@@ -74,7 +74,7 @@ type Sub struct {
 // be too many for one step.
 type Holder struct{ ended bool }
 
-//go:generate go tool stringer -type=Lag,Form,Audience,Destination,Screen -output=enum_string.go
+//go:generate go tool stringer -type=Lag,Form,Audience,Destination,Screen,ListCheck -output=enum_string.go
 
 // Lag is how well the client of a subscription keeps up with what it is sent.
 type Lag uint8
