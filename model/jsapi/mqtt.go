@@ -38,7 +38,8 @@ type MQTTSession struct {
 	// Filters has those of the first Subscriptions.
 	Subscriptions int      `json:"subscriptions"`
 	Filters       []string `json:"filters,omitempty"`
-	// Queued messages wait, those InFlight are not acknowledged, and Dropped ones were lost to a limit.
+	// Queued messages wait, those InFlight are not acknowledged, and Dropped ones were lost to a limit. QueuedBytes is the size of
+	// those that wait, and for the queue of a leaf connection also of those in flight.
 	Queued      int    `json:"queued"`
 	QueuedBytes int64  `json:"queued_bytes"`
 	InFlight    int    `json:"in_flight"`

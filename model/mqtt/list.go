@@ -19,7 +19,8 @@ type SessionInfo struct {
 	LeftAt, EndAt int64
 	// Subscriptions must not be modified.
 	Subscriptions []*Subscription
-	// Queued counts the messages that wait, and QueuedBytes their size. Expired ones count until they reach the front.
+	// Queued counts the messages that wait, and QueuedBytes their size. Expired ones count until they reach the front. For a
+	// leaf queue, QueuedBytes includes the messages in flight, which are often its whole backlog.
 	Queued      int
 	QueuedBytes int64
 	InFlight    int
@@ -43,6 +44,7 @@ func (box *mailbox) describe() SessionInfo {
 	}
 	if state.leaf != nil {
 		info.Leaf = state.leaf.leafInfo()
+		info.QueuedBytes += box.window.Usage().Bytes
 	}
 	if box.refusal != nil {
 		info.Refusal = *box.refusal

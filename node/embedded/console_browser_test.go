@@ -205,3 +205,35 @@ func TestChromiumDoesNotCountAPauseAsTimeWithoutAClient(t *testing.T) {
 	succeed(t, nc, "$JS.API.CONSUMER.PAUSE.MAIL.resumed", "")
 	v.lacks(v.sees(mailConsumer+"resumed", "nobody pulls"), "a problem for")
 }
+
+func TestChromiumShowsThatAHubConfirmsNothing(t *testing.T) {
+	soak.Only(t, soak.Timing)
+	tab := browser.Start(t)
+	hub := newTestServer(t, true).start(`server_name: hub, jetstream { store_dir: "@DIR@", domain: hub }` + allPorts)
+	succeed(t, hub.connect(), "$JS.API.STREAM.CREATE.READINGS", `{"name":"READINGS","subjects":["readings.>"]}`)
+	uplink := newLine(t)
+	uplink.leadTo(hub.addresses[auth.LeafNode])
+	shop := newTestServer(t, true).start(fmt.Sprintf(`server_name: shop, jetstream { store_dir: "@DIR@", domain: shop }
+		mqtt { listen: "127.0.0.1:-1" }, leafnodes { remotes: [{url: "nats-leaf://%s"}] }`, uplink.address))
+	nc := shop.connect()
+	shop.shows(map[string]any{"/leafz leafs.mqtt_queue": "$leaf/hub"})
+	converges(t, func() string {
+		if listed := must(nc.Request("$JS.API.MQTT.SESSION.LIST", nil, patience)); !strings.Contains(string(listed.Data), `"readings/#"`) {
+			return "the queue does not know the hub's stream: " + string(listed.Data)
+		}
+		return ""
+	})
+	v := shop.openConsole(tab)
+	v.sees("leafs", "No problems", "$leaf/hub connected $G 0 0 B")
+
+	uplink.carry(false)
+	for range 30 {
+		succeed(t, nc, "$MQTT.msgs.readings.a", "21.5")
+	}
+	page := v.sees("leafs", "1 problem", "the other end has confirmed nothing for", "with 30 MQTT messages in flight",
+		"$leaf/hub connected, but has a problem $G 30 ", " was ", " s ago ")
+	v.lacks(page, "$G 30 0 B")
+
+	uplink.carry(true)
+	v.sees("leafs", "No problems", "$leaf/hub connected $G 0 0 B")
+}

@@ -33,8 +33,8 @@ type timers struct {
 	pinged int64
 	// outstanding counts pings without an answer.
 	outstanding int
-	// roundTrip is the last measured round trip, 0 before CONNECT.
-	roundTrip int64
+	// roundTrip is the last measured round trip, 0 before CONNECT, and measured is when it ended.
+	roundTrip, measured int64
 }
 
 // start sets the ping interval and the authentication timeout, which may be 0.
@@ -49,7 +49,7 @@ func (t *timers) start(now, pings, credentials int64) {
 // connected schedules the first ping. Until its PONG, the duration of the handshake stands in for the round-trip time.
 func (t *timers) connected(now, pings int64, random uint64) {
 	t.authAt = 0
-	t.roundTrip = max(now-t.opened, 1)
+	t.roundTrip, t.measured = max(now-t.opened, 1), now
 	first := min(pings, firstPingNanos)
 	t.pingAt = now + first
 	if spread := uint64(first / firstPingSpread); spread > 0 {
@@ -60,7 +60,7 @@ func (t *timers) connected(now, pings int64, random uint64) {
 func (t *timers) pong(now int64) {
 	t.outstanding = 0
 	if t.pinged != 0 {
-		t.roundTrip = max(now-t.pinged, 1)
+		t.roundTrip, t.measured = max(now-t.pinged, 1), now
 	}
 }
 
@@ -180,6 +180,9 @@ func (s *Session) Stats() Stats {
 	stats.RoundTripNanos = s.timers.roundTrip
 	return stats
 }
+
+// RoundTripMeasured returns when Stats.RoundTripNanos was measured, in unix nanoseconds.
+func (s *Session) RoundTripMeasured() int64 { return s.step.Wall - (s.step.Mono - s.timers.measured) }
 
 // expireWith sets the deadlines at which the credentials of the user and of the account expire.
 func (t *timers) expireWith(identity *auth.Identity, now event.Time) {

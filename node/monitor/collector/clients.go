@@ -310,6 +310,7 @@ func showConnection(s *session.Session) monitor.Connection {
 		IP: s.Address(), Port: s.Port(), Name: connect.Name, Lang: connect.Lang, Version: connect.Version, WebSocket: s.Way() == auth.WebSocket,
 	}
 	summarize(s, &shown)
+	shown.RTTMeasuredNanos = s.RoundTripMeasured()
 	shown.Leaf = s.Way().Leaf()
 	shown.MQTT = s.Way().MQTT()
 	if shown.MQTTClient != "" {

@@ -66,7 +66,7 @@ func (d *diagnosis) checkLeafQueues(g *Group, sessions *mqtt.Table) {
 		s := &queues[i]
 		backlog := int64(s.Queued + s.InFlight)
 		pressing := backlog >= min(length, int64(s.Leaf.Bound)/pressingShare) || s.BacklogBytes >= bytes
-		overdue := !s.Connected && s.LeftAt != 0 && d.overdue(s.LeftAt, int(backlog))
+		overdue := !s.Connected && s.LeftAt != 0 && (d.overdue(s.LeftAt, int(backlog)) || d.brokeInFlight(s))
 		// A site that has linked with a new data directory will never fetch its former queue, however short that is.
 		successor := successors[s.Leaf.Name]
 		if backlog > 0 && !s.Connected && !s.Leaf.Dialed && successor != nil && successor.Number > s.Number {
@@ -141,6 +141,8 @@ func (d *diagnosis) addLeafBacklog(g *Group, s *mqtt.SessionInfo) {
 			s.Leaf.Name, s.Leaf.Awaited, backlog)
 		p.Remedy = fmt.Sprintf("Restore or create that stream there. The backlog crosses without it %.0f minutes after the new system first answered.",
 			mqtt.MissingStreamTimeout.Minutes())
+	case s.Connected && d.isStalled(g.Entry.Account, s.ClientID):
+		return
 	case s.Connected:
 		p.What = fmt.Sprintf("the link to %.256q is up, but has yet to carry %s", s.Leaf.Name, backlog)
 		p.Remedy = "After an outage, the backlog shrinks by itself. If it grows, give the link more bandwidth, or deny topics that need not cross it."

@@ -27,6 +27,8 @@ type diagnosis struct {
 	view meta.View
 	// links has the leaf connections of this server. It is nil until an external origin needs it.
 	links map[domainInAccount][]ident.Conn
+	// stalled has the links of this server whose other end confirms nothing.
+	stalled []stalledLink
 }
 
 // absence is what the streams lack while a server is away.
@@ -56,12 +58,15 @@ func (v *survey) problems(now event.Time) []monitor.Problem {
 		}
 	}
 
+	d.stalled = d.stalledLinks()
 	for _, entry := range slices.Clone(v.env.Catalog().All()) {
 		if g := v.env.Group(entry.Group); g != nil && g.Entry != nil {
 			d.checkStream(g)
 		}
 		v.yield()
 	}
+
+	d.addStalledLinks() // after the queues, which may name the cause
 
 	for _, s := range servers {
 		if lack := d.away[s.ID]; lack != nil {

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,6 +24,7 @@ type Connection struct {
 	TLS           bool       `json:"tls,omitempty"`
 	Started       jsapi.Time `json:"started"`
 	RTTNanos      int64      `json:"rtt"`
+	RTTMeasured   jsapi.Time `json:"rtt_measured,omitempty"`
 	Subscriptions int        `json:"subscriptions"`
 	InMsgs        uint64     `json:"in_msgs"`
 	OutMsgs       uint64     `json:"out_msgs"`
@@ -75,6 +77,7 @@ func (c *Console) describeConnections(all []monitor.Connection) []Connection {
 			Name: clip(cmp.Or(conn.MQTTClient, conn.Name)), Kind: kindOf(conn), Address: net.JoinHostPort(conn.IP, strconv.Itoa(conn.Port)),
 			TLS: conn.TLS != nil, Started: jsapi.Time(conn.StartNanos), RTTNanos: conn.RTTNanos, Subscriptions: conn.Subscriptions,
 			InMsgs: conn.InMsgs, OutMsgs: conn.OutMsgs, PendingBytes: conn.PendingBytes, MQTTQueue: conn.MQTTQueue, KeepsNothing: conn.KeepsNothing,
+			RTTMeasured: jsapi.Time(conn.RTTMeasuredNanos),
 		}
 	}
 	return rows
@@ -102,6 +105,8 @@ type Session struct {
 	AccountName string `json:"account"`
 	// End is the command that ends a session whose client is away.
 	End string `json:"end,omitempty"`
+	// Trouble is set on a page if a problem names the session.
+	Trouble bool `json:"trouble,omitempty"`
 }
 
 func (r *Session) selectedBy(s *selection) bool {
@@ -146,5 +151,13 @@ func (r *Report) addSessions(all []Session, s *selection) {
 		if session := &r.Sessions[i]; !session.Shared && !session.Connected {
 			session.End = command("", "weir mqtt end", session.Name).Line
 		}
+	}
+}
+
+// markTroubledSessions needs the merged problems, because the server that has a link need not be the one that leads its queue.
+func (all *state) markTroubledSessions() {
+	for i := range all.Sessions {
+		s := &all.Sessions[i]
+		s.Trouble = slices.ContainsFunc(all.Problems, func(p monitor.Problem) bool { return p.Account == s.Account && p.Session == s.Name })
 	}
 }

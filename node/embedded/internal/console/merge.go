@@ -58,6 +58,7 @@ func merge(own *Report, others []*Report, s *selection) *state {
 	all.addAvailability(reports, s)
 	all.addUnknownConsumers(own.unknownConsumers, s)
 	all.keepPage(s)
+	all.markTroubledSessions()
 	return all
 }
 

@@ -80,7 +80,7 @@ var (
 		"The number of MQTT messages that wait to cross a leaf connection, or that the other side has not confirmed. It is reported also "+
 			"while the link is down.", "server_id", "account", "session")
 	leafBacklogBytes = newOwnFamily("weir_leaf_backlog_bytes",
-		"The size of the MQTT messages that wait to cross a leaf connection.", "server_id", "account", "session")
+		"The size of the messages that weir_leaf_backlog_messages counts.", "server_id", "account", "session")
 	leafDropped = newOwnFamily("weir_leaf_dropped_messages",
 		"The number of MQTT messages that the queue of a leaf connection has dropped at its bound.", "server_id", "account", "session")
 	leafConnected = newOwnFamily("weir_leaf_queue_connected",

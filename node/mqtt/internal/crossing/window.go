@@ -1,6 +1,7 @@
 package crossing
 
 import (
+	"cmp"
 	"time"
 
 	"weir/model/marks"
@@ -23,6 +24,9 @@ const (
 	growthMax = 4
 	// decayDivisor lets an ack that comes in time shrink the window by an eighth at most.
 	decayDivisor = 8
+	// fastestByte and slowestByte bound the time that a byte is expected to take, at 256 and at 8 kbit/s.
+	fastestByte = time.Second / (32 << 10)
+	slowestByte = time.Millisecond
 )
 
 // Window tracks the messages that a sender has in flight, matches acks with them, and computes the size of the window.
@@ -36,6 +40,10 @@ type Window struct {
 	shortestTrip time.Duration
 	// bytes is the size that resize has last computed.
 	bytes int64
+	// ackedAt is the monotonic time of the last ack that covered a message. perByte is the time that each byte took in
+	// the round trip of that message, or 0 before the first ack.
+	ackedAt int64
+	perByte time.Duration
 }
 
 // sentMessage is a message in flight. Its bytes include mqtt.LeafDeliveryOverhead.
@@ -79,7 +87,9 @@ func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 		w.inFlight = nil
 	}
 	roundTrip := max(time.Duration(now-last.sentAt), time.Microsecond) // resize divides by its microseconds
-	w.resize(w.ackedBytes-last.ackedBefore, roundTrip)
+	carried := w.ackedBytes - last.ackedBefore
+	w.ackedAt, w.perByte = now, max(roundTrip/time.Duration(carried), fastestByte)
+	w.resize(carried, roundTrip)
 	return last.at.Number
 }
 
@@ -103,3 +113,16 @@ func (w *Window) resize(carried int64, took time.Duration) {
 
 // Bytes returns the size that the window should have.
 func (w *Window) Bytes() int { return int(max(w.bytes, mqtt.LeafWindowBytesMin)) }
+
+// Awaited returns the number of messages in flight and, if there are any, two monotonic times. since is when the link
+// last made progress: the last ack, or else the sending of the oldest message. due is when that message should have
+// crossed. Only a whole message is acknowledged, so a large one on a slow link makes progress that no ack shows.
+func (w *Window) Awaited() (messages int, since, due int64) {
+	if len(w.inFlight) == 0 {
+		return 0, 0, 0
+	}
+	oldest := &w.inFlight[0]
+	since = max(oldest.sentAt, w.ackedAt)
+	perByte := min(cmp.Or(w.perByte, slowestByte), slowestByte)
+	return len(w.inFlight), since, since + oldest.bytes*int64(perByte)
+}

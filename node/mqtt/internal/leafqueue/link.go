@@ -115,6 +115,14 @@ func (l *link) hasDataPath() bool { return l.data != nil }
 // holdsQueue reports whether the table has confirmed that this link holds the queue.
 func (l *link) holdsQueue() bool { return l.hasDataPath() && l.data.queue.isHeld() }
 
+// Unconfirmed implements session.QueueEnd.
+func (l *link) Unconfirmed() (u session.Unconfirmed) {
+	if l.holdsQueue() {
+		u.Messages, u.Since, u.Due = l.data.sender.window.Awaited()
+	}
+	return u
+}
+
 // Changed implements session.QueueEnd. Another server may have become the primary of this leaf cluster.
 func (l *link) Changed() { l.server.ReviewSoon() }
 

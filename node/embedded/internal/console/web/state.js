@@ -59,7 +59,7 @@
 /**
  * @typedef {{
  *   server: string, id: string, account: string, account_id: string, name: string, kind: string, address: string, tls?: boolean,
- *   started: string, rtt: number, subscriptions: number, in_msgs: number, out_msgs: number, pending: number,
+ *   started: string, rtt: number, rtt_measured?: string, subscriptions: number, in_msgs: number, out_msgs: number, pending: number,
  *   mqtt_queue?: string, keeps_nothing?: string
  * }} Connection
  */
@@ -68,7 +68,7 @@
  * @typedef {{
  *   account: string, account_id: string, name: string, shared?: boolean, connected?: boolean, left?: string, expires?: string,
  *   filter?: string, subscriptions: number, queued: number, queued_bytes: number, in_flight: number, dropped: number, end?: string,
- *   leaf?: {name?: string, stream?: string}
+ *   trouble?: boolean, leaf?: {name?: string, stream?: string}
  * }} Session
  */
 

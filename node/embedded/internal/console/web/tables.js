@@ -7,7 +7,7 @@ import {html} from './dom.js';
 import {badge, consumerTone, copyButton, gauge, link, note, serverStatus, unknown} from './draw.js';
 import {consoleLink} from './outage.js';
 import {accountRoute, consumerRoute, serverRoute, streamRoute} from './route.js';
-import {bytes, duration, rate, timeFromNow, whole} from './text.js';
+import {bytes, duration, rate, secondsFromNow, timeFromNow, whole} from './text.js';
 
 /**
  * The servers sort by a column that has an order.
@@ -105,6 +105,18 @@ export const ACCOUNTS = [
   {title: 'Published', kind: 'number', cell: a => rate(a.rate)},
 ];
 
+// The other figures of a page are at most this old.
+const CURRENT_SECONDS = 10;
+
+/**
+ * A round trip is measured by a ping, at long intervals, so an older one is shown with its age.
+ * @param {Connection} connection
+ */
+function roundTrip({rtt, rtt_measured}) {
+  const old = rtt_measured && secondsFromNow(rtt_measured) > CURRENT_SECONDS;
+  return rtt > 0 && (old ? html('span', 'soft', `was ${duration(rtt)}, ${timeFromNow(rtt_measured)} ago`) : duration(rtt));
+}
+
 /** @type {Column<Connection>[]} */
 export const CONNECTIONS = [
   {title: 'Name', kind: 'name', order: 'name', cell: c => c.name || html('small', '', `connection ${c.id}`)},
@@ -113,7 +125,7 @@ export const CONNECTIONS = [
   {title: 'Server', kind: 'name', cell: c => link(serverRoute(c.server), c.server, 'plain')},
   {title: 'Address', cell: c => c.tls ? `${c.address} TLS` : c.address},
   {title: 'Up for', kind: 'number', cell: c => timeFromNow(c.started)},
-  {title: 'Round trip', kind: 'number', order: 'rtt', cell: c => c.rtt > 0 && duration(c.rtt)},
+  {title: 'Round trip', kind: 'number', order: 'rtt', cell: roundTrip},
   {title: 'Subscriptions', kind: 'number', order: 'subscriptions', cell: c => whole(c.subscriptions)},
   {title: 'Messages from', kind: 'number', order: 'in_msgs', cell: c => whole(c.in_msgs)},
   {title: 'Messages to', kind: 'number', order: 'out_msgs', cell: c => whole(c.out_msgs)},
@@ -127,8 +139,8 @@ export const LEAFS = [
 ];
 
 /** @param {Session} session */
-function presence({connected, left, queued}) {
-  if (connected) return badge('ok', 'connected');
+function presence({connected, trouble, left, queued}) {
+  if (connected) return trouble ? badge('warn', 'connected, but has a problem') : badge('ok', 'connected');
   return badge(queued > 0 ? 'warn' : '', left ? `away for ${timeFromNow(left)}` : 'away');
 }
 

@@ -58,8 +58,11 @@ export function setServerTime(millis) {
   serverNow = millis;
 }
 
+/** @type {(time: string) => number} */
+export const secondsFromNow = time => Math.round(Math.abs(serverNow - Date.parse(time)) / 1000);
+
 /** @type {(time: string) => string} */
-export const timeFromNow = time => duration(Math.round(Math.abs(serverNow - Date.parse(time)) / 1000) * 1e9);
+export const timeFromNow = time => duration(secondsFromNow(time) * 1e9);
 
 /** @type {(text: string, length: number) => string} */
 export function shorten(text, length) {
