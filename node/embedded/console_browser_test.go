@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,11 +21,12 @@ import (
 
 var pictures = flag.String("pictures", "", "a `directory` for pictures of the console's pages")
 
+var picturesTaken atomic.Int32
+
 // viewer has the console of a real server open in Chromium.
 type viewer struct {
-	t     *testing.T
-	tab   *browser.Tab
-	pages int
+	t   *testing.T
+	tab *browser.Tab
 }
 
 func (s *testServer) openConsole(tab *browser.Tab) *viewer {
@@ -53,8 +55,8 @@ func (v *viewer) sees(address string, texts ...string) (page string) {
 		return ""
 	})
 
-	if v.pages++; *pictures != "" {
-		v.tab.Photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d.png", v.t.Name(), v.pages)))
+	if *pictures != "" {
+		v.tab.Photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d.png", v.t.Name(), picturesTaken.Add(1))))
 	}
 	return page
 }
@@ -78,7 +80,7 @@ func TestChromiumNamesTheStreamThatIsUnavailable(t *testing.T) {
 	servers[2].stop()
 
 	v := servers[0].openConsole(tab)
-	v.sees("stream?account=FREE&stream=ORDERS", "1 of 2 streams is unavailable", "Clients of n0 cannot publish to or consume from FREE > SOLO.")
+	v.sees("stream?account=FREE&stream=ORDERS", "1 of 2 streams is unavailable", "Clients of n0 and n1 cannot publish to or consume from FREE > SOLO.")
 	succeed(t, nc, "ORDERS", "")
 }
 
@@ -95,9 +97,74 @@ func TestChromiumShowsEveryUnavailableStreamWithItsOwnRemedy(t *testing.T) {
 	servers[2].stop()
 
 	for _, s := range servers[:2] {
-		s.openConsole(tab).sees("", "3 of 3 streams are unavailable", "FREE > TWO0", "FREE > TWO1", "no copy is left: delete the stream",
+		s.openConsole(tab).sees("", "3 of 3 streams are unavailable", "FREE > TWO0", "FREE > TWO1", "start it again with its data directory",
 			"2 streams, such as FREE > TWO", "continue from the remaining copy")
 	}
+}
+
+// clusterWithLines starts n0 to n2. Only the traffic between n1 and n2 takes the lines, because both dial n0 themselves.
+func clusterWithLines(t *testing.T) (servers []*testServer, lines []*line) {
+	routes := ""
+	for i := range 3 {
+		l := newLine(t)
+		s := newTestServer(t, true).start(fmt.Sprintf(`
+			server_name: n%d, server_tags: [n%[1]d], jetstream { store_dir: "@DIR@" }
+			cluster { name: C, listen: "127.0.0.1:-1", advertise: %q, routes: [%s] }`, i, l.address, routes))
+		l.leadTo(fmt.Sprint("127.0.0.1:", s.figure("/varz cluster.cluster_port")))
+		if servers = append(servers, s); i == 0 {
+			routes = fmt.Sprintf(`"nats://%s"`, l.address)
+		} else {
+			lines = append(lines, l)
+		}
+	}
+	for _, s := range servers {
+		s.shows(map[string]any{"/varz remotes": 2, "/jsz meta_cluster.cluster_size": 3, "/healthz status": "ok"})
+	}
+	return servers, lines
+}
+
+func TestChromiumSaysWhoseClientsABrokenRouteAffects(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	tab := browser.Start(t)
+	servers, lines := clusterWithLines(t)
+	nc := servers[0].connect()
+	streams := []string{"ON0", "ON1", "ON2", "ALL"}
+	for i, name := range streams[:3] {
+		succeed(t, nc, "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"placement":{"tags":["n%d"]}}`, name, i))
+	}
+	succeed(t, nc, "$JS.API.STREAM.CREATE.ALL", `{"name":"ALL","num_replicas":3}`)
+	falseAlarms := []string{"delete", "rescue", "peer-remove", "has no leader", "no leader answers", "n1 down", "n2 down", "Clients of n0 cannot"}
+
+	for _, l := range lines {
+		l.carry(false)
+	}
+	for _, s := range servers {
+		v := s.openConsole(tab)
+		v.lacks(v.sees("", "Streams are unavailable to clients of n1 and n2", "Clients of n0 are not affected.",
+			"The route between n1 and n2 is broken, but both servers are running.", " is led by n2, but n1 is not in touch",
+			"Clients of n1 cannot publish to or consume from $G > ", "Clients of n2 cannot publish to or consume from $G > ",
+			"ON1 n1 leads", "ON2 n2 leads", "Streams All 4"), falseAlarms...)
+		v.lacks(s.get("/problemz"), "delete")
+	}
+	for _, name := range streams {
+		succeed(t, nc, name, "")
+	}
+	if answer, err := servers[1].connect().Request("ON2", nil, time.Second); err == nil && strings.Contains(string(answer.Data), `"seq":2`) {
+		t.Errorf("a client of n1 can use ON2 after all: %s", answer.Data)
+	}
+
+	// The servers learn of the repair one after the other, as they do when a frozen server resumes.
+	v := servers[0].openConsole(tab)
+	for _, l := range lines {
+		l.carry(true)
+	}
+	converges(t, func() string {
+		page := tab.Run(readConsole, "")
+		if v.lacks(page, falseAlarms...); !t.Failed() && !strings.Contains(page, "No problems") {
+			return page
+		}
+		return ""
+	})
 }
 
 func TestChromiumSaysWhyARunningServerFailsItsHealthCheck(t *testing.T) {

@@ -122,28 +122,32 @@ func (v *Collector) leaderless(g *Group) string {
 	if len(away) <= (len(holders)-1)/2 {
 		return leaderUnknown
 	}
-	if len(holders) == 1 && !givenUp {
-		return fmt.Sprintf("%s, the only server that holds its data is unreachable (%s); start it again with its data directory, "+
-			"or if that is lost, %s", leaderUnknown, away[0], remedy(false))
-	}
-	if len(holders) == 1 {
-		return fmt.Sprintf("%s, the only server that held its data is unreachable (%s); a rescue has removed it permanently, so %s",
-			leaderUnknown, away[0], remedy(false))
-	}
-	first := "start them again with their data directories, or if those are lost,"
-	if givenUp {
-		first = "a rescue has removed them permanently, so"
-	}
-	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s); %s %s",
-		leaderUnknown, len(away), len(holders), strings.Join(away, ", "), first, remedy(len(away) < len(holders)))
+	return leaderUnknown + ", " + unreachableHolders(away, len(holders), givenUp)
 }
 
-// remedy says what to do about a stream whose majority is lost for good. It advises deletion only if nothing is left to rescue.
-func remedy(survives bool) string {
-	if !survives {
-		return "no copy is left: delete the stream"
+// unreachableHolders says which of the servers with a stream's data are away and, after a semicolon, what to do. A server that is away may
+// be running behind a broken route, so only a rescue that has given up all of them justifies the advice to delete the stream.
+func unreachableHolders(away []string, holders int, givenUp bool) string {
+	const (
+		rescue  = "continue from the remaining copy with `weir rescue`"
+		noCopy  = "no copy is left: delete the stream"
+		restart = "check the routes to those that are running, and start the others again with their data directories"
+	)
+	several := fmt.Sprintf("%d of the %d servers that hold its data are unreachable (%s); ", len(away), holders, strings.Join(away, ", "))
+	switch survives := len(away) < holders; {
+	case holders == 1 && givenUp:
+		return fmt.Sprintf("the only server that held its data is unreachable (%s); a rescue has removed it permanently, so %s", away[0], noCopy)
+	case holders == 1:
+		return fmt.Sprintf("the only server that holds its data is unreachable (%s); "+
+			"check the routes to that server if it is running, or else start it again with its data directory", away[0])
+	case givenUp && survives:
+		return several + "a rescue has removed them permanently, so " + rescue
+	case givenUp:
+		return several + "a rescue has removed them permanently, so " + noCopy
+	case survives:
+		return several + restart + ", or if those are lost, " + rescue
 	}
-	return "continue from the remaining copy with `weir rescue`"
+	return several + restart
 }
 
 // holders returns the servers of a stream's voters. Without a replica that has heard from its group, it uses the catalog's former and

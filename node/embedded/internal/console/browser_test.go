@@ -200,7 +200,7 @@ func TestChromiumShowsAnOutage(t *testing.T) {
 	expect(t, "consoles", b.Run(`() => String(document.querySelectorAll('td a[href^=http]').length)`), "2")
 
 	for _, page := range []struct{ address, shows string }{
-		{"streams", "Clients of n2 cannot publish to or consume from A > SOLO or A > ORDERS."},
+		{"streams", "Clients of n2 and n3 cannot publish to or consume from A > SOLO or A > ORDERS."},
 		{"", "Check those servers and the routes to them before you restart n2, because"},
 		{"", "could lose their majority.Its /healthz fails with: " + marked("no leader")},
 		{"server?server=n3", "n3 is running, but is not healthy.Its /healthz fails with: disk full"},

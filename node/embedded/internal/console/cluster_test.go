@@ -39,6 +39,8 @@ type server struct {
 	published uint64
 	// leaderless are the streams whose leader has stepped down, as only this server knows.
 	leaderless []string
+	// cut names the running servers to which it has no route.
+	cut []string
 	// rest has the parts of a snapshot that do not follow from the cluster.
 	rest      monitor.Snapshot
 	snapshots int
@@ -84,10 +86,14 @@ func (c *cluster) record() {
 	}
 }
 
+func (s *server) reaches(name string) bool {
+	return !s.cluster.servers[name].down && !slices.Contains(s.cut, name)
+}
+
 func (s *server) Server() monitor.Server {
 	described := monitor.Server{Name: s.name, StartNanos: int64(*ago(time.Hour)), HTTP: s.http}
 	for _, name := range s.cluster.names {
-		if name != s.name && !s.cluster.servers[name].down {
+		if name != s.name && s.reaches(name) {
 			described.Routes = append(described.Routes, monitor.Route{RemoteID: name, RemoteName: name, IP: "192.0.2.1"})
 		}
 	}
@@ -103,7 +109,7 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 	snapshot.Tenants = []monitor.Tenant{{Name: c.account, Connections: 1, Published: s.published}}
 	for _, name := range c.names {
 		if member := c.servers[name]; want.Usage || want.Versions {
-			snapshot.Versions.Servers = append(snapshot.Versions.Servers, monitor.ServerVersions{Name: name, Offline: member.down, Release: member.release})
+			snapshot.Versions.Servers = append(snapshot.Versions.Servers, monitor.ServerVersions{Name: name, Offline: !s.reaches(name), Release: member.release})
 		}
 	}
 
@@ -112,7 +118,7 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 		info, leader := &stream.Info, stream.Info.Cluster.Leader
 		listed := monitor.CatalogStream{Account: c.account, Config: &info.Config, Bytes: info.State.Bytes, Servers: []string{leader}}
 		steppedDown := slices.Contains(s.leaderless, info.Config.Name)
-		if !c.servers[leader].down && !steppedDown {
+		if s.reaches(leader) && !steppedDown {
 			listed.Leader = leader
 		}
 		snapshot.Catalog = append(snapshot.Catalog, listed)

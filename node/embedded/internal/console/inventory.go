@@ -25,6 +25,10 @@ type inventory struct {
 	problems []monitor.Problem
 	// troubles has the kind of the first problem of each object.
 	troubles map[object]monitor.ProblemKind
+	// unheard names the servers that seem down.
+	unheard []string
+	// withoutQuorum has the streams that are led here, but cannot commit.
+	withoutQuorum map[object]bool
 	// unread has the dead-letter subjects that are a problem, because they hold messages that nothing reads.
 	unread map[subjectOf]bool
 
@@ -44,12 +48,14 @@ func (c *Console) takeInventory() *inventory {
 		server: describeServer(&server, &snapshot, c.env.FreeBytes), serverDetail: serverDetail(&server, &snapshot),
 		cluster: server.Cluster.Name, members: snapshot.Versions.Servers,
 		problems: c.env.Problems(), troubles: map[object]monitor.ProblemKind{}, unread: map[subjectOf]bool{},
-		streams: make([]Stream, 0, len(snapshot.Catalog)), places: make(map[object]int, len(snapshot.Catalog)),
+		withoutQuorum: map[object]bool{},
+		streams:       make([]Stream, 0, len(snapshot.Catalog)), places: make(map[object]int, len(snapshot.Catalog)),
 	}
 	if snapshot.Cluster != nil {
 		v.placement = snapshot.Cluster.Placement
 	}
 
+	v.unheard = unheard(v.problems)
 	for _, p := range v.problems {
 		if p.Server == server.Name {
 			v.server.Status = "trouble"
@@ -57,6 +63,9 @@ func (c *Console) takeInventory() *inventory {
 		of := object{p.Account, asJSON(p.Stream), asJSON(p.Consumer)}
 		if v.troubles[of] == "" {
 			v.troubles[of] = p.Kind
+		}
+		if p.Kind == monitor.ProblemNoQuorum {
+			v.withoutQuorum[of] = true
 		}
 		if p.Kind == monitor.ProblemDeadLetters {
 			v.unread[subjectOf{of, p.Item}] = true

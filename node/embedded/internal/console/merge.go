@@ -26,13 +26,15 @@ type state struct {
 	Detail *Detail `json:"detail,omitempty"`
 	Plots  []Plot  `json:"plots,omitempty"`
 
-	Availability Availability `json:"availability"`
+	Availability ClusterAvailability `json:"availability"`
 }
 
 // merge joins the reports of a cluster.
 func merge(own *Report, others []*Report, s *selection) *state {
 	reports := append([]*Report{own}, others...)
 	all := &state{Self: own.Server.Name, Cluster: own.Cluster, Activities: activities(own.placement)}
+	all.Availability.BrokenRoutes = reconcile(reports, servedStreams(reports), s)
+
 	unserved := distinctStreams(reports, unservedSet)
 	for _, r := range reports {
 		all.Servers = append(all.Servers, r.Server)
@@ -113,6 +115,7 @@ func (all *state) addProblems(reports []*Report, s *selection) {
 			all.MoreProblems = max(all.MoreProblems, r.ProblemsTotal-len(all.Problems), 1)
 		}
 	}
+	all.addBrokenRoutes()
 	for _, server := range all.Servers {
 		if server.Status == "silent" {
 			all.Problems = append(all.Problems, silentProblem(server.Name))
@@ -124,6 +127,20 @@ func (all *state) addProblems(reports []*Report, s *selection) {
 			all.Concerning = append(all.Concerning, i)
 		}
 	}
+}
+
+// addBrokenRoutes lists the broken routes first, because they may be the cause of the other problems.
+func (all *state) addBrokenRoutes() {
+	var routes []monitor.Problem
+	for _, route := range all.Availability.BrokenRoutes {
+		routes = append(routes, route.problem())
+	}
+	for i := range all.Problems {
+		if p := &all.Problems[i]; len(routes) > 0 && deniesService(p) {
+			p.Remedy = routeFirst
+		}
+	}
+	all.Problems = append(routes, all.Problems...)
 }
 
 // keepPage sorts the rows of all servers, and drops those beyond the page.

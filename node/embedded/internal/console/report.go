@@ -27,7 +27,10 @@ type Report struct {
 
 	Availability Availability `json:"availability,omitzero"`
 	Sets         streamSets   `json:"sets,omitempty"`
+	Leaders      leaders      `json:"leaders,omitempty"`
 
+	// way is how the report has come here.
+	way way
 	// placement is not sent: every server has the catalog.
 	placement *jsapi.PlacementReport
 	// unknownConsumers are not sent, or each replica would add them again.
@@ -99,6 +102,10 @@ func (c *Console) report(s *selection) *Report {
 	}
 
 	v := c.inventory.get(c.env.Now, c.takeInventory)
+	if s.View == leadersView {
+		return &Report{Server: Server{Name: v.server.Name}, Leaders: v.leadersOf(s.Doubted)}
+	}
+
 	r := &Report{Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement, PageRows: s.rows, Sets: streamSets{}}
 	r.Availability = v.availability(s, r.Sets)
 

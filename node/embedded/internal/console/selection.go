@@ -29,6 +29,8 @@ const (
 	consumerView    view = "consumer"
 	// newestView is no page. It asks only for the last value of each plot of the server, and for its console's URL.
 	newestView view = "newest"
+	// leadersView is no page either. It asks only for the leaders of the doubted streams.
+	leadersView view = "leaders"
 )
 
 // rowsMax bounds the rows of a list on one page, and textBytesMax a filter or a text that a client has chosen.
@@ -51,6 +53,10 @@ type selection struct {
 	Order string `json:"order"`
 	// After is the last row of the previous page.
 	After *rank `json:"after,omitempty"`
+	// Beyond names a server to which the request is to be passed on.
+	Beyond string `json:"beyond,omitempty"`
+	// Doubted has the sorted checksums of streams, for leadersView.
+	Doubted []uint32 `json:"doubted,omitempty"`
 
 	rows int
 	// silent names the servers that sent no Report. The catalog stands in for the streams that they lead.

@@ -1,6 +1,9 @@
 package console
 
-import "hash/crc32"
+import (
+	"hash/crc32"
+	"slices"
+)
 
 // streamSets says which streams a Report has counted, so that the counts of several servers can be joined. The servers count different
 // streams: when a leader steps down, a server without a replica goes on believing in that leader. If n1 counts A and B, and n2 counts A
@@ -21,8 +24,21 @@ const setMax = 1000
 
 func (sets streamSets) add(set, account, stream string) {
 	if len(sets[set]) < setMax {
-		sets[set] = append(sets[set], crc32.ChecksumIEEE([]byte(account+" "+stream)))
+		sets[set] = append(sets[set], checksum(account, stream))
 	}
+}
+
+// remove takes the streams that have a leader out of a set, and returns how many those were.
+func (sets streamSets) remove(set string, served leaders) int {
+	before := len(sets[set])
+	if before > 0 {
+		sets[set] = slices.DeleteFunc(sets[set], func(stream uint32) bool { return served[stream] != "" })
+	}
+	return before - len(sets[set])
+}
+
+func checksum(account, stream string) uint32 {
+	return crc32.ChecksumIEEE([]byte(asJSON(account + " " + stream)))
 }
 
 // distinctStreams counts the streams that any of the reports has in a set.

@@ -46,6 +46,8 @@ type Follower struct {
 	Current bool   `json:"current,omitempty"`
 	Offline bool   `json:"offline,omitempty"`
 	Lag     uint64 `json:"lag,omitempty"`
+	// CutOff takes the place of Offline on a page, if the follower is running.
+	CutOff bool `json:"cut_off,omitempty"`
 }
 
 func (r *Stream) selectedBy(s *selection) bool {

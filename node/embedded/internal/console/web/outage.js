@@ -2,15 +2,18 @@
 
 /** @import {Child} from './dom.js' */
 /** @import {Route} from './route.js' */
-/** @import {Availability, Server, State} from './state.js' */
+/** @import {Outage, Server, State} from './state.js' */
 import {html} from './dom.js';
 import {link} from './draw.js';
 import {isCatalogLeaderless} from './problems.js';
 import {streamRoute} from './route.js';
 import {count, whole} from './text.js';
 
+/** @param {string[]} words */
+const listed = words => new Intl.ListFormat('en').format(words);
+
 /** @param {Server[]} servers */
-const names = servers => new Intl.ListFormat('en').format(servers.map(s => s.name));
+const names = servers => listed(servers.map(s => s.name));
 
 /** @type {(part: number, all: number, noun: string) => string} */
 const share = (part, all, noun) => `${whole(part)} of ${count(all, noun)} ${part === 1 ? 'is' : 'are'}`;
@@ -33,7 +36,7 @@ export function consoleLink(server, text) {
 
 /**
  * Names the unavailable streams. The banner also heads the pages of healthy streams, where "this stream" would accuse the wrong one.
- * @type {(availability: Availability) => Child[]}
+ * @type {(outage: Outage) => Child[]}
  */
 function unavailableStreams({unavailable, named = []}) {
   const links = named.map(s => link(streamRoute(s.account_id, s.name), s.about));
@@ -43,25 +46,41 @@ function unavailableStreams({unavailable, named = []}) {
 }
 
 /**
- * Heads every page while a stream is unavailable or a server is down.
+ * Counts the unavailable streams if the affected servers lack the same ones, and names those servers unless all are affected.
+ * @type {(state: State, outages: Outage[]) => string}
+ */
+function headline(state, outages) {
+  if (outages.length > 1) return `Streams are unavailable to clients of ${listed(outages.flatMap(o => o.servers).sort())}`;
+
+  const [{servers, unavailable, at_least}] = outages;
+  const everywhere = servers.length === state.servers.length - absentServers(state).length;
+  const whom = everywhere ? '' : ` to clients of ${listed(servers)}`;
+  return `${at_least ? 'At least ' : ''}${share(unavailable, state.availability.streams, 'stream')} unavailable${whom}`;
+}
+
+/**
+ * Heads every page while a stream is unavailable, a server is down or a route is broken.
  * @type {(state: State) => Child}
  */
 export function outage(state) {
-  const {availability: {streams, unavailable, at_least, unreported}, servers, self, problems = []} = state;
+  const {availability: {streams, unreported, outages = [], unaffected = [], broken_routes = []}, servers, self, problems = []} = state;
   const down = servers.filter(s => s.status === 'down');
-  const cause = down.length > 0 && `${share(down.length, servers.length, 'server')} down or unreachable from ${self}: ${names(down)}.`;
-  if (unavailable > 0) {
+  const causes = [
+    ...down.length > 0 ? [`${share(down.length, servers.length, 'server')} down or unreachable from ${self}: ${names(down)}.`] : [],
+    ...broken_routes.map(ends => `The route between ${listed(ends)} is broken, but both servers are running.`),
+  ].map(text => html('p', '', html('b', '', text)));
+
+  if (outages.length > 0) {
     return html('section', 'notice outage wrong',
-      html('h2', '', `${at_least ? 'At least ' : ''}${share(unavailable, streams, 'stream')} unavailable`),
-      cause && html('p', '', html('b', '', cause)),
-      html('p', '', `Clients of ${self} cannot publish to or consume from `, ...unavailableStreams(state.availability), '.'));
+      html('h2', '', headline(state, outages)),
+      ...causes,
+      ...outages.map(o => html('p', '', `Clients of ${listed(o.servers)} cannot publish to or consume from `, ...unavailableStreams(o), '.')),
+      unaffected.length > 0 && html('p', '', `Clients of ${listed(unaffected)} are not affected.`));
   }
 
   // A stream that has a leader can still refuse writes, for example on a full disk.
-  const allServed = streams > 0 && unreported === 0 && !problems.some(p => p.urgent && p.kind !== 'server_down');
-  return cause && html('section', 'notice outage warn',
-    allServed && html('h2', '', 'No stream is unavailable'),
-    html('p', '', html('b', '', cause)));
+  const allServed = streams > 0 && unreported === 0 && !problems.some(p => p.urgent && p.kind !== 'server_down' && p.kind !== 'route_broken');
+  return causes.length > 0 && html('section', 'notice outage warn', allServed && html('h2', '', 'No stream is unavailable'), ...causes);
 }
 
 /**

@@ -9,7 +9,7 @@ import {count, timeFromNow} from './text.js';
 
 /** @type {(problem: Problem) => Route} */
 export function routeOf({kind, server, account, stream, consumer, session}) {
-  if (kind?.startsWith('leaf')) return {view: 'leafs'};
+  if (kind?.startsWith('leaf_')) return {view: 'leafs'};
   if (session) return {view: 'sessions', account, filter: session};
   if (account && stream) return consumer ? consumerRoute(account, stream, consumer) : streamRoute(account, stream);
   if (account) return accountRoute(account);

@@ -5,11 +5,17 @@
  *   self: string, cluster?: string, problems?: Problem[], more_problems?: number, concerning?: number[], activities?: string[],
  *   servers: Server[], streams?: Stream[], streams_total: number, consumers?: Consumer[], consumers_total: number,
  *   accounts?: Account[], accounts_total: number, connections?: Connection[], connections_total: number, sessions?: Session[],
- *   sessions_total: number, next?: object, detail?: Detail, plots?: Plot[], availability: Availability
+ *   sessions_total: number, next?: object, detail?: Detail, plots?: Plot[], availability: ClusterAvailability
  * }} State
  */
 
-/** @typedef {{streams: number, unavailable: number, at_least?: boolean, named?: StreamName[], unreported: number}} Availability */
+/**
+ * @typedef {{
+ *   streams: number, unreported: number, outages?: Outage[], unaffected?: string[], broken_routes?: string[][]
+ * }} ClusterAvailability
+ */
+
+/** @typedef {{servers: string[], unavailable: number, at_least?: boolean, named?: StreamName[]}} Outage */
 
 /** @typedef {{account_id: string, name: string, about: string}} StreamName */
 
@@ -42,7 +48,7 @@
  * }} Stream
  */
 
-/** @typedef {{name: string, current?: boolean, offline?: boolean, lag?: number}} Follower */
+/** @typedef {{name: string, current?: boolean, offline?: boolean, cut_off?: boolean, lag?: number}} Follower */
 
 /** @typedef {{origins?: Origin[], origins_total?: number, consumers?: Consumer[], republish?: string}} Flow */
 

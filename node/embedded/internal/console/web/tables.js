@@ -54,8 +54,9 @@ export const SERVERS = [
 /** @param {Stream} stream */
 export function replicas({leader, followers = []}) {
   /** @param {Follower} follower */
-  const follower = ({name, offline, current, lag}) => {
+  const follower = ({name, offline, cut_off, current, lag}) => {
     if (offline) return link(serverRoute(name), `${name} down`, 'badge wrong');
+    if (cut_off) return link(serverRoute(name), `${name} cut off`, 'badge wrong');
     if (current || !leader) return link(serverRoute(name), name, 'badge');
     return link(serverRoute(name), lag ? `${name} ${whole(lag)} behind` : `${name} catching up`, 'badge warn');
   };
