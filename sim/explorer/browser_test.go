@@ -8,12 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"weir/sim"
 	"weir/sim/explorer/recording"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/table"
+	"weir/sim/schema"
 	"weir/sim/trace"
 	"weir/sim/world"
 	"weir/spec/browser"
@@ -198,15 +200,75 @@ func TestChromiumShowsSitesWhereSomethingHappens(t *testing.T) {
 	}
 
 	before := b.Run(reading + `enter("group", Number(view.group === 0), "change"); press("+"); press("ArrowLeft"); return moment()}`)
-	b.Open(url)
-	if after := b.Run(reading + "return moment()}"); after != before {
-		t.Errorf("the page showed %q, and shows %q after a reload", before, after)
+	link := b.Run(reading + `
+		while (location.hash !== "#" + momentText(current.page)) await new Promise(wake => setTimeout(wake, 10));
+		return location.hash}`)
+	colleague := browser.Start(t)
+	colleague.Emulate(browser.Desktop, "light")
+	colleague.Open(url + link)
+	if after := colleague.Run(reading + "return moment()}"); after != before {
+		t.Errorf("the page showed %q, and its link %s shows %q", before, link, after)
 	}
+	colleague.Run(reading + `
+		const travel = async hash => {
+			await new Promise(wake => { addEventListener("hashchange", wake, { once: true }); location.hash = hash; });
+			await drawn();
+			return $("clock").textContent;
+		};
+		must("a time alone is a moment", await travel("at=1.5") === "1.500000 s");
+		must("numbers that make no sense are left out", await travel("at=2&simulation=99&group=-1&event=1e9&from=x&span=1") === "2.000000 s");
+		must("the moment of another run is not shown", await travel("at=3&hash=0") !== "3.000000 s");}`)
 
 	b.Open(fileURL(t, brokenAtASite(linked.Plan)))
 	b.Run(reading + `
 		must("a failed run opens at the site that failed", run.sites && run.end - view.time < SECOND && !$("jump").hidden);
 		must("it names the failure", $("verdict").textContent.startsWith("Two leaders"));}`)
+}
+
+// firstRun returns the first recording of a scenario on three servers in whose inner simulation something is so.
+func firstRun(t *testing.T, scenario string, suits func(inner *recording.Recording) bool) *recording.Recording {
+	for seed := uint64(1); seed < 5000; seed++ {
+		p := table.Generate(seed, plan.Options{Nodes: 3, Swarm: true})
+		if !slices.Contains(schema.ScenariosOf(p), scenario) {
+			continue
+		}
+		if r, _ := recording.Run(p, sim.Options{}); len(r.Inner) == 1 && suits(r.Inner[0]) {
+			t.Logf("seed %d", seed)
+			return r
+		}
+	}
+	t.Fatal("no seed is suitable")
+	return nil
+}
+
+func TestChromiumExplainsWhatOnlySitesHave(t *testing.T) {
+	gate.Only(t, "starts a browser")
+
+	b := browser.Start(t)
+	b.Emulate(browser.Desktop, "light")
+	b.Resize(browser.Desktop, 900)
+	read := func(name string, r *recording.Recording, script string) {
+		b.Open(fileURL(t, r))
+		b.Run(reading + script + "await drawn()}")
+		if *pictures != "" {
+			b.Photograph(filepath.Join(*pictures, name+".png"))
+		}
+	}
+
+	read("silence", firstRun(t, "thin-mirrors", func(s *recording.Recording) bool {
+		return len(s.Elections) == 0 && len(s.Faults) == 1 && strings.HasPrefix(s.Faults[0].Text, "silent leaf link")
+	}), `
+		must("the silence counts", $("simulation").selectedOptions[0].text.includes(": 1 fault,"));
+		must("single servers open where a replica runs", view.event >= 0 && /leader, term/.test($("now").textContent));`)
+
+	read("rescue", firstRun(t, "rescue", func(s *recording.Recording) bool {
+		return slices.ContainsFunc(s.Elections, func(e recording.Election) bool { return e.Setback != 0 })
+	}), `
+		enter("search", "terms go back", "input");
+		current.page.step(1);
+		$("tab-now").click();
+		await drawn();
+		must("the state says why", /At [\d.]+ s, the terms go back, because a rescue .* term \d/.test($("now").querySelector(".replicas").textContent));`)
 }
 
 // brokenAtASite records a run in which the checker of a site reports a violation after a thousand events.

@@ -21,8 +21,8 @@ import (
 var web embed.FS
 
 // scripts are the parts of the page's program in the order of their use.
-var scripts = []string{"model.js", "view.js", "draw.js", "overview.js", "panel.js", "list.js", "legend.js", "opening.js", "main.js",
-	"controls.js", "address.js", "simulator.js", "lab.js", "lessons.js", "site.js", "start.js"}
+var scripts = []string{"model.js", "view.js", "draw.js", "overview.js", "panel.js", "list.js", "legend.js", "opening.js", "moment.js",
+	"main.js", "controls.js", "address.js", "simulator.js", "lab.js", "lessons.js", "site.js", "start.js"}
 
 func asset(name string) string {
 	data, err := web.ReadFile("web/" + name)

@@ -4,7 +4,8 @@ import "weir/sim/internal/excuse"
 
 // Tally counts what a summary of a run reports, including what happened at its sites. It is no part of the hash.
 type Tally struct {
-	// Faults counts the faults that struck, by the kinds that plans use and by Kill. A fault of servers counts once for each server.
+	// Faults counts the faults that struck, by the kinds that plans use, by Kill and by LeafSilence.
+	// A fault of servers counts once for each server.
 	Faults map[string]int
 	// Triggered counts those of the faults that an event on a server has triggered, by the name of that trigger.
 	Triggered map[string]int
@@ -12,6 +13,8 @@ type Tally struct {
 	Elections int
 	// TrialCuts counts the power cuts that were tried on copies of disks.
 	TrialCuts int
+	// SiteNanos is the virtual time for which scenarios have run sites. The clock of the main world stands still meanwhile.
+	SiteNanos int64
 
 	// Requests counts the requests of clients. RequestsJudged of them had to be served in time: they had no excuse, and their
 	// clients were prepared to wait that long.
@@ -26,6 +29,9 @@ type Tally struct {
 
 // Kill is the kind under which a Tally counts a crash that loses nothing that the process has written.
 const Kill = "kill"
+
+// LeafSilence is the kind under which a Tally counts a leaf link that holds back its bytes. No plan has such a fault.
+const LeafSilence = "leaf silence"
 
 // CountFault adds a fault to the tally of the run.
 func (t *Trace) CountFault(kind string) {
@@ -50,6 +56,9 @@ func (t *Trace) CountElection() { t.tallyOfRun().Elections++ }
 
 // CountTrialCut adds a trial power cut to the tally of the run.
 func (t *Trace) CountTrialCut() { t.tallyOfRun().TrialCuts++ }
+
+// CountSiteTime adds virtual time that has passed at sites to the tally of the run.
+func (t *Trace) CountSiteTime(nanos int64) { t.tallyOfRun().SiteNanos += nanos }
 
 // CountRequest adds a request that has ended to the tally of the run.
 func (t *Trace) CountRequest(judged bool) {

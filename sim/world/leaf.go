@@ -56,11 +56,13 @@ func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
 	return u
 }
 
-// reportSilence tells the watcher when the first line has fallen silent, and when the last one carries bytes again.
+// reportSilence counts a fault when the first line has fallen silent. It tells the watcher of that, and when the last line carries bytes again.
 func (u *Uplink) reportSilence() {
 	silent := slices.ContainsFunc(slices.Concat(u.Up, u.Down), func(l *network.Line) bool { return l.Shape().Silent })
 	if silent != u.silent {
-		u.silent = silent
+		if u.silent = silent; silent {
+			u.edge.w.trace.CountFault(trace.LeafSilence)
+		}
 		u.edge.w.Watcher.Silences(u.edge.Index, silent)
 	}
 }

@@ -99,7 +99,9 @@ func (s *Sites) Now() int64 { return s.now }
 func (s *Sites) RunUntil(limit int64, done func() bool) bool {
 	for !done() {
 		next, at := s.earliest()
-		s.now = max(s.now, min(at, limit))
+		passes := max(min(at, limit)-s.now, 0)
+		s.now += passes
+		s.trace.CountSiteTime(passes)
 		for _, w := range s.worlds {
 			w.now, w.trace.Time = s.now, s.now
 		}

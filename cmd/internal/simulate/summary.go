@@ -53,7 +53,7 @@ func summarize(r *sim.Result) *summary {
 	if r.Class() != "" {
 		s.failed = 1
 	}
-	s.virtual = time.Duration(r.VirtualNanos)
+	s.virtual = time.Duration(r.VirtualNanos + r.Trace.Tally.SiteNanos)
 	s.elections = r.Trace.Tally.Elections
 	s.trialCuts = r.Trace.Tally.TrialCuts
 	for kind, count := range r.Trace.Tally.Faults {

@@ -34,6 +34,7 @@ type builder struct {
 	ended   []mark           // steps that are still to come
 	gave    []mark           // work for the disk that is still to come
 	work    map[int]int      // the event that gave a worker its newest work
+	terms   ledTerms
 }
 
 // Run runs a plan and returns its recording beside the result. options.Watch may observe the trace, but not install a watcher.

@@ -87,7 +87,9 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 	case trace.Woke:
 		return b.begins(i, b.server(i)), None, "a timer fires"
 	case trace.Log:
-		return b.at, b.input, machineTag.ReplaceAllString(r.Text, "")
+		text = machineTag.ReplaceAllString(r.Text, "")
+		b.terms.noteLog(text)
+		return b.at, b.input, text
 	case trace.Digest:
 		return b.at, b.input, fmt.Sprintf("digest %016x", r.B)
 	}
@@ -192,11 +194,16 @@ func (b *builder) role(i int, r *trace.Record) string {
 	_, term, _ := strings.Cut(r.Text, "in term ")
 	group := b.places[i].site.group(ident.Group(r.B))
 	name := b.groups[group].Name
-	if r.Leads() {
-		b.out.Elections = append(b.out.Elections, Election{Event: i, Group: group})
-		return fmt.Sprintf("leads %s in term %s", name, term)
+	if !r.Leads() {
+		return fmt.Sprintf("does not lead %s, term %s", name, term)
 	}
-	return fmt.Sprintf("does not lead %s, term %s", name, term)
+
+	text, setback := fmt.Sprintf("leads %s in term %s", name, term), b.terms.elect(group, term)
+	b.out.Elections = append(b.out.Elections, Election{Event: i, Group: group, Setback: b.texts.add(setback)})
+	if setback != "" {
+		text += "; " + setback
+	}
+	return text
 }
 
 // losesPower begins the text of a crash that is a power cut.

@@ -18,7 +18,7 @@ var faultNames = map[string]string{
 	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "version change", plan.FaultRelease: "no longer pinned to the old version",
 	plan.FaultSuspend: "pause of a busy leader", plan.FaultRollout: "each disk is replaced in turn",
 	plan.FaultGray: "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
-	leafSilence: "silent leaf link",
+	trace.LeafSilence: "silent leaf link",
 }
 
 // TallyNames give the name under which the summary of a run counts each kind of fault in a trace.Tally. The explorer finds faults by it.
@@ -33,6 +33,7 @@ var TallyNames = map[string]string{
 	plan.FaultLoss:      "packet loss",
 	plan.FaultReset:     "broken connection",
 	plan.FaultSessions:  "broken connection",
+	trace.LeafSilence:   "silent leaf link",
 	plan.FaultError:     "disk error",
 	plan.FaultNoSpace:   "full disk",
 	plan.FaultSlow:      "slow disk",

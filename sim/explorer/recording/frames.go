@@ -1,10 +1,9 @@
 package recording
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
-	"strings"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -75,11 +74,15 @@ func (s *site) describeFrame(m *message, data []byte) {
 	case peerwire.Response:
 		m.kind, m.text = Routed, s.texts.add("answer to a forwarded message")
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
-		m.kind, m.text = Routed, s.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)
+		subject := string(f.Subject)
+		if !isText(subject) {
+			subject = "a forwarded request" // the servers have put their own address in front of the client's
+		}
+		m.kind, m.text = Routed, s.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], subject)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:
 		m.kind, m.group, m.text = Snapshot, s.group(f.Group), s.texts.add(frameNames[f.Kind])
 	default:
-		m.text = s.texts.add(frameNames[f.Kind])
+		m.text = s.texts.add(cmp.Or(frameNames[f.Kind], f.Kind.String()))
 	}
 }
 
@@ -156,19 +159,6 @@ func beatText(data []byte) string {
 		return fmt.Sprintf("%s (term %d)", what, b.Term)
 	}
 	return fmt.Sprintf("%s of %d groups", what, n)
-}
-
-// lineMax bounds what is shown of a connection's bytes.
-const lineMax = 80
-
-// line is the first line of bytes of a connection, and how many follow.
-func line(data []byte) string {
-	first, _, _ := bytes.Cut(data, []byte("\r\n"))
-	text := strings.ToValidUTF8(string(first[:min(len(first), lineMax)]), "·")
-	if more := bytes.Count(data, []byte("\r\nMSG ")) + bytes.Count(data, []byte("\r\nHMSG ")); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
 }
 
 // entryText says what an entry of a log does.

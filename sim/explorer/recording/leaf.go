@@ -32,17 +32,14 @@ func (s *site) Links(dialed, accepted watch.LeafEnd) {
 	s.leafEnds[s.conn(dialed.ID)], s.leafEnds[hub.conn(accepted.ID)] = here, here.other
 }
 
-// leafSilence is the kind of fault under which a silent leaf link is shown. No plan has it, and the tally does not count it.
-const leafSilence = "leaf silence"
-
 // lasting is the duration of a silence that has not ended.
 const lasting = -1
 
 // Silences implements watch.Watcher.
 func (s *site) Silences(node int, silent bool) {
-	open := plan.Fault{Kind: leafSilence, DurMillis: lasting}
+	open := plan.Fault{Kind: trace.LeafSilence, DurMillis: lasting}
 	if silent {
-		s.strike(&open, node, 0)
+		s.strike(&open, node, 1)
 		return
 	}
 	if i := slices.IndexFunc(s.strikes, func(k strike) bool { return k.fault == open && k.node == s.lane(node) }); i >= 0 {

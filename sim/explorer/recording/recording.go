@@ -10,7 +10,6 @@ package recording
 
 import (
 	"encoding/json"
-	"fmt"
 
 	"weir/sim/plan"
 	"weir/spec/ident"
@@ -72,6 +71,8 @@ type Finding struct {
 type Election struct {
 	Event int `json:"event"`
 	Group int `json:"group"` // index in Groups
+	// Setback is the index of a text that says why the term is lower than that of an earlier leader, or 0.
+	Setback int `json:"setback,omitempty"`
 }
 
 // Lane is a server, a client or a leaf link.
@@ -159,23 +160,3 @@ func (r *Recording) Encode() []byte {
 	}
 	return data
 }
-
-// texts holds every text once.
-type texts struct {
-	list  []string
-	index map[string]int
-}
-
-func newTexts() texts { return texts{[]string{""}, map[string]int{"": 0}} }
-
-// add returns the index of a text.
-func (t *texts) add(text string) int {
-	if i, known := t.index[text]; known {
-		return i
-	}
-	t.index[text] = len(t.list)
-	t.list = append(t.list, text)
-	return len(t.list) - 1
-}
-
-func (t *texts) addf(format string, args ...any) int { return t.add(fmt.Sprintf(format, args...)) }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode"
 
 	"weir/sim"
 	"weir/sim/internal/network"
@@ -30,15 +31,18 @@ func TestRecordingHasWhatTheTallyCounts(t *testing.T) {
 		}
 		r, result := Run(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
 		faults, elections, events, counted := 0, 0, 0, 0
-		uncounted := map[string]int{}
+		uncounted, took := map[string]int{}, int64(0)
 		for _, s := range simulations(r) {
-			elections, events = elections+len(s.Elections), events+len(s.Events.At)
+			elections, events, took = elections+len(s.Elections), events+len(s.Events.At), took+s.End
 			for _, f := range s.Faults {
 				faults += f.Count
 				uncounted[f.Tallied] += f.Count
 				struckInside = struckInside || s != r && f.Count > 0
 			}
-			t.Run(fmt.Sprint(seed, s.Sites), func(t *testing.T) { checkOrder(t, s) })
+			t.Run(fmt.Sprint(seed, s.Sites), func(t *testing.T) {
+				checkOrder(t, s)
+				checkTexts(t, s)
+			})
 		}
 		tally := result.Trace.Tally
 		for kind, n := range tally.Faults {
@@ -50,8 +54,9 @@ func TestRecordingHasWhatTheTallyCounts(t *testing.T) {
 				t.Errorf("seed %d: the recording and the tally differ by %d faults named %q", seed, n, name)
 			}
 		}
-		got := fmt.Sprintf("%d faults, %d elections and %d events", faults, elections, events)
-		if want := fmt.Sprintf("%d faults, %d elections and %d events", counted, tally.Elections, result.Events); got != want {
+		const counts = "%d faults, %d elections and %d events in %d ns"
+		got := fmt.Sprintf(counts, faults, elections, events, took)
+		if want := fmt.Sprintf(counts, counted, tally.Elections, result.Events, result.VirtualNanos+tally.SiteNanos); got != want {
 			t.Errorf("seed %d: the recording has %s, want %s", seed, got, want)
 		}
 		t.Logf("seed %d: %s", seed, got)
@@ -71,10 +76,20 @@ func TestASilentLeafLinkIsShownForAsLongAsItIsSilent(t *testing.T) {
 
 	var got []string
 	for _, f := range r.inner[0].innerRecording().Faults {
-		got = append(got, fmt.Sprintf("%s from %v to %v", f.Text, time.Duration(f.At-began), time.Duration(f.End-began)))
+		got = append(got, fmt.Sprintf("%d %s from %v to %v", f.Count, f.Text, time.Duration(f.At-began), time.Duration(f.End-began)))
 	}
-	if want := []string{"silent leaf link: edge-1 from 0s to 1s", "silent leaf link: edge-1 from 2s to 3s"}; !slices.Equal(got, want) {
+	if want := []string{"1 silent leaf link: edge-1 from 0s to 1s", "1 silent leaf link: edge-1 from 2s to 3s"}; !slices.Equal(got, want) {
 		t.Errorf("the faults are %q, want %q", got, want)
+	}
+}
+
+// checkTexts checks that every event and every message has a text with a word in it, and without control characters.
+func checkTexts(t *testing.T, r *Recording) {
+	unreadable := func(c rune) bool { return unicode.IsControl(c) || c == unicode.ReplacementChar }
+	for _, i := range slices.Concat(r.Events.Text, r.Messages.Text) {
+		if text := r.Texts[i]; !strings.ContainsFunc(text, unicode.IsLetter) || strings.ContainsFunc(text, unreadable) {
+			t.Fatalf("nobody can read %q", text)
+		}
 	}
 }
 

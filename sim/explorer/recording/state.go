@@ -118,7 +118,7 @@ func (r *Recorder) state(k *known, key replicaKey, rep *replica.Replica) {
 		consumers = consumersText(m)
 	}
 	s.First, s.Last, s.Count = append(s.First, first), append(s.Last, last), append(s.Count, count)
-	s.Consumers = append(s.Consumers, r.texts.add(consumers))
+	s.Consumers = append(s.Consumers, r.texts.addVerbatim(consumers))
 }
 
 // consumersText has a line for each consumer: its name, the last sequence that it delivered, the one up to which all are acknowledged, how

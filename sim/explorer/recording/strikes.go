@@ -16,7 +16,7 @@ type Fault struct {
 	Event int    `json:"event"` // the event that shows its beginning
 	Text  string `json:"text"`
 	// Count is what the fault adds to the tally of the run: one for each server that it has struck, or one for a fault between servers.
-	// It is 0 for a server that was down, and for a silent leaf link.
+	// It is 0 for a server that was down.
 	Count int `json:"count"`
 	// Tallied is the fault's name in TallyNames, if it has one.
 	Tallied string `json:"tallied,omitempty"`
@@ -86,7 +86,7 @@ func (b *builder) faults() (all []Fault) {
 			f.Event, f.End = b.outage(s)
 		case plan.FaultStop:
 			_, f.End = b.outage(s) // the server hands its streams over first
-		case leafSilence:
+		case trace.LeafSilence:
 			if s.fault.DurMillis == lasting {
 				f.End = b.out.End
 			}

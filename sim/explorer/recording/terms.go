@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // A server that may have forgotten terms skips them all, by taking the Unix time as its next term. Ten digits say nothing to a reader and do
@@ -73,4 +74,30 @@ func (r *Recording) renumberTerms() {
 	for i := range r.Findings {
 		r.Findings[i].Text = n.shownIn(r.Findings[i].Text)
 	}
+}
+
+// ledTerms follows the terms in which the groups of a simulation had leaders. They only grow, unless a rescue gives up the servers that know
+// of the newest ones. The zero value has seen no election.
+type ledTerms struct {
+	highest map[int]uint64 // by group, since its last setback
+	rescued bool
+}
+
+// noteLog looks at a line of a server's log.
+func (t *ledTerms) noteLog(line string) {
+	t.rescued = t.rescued || strings.HasPrefix(line, "Rescuing ")
+}
+
+// elect notes the term of a new leader. If a rescue has set the terms back, it returns a clause that says so, and otherwise "".
+func (t *ledTerms) elect(group int, digits string) (setback string) {
+	if t.highest == nil {
+		t.highest = map[int]uint64{}
+	}
+	term, _ := strconv.ParseUint(digits, 10, 64) // the trace has written it
+	if before := t.highest[group]; term < before && t.rescued {
+		t.highest[group] = term
+		return fmt.Sprintf("the terms go back, because a rescue has given up the servers that had reached term %d", before)
+	}
+	t.highest[group] = max(t.highest[group], term)
+	return ""
 }

@@ -5,6 +5,7 @@
 //   NAME, NAME&rule=on         a lesson, without and with its rule
 //   seed=SEED&servers=COUNT    the run of `weir sim --nodes COUNT --seed SEED`
 //   ...&plan=PLAN              any of these runs after changes: the whole plan, compressed
+//   ...&at=SECONDS&...         a moment of any of these runs; see moment.js
 //
 // In the program an address is {start}, {lesson, rule}, {seed, servers} or {}, with a plan if the run is changed.
 
@@ -12,8 +13,8 @@ const PACKED_PLAN_MAX = 500_000, PLAN_BYTES_MAX = 4_000_000;
 const TOO_LARGE = "the plan is too large for an address; save it to a file, and run that with weir sim --replay";
 
 // readAddress throws an error for the reader if the text is no address.
-async function readAddress(hash, lessons) {
-  const { seed, servers, rule, plan, ...others } = Object.fromEntries(new URLSearchParams(hash.slice(1)));
+async function readAddress(text, lessons) {
+  const { seed, servers, rule, plan, ...others } = Object.fromEntries(new URLSearchParams(text));
   const [name, extra] = Object.keys(others), lesson = lessons.find(l => l.name === name);
   if (name === "lessons") return { start: true };
   if (name !== undefined && !lesson) throw new Error(`there is no lesson ${quoted(name)}`);

@@ -14,7 +14,7 @@ const TELLING = 6; // causes that explain what went wrong without what happened 
 class Page {
   // simulation is an index in simulationsOf(raw). before is the view of the run of which this one is a variant, if there is one.
   constructor(raw, simulation, before) {
-    Object.assign(this, { raw, simulation });
+    Object.assign(this, { raw, simulation, address: runAddress() });
     this.run = new Run(raw, simulationsOf(raw)[simulation]);
     this.view = new View(this.run);
     this.diagram = new Diagram($("lanes"), this.view);
@@ -33,12 +33,13 @@ class Page {
     else this.go(firstEvent(this.run, this.view.group), false);
   }
 
-  // resume shows a moment that keepMoment has kept.
-  resume({ group, from, to, time, event }) {
+  // resume shows a moment of readMoment.
+  resume({ at, from, span, group = this.view.group, event = -1 }) {
+    const { zero } = this.run;
     this.view.group = $("group").value = group;
-    this.view.look(from, to);
     this.go(event, false);
-    this.view.time = time;
+    this.seek(zero + at);
+    if (from !== undefined && span !== undefined) this.view.look(zero + from, zero + from + span);
   }
 
   // showClients shows the time in which the clients of a user's plan work, without the set-up and the final checks.
@@ -97,7 +98,11 @@ class Page {
   }
 
   // stop ends what moves before another run takes the page.
-  stop() { if (this.playing) this.play(); }
+  stop() {
+    if (this.playing) this.play();
+    cancelAnimationFrame(this.wanted);
+    clearTimeout(this.linking);
+  }
 
   // draw draws once before the next picture, however often it is called.
   draw() {
@@ -108,6 +113,8 @@ class Page {
       $("clock").textContent = this.run.clock(this.view.time, 6);
       for (const box of document.querySelectorAll(".pane:not([hidden]) .replicas")) showReplicas(box, this.view);
       this.list.draw();
+      clearTimeout(this.linking);
+      this.linking = setTimeout(writeMoment, MOMENT_DELAY_MS, this);
     });
   }
 

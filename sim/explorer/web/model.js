@@ -48,6 +48,7 @@ class Run {
     this.text = Int32Array.from(e.text || []);
     this.cause = Int32Array.from(e.cause || []);
     this.elections = new Map(raw.elections?.map(({ event, group }) => [event, group])); // groups, by event
+    this.setbacks = raw.elections?.filter(election => election.setback) ?? [];
     this.faultsAt = Map.groupBy(this.faults, f => f.event);
     const sent = sums(m.sent || []);
     this.messages = { sent, from: Int16Array.from(m.from || []), to: Int16Array.from(m.to || []),

@@ -1,4 +1,4 @@
-// Where a page opens: at the moment that the reader had chosen before a reload, or else where something happens.
+// Where a page opens if its address names no moment: where something happens.
 
 // simulationsOf returns the main world of a recording, and then the inner simulations of its scenarios.
 const simulationsOf = raw => [raw, ...raw.inner ?? []];
@@ -29,29 +29,10 @@ function liveliestGroup(run) {
   });
 }
 
-// firstEvent returns the first change of a group's leader, or else the first fault during its life, or else its first election, or -1.
+// firstEvent returns the first change of a group's leader, or else the first fault during its life, or else the beginning of that life.
+// A single server holds no elections, so there the life begins with the first state of its replica.
 function firstEvent(run, group) {
-  const [founded] = run.electionsOf(group), newest = Math.max(...run.lives.map((_, lane) => run.state(lane, group, Infinity)?.event ?? -1));
-  return run.changesOfLeader(group)[0] ?? run.faults.find(f => f.event > founded && f.event < newest)?.event ?? founded ?? -1;
-}
-
-// The tab keeps the moment across a reload. A browser that refuses storage only loses that.
-const MOMENT_KEY = "weir-explorer-moment";
-
-function keepMoment(page) {
-  const { group, from, to, time, event } = page.view;
-  try {
-    sessionStorage.setItem(MOMENT_KEY, JSON.stringify({ hash: page.raw.hash, simulation: page.simulation, group, from, to, time, event }));
-  } catch {}
-}
-
-// takeMoment returns the moment that was kept for a run, or null. It does so once.
-function takeMoment(raw) {
-  try {
-    const moment = JSON.parse(sessionStorage.getItem(MOMENT_KEY));
-    sessionStorage.removeItem(MOMENT_KEY);
-    return moment?.hash === raw.hash ? moment : null;
-  } catch {
-    return null;
-  }
+  const changes = run.lives.flatMap((_, lane) => run.states.get(run.key(lane, group)) ?? []).map(state => state.event).sort((a, b) => a - b);
+  const founded = run.electionsOf(group)[0] ?? changes[0] ?? -1;
+  return run.changesOfLeader(group)[0] ?? run.faults.find(f => f.event > founded && f.event < changes.at(-1))?.event ?? founded;
 }

@@ -28,7 +28,8 @@ function showReplicas(box, view) {
   const from = Math.max(end - entriesShown(shown.width, end) + 1, 1);
   for (let lane = 0; lane < run.servers; lane++) rows.push(replica(view, lane, event, [from, Math.max(end, from)]));
   const name = run.groups[view.group]?.name ?? "";
-  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${run.clock(view.time, 6)}`)), ...rows, termNote(view, event));
+  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${run.clock(view.time, 6)}`)), ...rows,
+    termNote(view, event), setbackNote(view, event));
 }
 
 // termNote explains the asterisk, while a replica is in a renumbered term.
@@ -38,6 +39,18 @@ function termNote({ run, group }, event) {
   if (!real) return "";
   return make("p", { class: "hint note" }, `* Term ${term} is a short name for term ${real}. Raft only needs terms to grow. A server that cannot be sure `,
     "which terms were used before, for example after all servers have restarted, skips them by taking the Unix time as its next term.");
+}
+
+// setbackNote says why the terms of a group are lower than they have been, from the election on in which they went back.
+function setbackNote({ run, group }, event) {
+  const election = run.setbacks.findLast(e => e.group === group && e.event <= event);
+  return election ? make("p", { class: "hint note" }, `At ${run.clock(run.at[election.event])}, ${run.texts[election.setback]}.`) : "";
+}
+
+// forgottenTerm says that a replica is in a lower term than it has been.
+function forgottenTerm({ run, group }, lane, state) {
+  const highest = run.states.get(run.key(lane, group)).reduce((term, s) => s.event < state.event ? Math.max(term, s.term) : term, 0);
+  return highest > state.term && make("div", { class: "hint" }, `It had reached term ${run.termText(highest)}, but that was lost with its disk, its replica or an unsynced write.`);
 }
 
 // wrong says in full what was wrong, and what that means.
@@ -62,7 +75,7 @@ function replica(view, lane, event, [from, to]) {
   facts.push(make("span", { title: "A hash of the whole state. It is equal on replicas that have applied the same entries." }, `digest ${state.digest}`));
   const behind = log && from > 1 && log.base < from && !log.entries[0];
   const entries = behind ? make("div", { class: "hint" }, `Its log ends before entry ${from}.`) : make("div", { class: "log", role: "img", "aria-label": `log up to ${to}` }, cells);
-  return make("div", { class: up ? "replica" : "replica gone" }, head, log && entries,
+  return make("div", { class: up ? "replica" : "replica gone" }, head, forgottenTerm(view, lane, state), log && entries,
     make("div", { class: "facts" }, facts.map(f => make("span", {}, f))), consumers(state));
 }
 

@@ -21,7 +21,7 @@ class Site {
   // follow shows what the address of the page names.
   follow() {
     return this.attempt(async signal => {
-      const address = await readAddress(location.hash, this.lessons);
+      const address = await readAddress(runAddress(), this.lessons);
       signal.throwIfAborted();
       if (address.start || !addressText(address) && !address.plan && !this.recorded) return this.enter({ start: true });
       this.enter(address);
@@ -132,7 +132,7 @@ class Site {
 
 // remember adds an address to the browser's history, unless the page is there already.
 function remember(text) {
-  if (text !== location.hash.slice(1)) history.pushState(null, "", `#${text}`);
+  if (text !== runAddress()) history.pushState(null, "", `#${text}`);
 }
 
 // outcome says how a run went.

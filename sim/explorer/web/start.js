@@ -5,7 +5,7 @@ const current = { page: null };
 
 // showRun shows a recording. If the page has a run already, the new one is a variant of it.
 function showRun(raw) {
-  const { page } = current, moment = takeMoment(raw);
+  const { page } = current, moment = readMoment(raw);
   const comparable = page && simulationsOf(page.raw).length === simulationsOf(raw).length && !(raw.inner && raw.findings.length);
   const simulation = moment?.simulation ?? (comparable ? page.simulation : firstSimulation(raw));
   showSimulation(raw, simulation, simulation === page?.simulation ? page.view : undefined);
@@ -39,7 +39,6 @@ function showProgress(text) { Object.assign($("verdict"), { className: "verdict"
   overviewMouse(current);
   keys(current);
   buttons(current);
-  addEventListener("pagehide", () => current.page && keepMoment(current.page));
   addEventListener("resize", () => current.page?.resize());
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => current.page?.recolour());
 
@@ -49,6 +48,7 @@ function showProgress(text) { Object.assign($("verdict"), { className: "verdict"
   if (recorded) {
     $("title").textContent = titleOf(readPlan(recorded.plan));
     showRun(recorded);
+    addEventListener("hashchange", () => showRun(recorded));
   } else {
     showProgress("The lessons need a web server, such as weir sim --serve.");
   }

@@ -48,7 +48,7 @@ func (r *reader) checkReload(t *testing.T) {
 	t.Helper()
 	const moment = `return shown() + " at " + $("clock").textContent`
 	before := r.do(`press("ArrowLeft"); await settled();` + moment)
-	r.open(r.do(`return location.hash`))
+	r.open(r.do(`return link()`))
 	if after := r.do(moment); after != before {
 		t.Errorf("the page showed %q, and shows %q after a reload", before, after)
 	}
@@ -241,12 +241,12 @@ func checkEdits(t *testing.T, r *reader) {
 		expect("the planted bug", current.page.run.plan.plant, "ack-before-commit");`)
 	r.checkReload(t)
 	r.do(`
-		const [before, address] = [shown(), location.hash];
+		const [before, address] = [shown(), runAddress()];
 		await editText(text => text.replace('"v": 1', '"v": 99'));
 		expect("a bad plan", $("lab").querySelector("output").textContent, /cannot be run: invalid plan: version 99/);
-		expect("the run after a bad plan", shown() + location.hash, before + address);
+		expect("the run after a bad plan", shown() + runAddress(), before + address);
 		await click("As it was");
-		expect("as it was", location.hash, "#ack-before-commit");
+		expect("as it was", runAddress(), "ack-before-commit");
 
 		await editText(text => JSON.stringify({ ...JSON.parse(text), plant: undefined, rebirths: [{ name: "AGAIN", count: 2, at_ms: 1000 }] }));
 		expect("streams of one name", [...$("group").options].map(o => o.text).filter(name => name.startsWith("AGAIN")).join(), "AGAIN (1 of 2),AGAIN (2 of 2)");
@@ -273,7 +273,7 @@ func checkMenusOfFaults(r *reader) {
 
 func checkBadAddresses(r *reader) {
 	r.do(`
-		const good = location.hash, packed = async text => {
+		const good = runAddress(), packed = async text => {
 			const stream = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
 			return encodeURIComponent(btoa(String.fromCharCode(...new Uint8Array(await new Response(stream).arrayBuffer()))));
 		};

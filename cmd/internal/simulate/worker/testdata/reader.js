@@ -41,6 +41,12 @@ async function editText(edit) {
   await click("Run this text");
 }
 
+// link returns the address of the page, once that has the present moment.
+async function link() {
+  while (!location.hash.endsWith(momentText(current.page))) await new Promise(wake => setTimeout(wake, 10));
+  return location.hash;
+}
+
 const shown = () => `${$("title").textContent}: ${current.page.run.hash}`;
 
 function expect(what, got, want) {
