@@ -73,9 +73,11 @@ func (c *Console) askAll(s *selection) []*Report {
 	reports := answered(waysOf(routes))
 
 	var detours []way
-	for _, name := range c.inventory.get(c.env.Now, c.takeInventory).unheard {
+	for _, name := range c.currentInventory().unheard {
 		hears := func(r *Report) bool { return !slices.Contains(unheard(r.Problems), name) }
-		if i := slices.IndexFunc(reports, hears); i >= 0 && reportOf(reports, name) == nil {
+		if reportOf(reports, name) != nil {
+			c.inventory.expire() // the server has resumed since
+		} else if i := slices.IndexFunc(reports, hears); i >= 0 {
 			detours = append(detours, way{reports[i].way.route, name})
 		}
 	}

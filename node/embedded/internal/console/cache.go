@@ -32,6 +32,13 @@ func (c *cache[T]) get(now func() time.Time, collect func() T) T {
 	return c.value
 }
 
+// expire has the next call of get collect a new value.
+func (c *cache[T]) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expires = time.Time{}
+}
+
 // release frees an expired value.
 func (c *cache[T]) release(now time.Time) {
 	if !c.mu.TryLock() {

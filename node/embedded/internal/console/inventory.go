@@ -1,6 +1,8 @@
 package console
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/node/monitor"
 )
@@ -25,8 +27,8 @@ type inventory struct {
 	problems []monitor.Problem
 	// troubles has the kind of the first problem of each object.
 	troubles map[object]monitor.ProblemKind
-	// unheard names the servers that seem down.
-	unheard []string
+	// unheard names the servers that seem down, and routed those to which there is a route, sorted.
+	unheard, routed []string
 	// withoutQuorum has the streams that are led here, but cannot commit.
 	withoutQuorum map[object]bool
 	// unread has the dead-letter subjects that are a problem, because they hold messages that nothing reads.
@@ -39,6 +41,25 @@ type inventory struct {
 	consumers []Consumer
 	// unknownConsumers are those of the replicas here that have no leader.
 	unknownConsumers []Consumer
+}
+
+// currentInventory returns a recent inventory. One from before a route has opened or closed does not count as recent, because it would blame
+// a server that is back.
+func (c *Console) currentInventory() *inventory {
+	v := c.inventory.get(c.env.Now, c.takeInventory)
+	if slices.Equal(v.routed, routedServers(c.env.Source.Server().Routes)) {
+		return v
+	}
+	c.inventory.expire()
+	return c.inventory.get(c.env.Now, c.takeInventory)
+}
+
+func routedServers(routes []monitor.Route) (names []string) {
+	for _, route := range routes {
+		names = append(names, route.RemoteName)
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (c *Console) takeInventory() *inventory {
@@ -55,7 +76,7 @@ func (c *Console) takeInventory() *inventory {
 		v.placement = snapshot.Cluster.Placement
 	}
 
-	v.unheard = unheard(v.problems)
+	v.unheard, v.routed = unheard(v.problems), routedServers(server.Routes)
 	for _, p := range v.problems {
 		if p.Server == server.Name {
 			v.server.Status = "trouble"

@@ -101,7 +101,7 @@ func (c *Console) report(s *selection) *Report {
 		return c.newestValues()
 	}
 
-	v := c.inventory.get(c.env.Now, c.takeInventory)
+	v := c.currentInventory()
 	if s.View == leadersView {
 		return &Report{Server: Server{Name: v.server.Name}, Leaders: v.leadersOf(s.Doubted)}
 	}
