@@ -14,6 +14,9 @@ import (
 // blank line. Without returns hdr itself if it is unambiguous. Otherwise it returns a new block with the remaining well-formed fields, or
 // nil if there are none.
 func Without(hdr []byte, names ...string) []byte {
+	if len(hdr) == 0 {
+		return hdr
+	}
 	keeps := func(name, value []byte) bool {
 		trimmed := bytes.TrimSpace(name)
 		for _, reserved := range names {
@@ -28,7 +31,7 @@ func Without(hdr []byte, names ...string) []byte {
 	for name, value := range Fields(hdr) {
 		clean = clean && keeps(name, value)
 	}
-	if clean || len(hdr) == 0 {
+	if clean {
 		return hdr
 	}
 	kept := AppendStart(make([]byte, 0, len(hdr)))

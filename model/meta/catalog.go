@@ -16,6 +16,14 @@ func (m *Machine) Stream(account, name string) *Stream {
 	return nil
 }
 
+// Intern returns a name as a string. It allocates only if the account has no stream of that name.
+func (m *Machine) Intern(account string, name []byte) string {
+	if s := m.byName[key{account, string(name)}]; s != nil && s.Name == string(name) {
+		return s.Name
+	}
+	return string(name)
+}
+
 // ByGroup returns the stream of a Raft group, or nil.
 func (m *Machine) ByGroup(group ident.Group) *Stream { return m.byGroup[group] }
 

@@ -41,6 +41,8 @@ type client struct {
 	reported bool // the monitor knows that it has connected
 	parted   bool // it was sent to another server
 	departed bool // see Depart
+
+	describer func() *advisory.ClientInfo // nil until Describer has made it
 }
 
 // connect greets a new connection.
@@ -269,11 +271,14 @@ func (b *Broker) Describer(id ident.Conn) func() *advisory.ClientInfo {
 	if c == nil {
 		return nil
 	}
-	return func() *advisory.ClientInfo {
-		info := describe(c.session, &b.config.Sessions.Info)
-		info.JWT = "" // it would be most of each audit
-		return info
+	if c.describer == nil {
+		c.describer = func() *advisory.ClientInfo {
+			info := describe(c.session, &b.config.Sessions.Info)
+			info.JWT = "" // it would be most of each audit
+			return info
+		}
 	}
+	return c.describer
 }
 
 func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {

@@ -49,7 +49,7 @@ func newPipeline(t testing.TB) *pipeline {
 	p.settle()
 	p.node.Step(event.Input{Kind: event.Opened, Conn: 1, Text: "127.0.0.1:5000"})
 	p.send([]byte("CONNECT {\"verbose\":false,\"headers\":true}\r\nSUB in.* 1\r\n"))
-	create := `{"name":"S","subjects":["s.>"]}`
+	create := `{"name":"S","subjects":["s.>"],"allow_direct":true}`
 	p.send([]byte("PUB $JS.API.STREAM.CREATE.S in.0 " + itoa(len(create)) + "\r\n" + create + "\r\n"))
 	p.acked = 0
 	return p

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/multiraft"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -27,6 +28,43 @@ func waitingSize(group ident.Group, size int) int {
 		return max(size, catalogReadBytes)
 	}
 	return max(size, streamReadBytes)
+}
+
+// barrierWait counts a request among the waiting ones of its account until its barrier opens or fails. It is reused from then on, because a
+// barrier calls back exactly once.
+type barrierWait struct {
+	backend *apiBackend
+	ended   func(ok bool) // the method end, which would allocate if it were bound for each request
+
+	held *int // nil while the wait is spare
+	size int
+	then func(*jsapi.Error)
+}
+
+// beginBarrierWait adds size to held, and returns the callback for the barrier. That takes size off again, and calls then.
+func (b *apiBackend) beginBarrierWait(held *int, size int, then func(*jsapi.Error)) func(ok bool) {
+	w := b.spareWaits.Take()
+	if w == nil {
+		w = &barrierWait{backend: b}
+		w.ended = w.end
+	}
+	*held += size
+	w.held, w.size, w.then = held, size, then
+	return w.ended
+}
+
+func (w *barrierWait) end(ok bool) {
+	assert.True(w.held != nil, "a barrier calls back once")
+	then := w.then
+	*w.held -= w.size
+	w.held, w.then = nil, nil
+	w.backend.spareWaits.Put(w)
+
+	if !ok {
+		then(jsapi.CodeClusterNotAvail.Err())
+		return
+	}
+	then(nil)
 }
 
 // heldBy returns the counter of an account's waiting requests.

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
+	"weir/node/internal/buffers"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
@@ -23,8 +24,9 @@ type requests struct {
 
 	resetting map[consumerKey]int // that of deliveries
 
-	acks   jsapi.AckParser
-	scopes map[string]scope // by account, filled on first use
+	handling buffers.Boxes[api.Request]
+	acks     jsapi.AckParser
+	scopes   map[string]scope // by account, filled on first use
 }
 
 // Requested implements bridge.Requests.
@@ -56,19 +58,21 @@ func (r *requests) dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 
 // request answers an API request or forwards it to the responsible leader. It returns false if the requester should get no-responders.
 func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward.Path) bool {
-	request := api.Request{
-		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
+	request := r.handling.Get(api.Request{
+		Account: a.Name(), Subject: m.Subject, Reply: m.Reply, Header: m.Header, Body: m.Payload, Client: path.Client,
 		From: m.From, Sender: m.Sender(), Repeated: path.Repeated, PullTimes: path.PullTimes, Spelled: path.Spelled,
 		Confirmation: path.Confirmation,
-	}
-	g, open := r.targetGroup(&request)
+	})
+	defer r.handling.Put(request)
+
+	g, open := r.targetGroup(request)
 	if !open || g != nil && r.groups.OutOfReach(g) {
-		return r.api.Unavailable(&request) != api.NoResponders // there is no leader to wait for
+		return r.api.Unavailable(request) != api.NoResponders // there is no leader to wait for
 	}
 	if g != nil && r.forwarder.Request(g, a, m, path) {
 		return true
 	}
-	return r.api.Handle(&request) != api.NoResponders
+	return r.api.Handle(request) != api.NoResponders
 }
 
 // targetGroup returns the group whose leader must answer a request, or nil if any server can. open is false for a stream that the
@@ -108,7 +112,7 @@ func (r *requests) flowControl(a *multiraft.Account, m *bridge.Message, path for
 // redispatch dispatches an API request as if it had just arrived.
 func (r *requests) redispatch(request *api.Request) {
 	a := r.accounts.OrDetached(request.Account)
-	m := bridge.Message{Subject: []byte(request.Subject), Reply: []byte(request.Reply), Header: request.Header, Payload: request.Body}
+	m := bridge.Message{Subject: request.Subject, Reply: request.Reply, Header: request.Header, Payload: request.Body}
 	if !r.request(a, &m, forward.Path{Client: request.Client}) {
 		a.SendNoResponders(m.Reply)
 	}

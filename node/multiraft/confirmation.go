@@ -25,7 +25,7 @@ type ClientRead struct {
 	Scope replica.Scope
 	// Confirmation has come with this very request, or is zero. Reply is the request's reply subject.
 	Confirmation replica.Confirmation
-	Reply        string
+	Reply        []byte
 }
 
 // AppendConfirmation appends the local replica's confirmation for a read that now leaves for the leader. It appends nothing if there is no

@@ -137,6 +137,9 @@ func (r Reader) Scan(patterns *subject.Patterns, seq uint64, limit int, visit fu
 // same stream.
 func (r Reader) Search(s *Search, budget int) bool { return s.step(r.index, budget) }
 
+// Intern returns a subject as a string. It allocates only if no message has that subject.
+func (r Reader) Intern(subject []byte) string { return r.index.Subjects.Intern(subject) }
+
 // SearchLast is like Search for a LastSearch.
 func (r Reader) SearchLast(s *LastSearch, budget int) bool { return s.step(r.index, budget) }
 

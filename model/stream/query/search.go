@@ -81,21 +81,21 @@ func (s *Search) step(x *index.Index, budget int) (done bool) {
 // lookUp answers patterns that need no search, and reports whether it did.
 func (s *Search) lookUp(x *index.Index) bool {
 	switch {
+	case !subject.HasWildcard(s.pattern) || !subject.Valid(s.pattern):
+		s.best = 0
+		if id := x.Subjects.FindString(s.pattern); id == index.NoSubject {
+			return true
+		} else if seqs := x.Subjects.Seqs(id); s.newest {
+			s.best, _ = seqs.Last()
+		} else if seq, ok := seqs.Next(s.from); ok {
+			s.best = seq
+		}
+		return true
 	case x.Scope.SelectsAll(s.pattern):
 		s.best = 0
 		if s.newest {
 			s.best, _ = x.Live().Last()
 		} else if seq, ok := x.Live().Next(s.from); ok {
-			s.best = seq
-		}
-		return true
-	case !subject.Valid(s.pattern) || !subject.HasWildcard(s.pattern):
-		s.best = 0
-		if id := x.Subjects.Find([]byte(s.pattern)); id == index.NoSubject {
-			return true
-		} else if seqs := x.Subjects.Seqs(id); s.newest {
-			s.best, _ = seqs.Last()
-		} else if seq, ok := seqs.Next(s.from); ok {
 			s.best = seq
 		}
 		return true

@@ -71,6 +71,14 @@ func (t *Subjects) ended(id uint32) bool { return t.stale.Len() > 0 && t.free.Co
 // Len returns the number of subjects.
 func (t *Subjects) Len() int { return int(uint64(t.next) - t.free.Len()) }
 
+// Intern returns text as a string, which is the stored one if Find knows the subject.
+func (t *Subjects) Intern(text []byte) string {
+	if id := t.Find(text); id != NoSubject {
+		return t.row(id).text
+	}
+	return string(text)
+}
+
 // Find returns the ID of a subject, or NoSubject.
 func (t *Subjects) Find(text []byte) uint32 {
 	if t.recent != NoSubject && t.row(t.recent).text == string(text) {
@@ -82,6 +90,14 @@ func (t *Subjects) Find(text []byte) uint32 {
 	}
 	t.recent = *id
 	return *id
+}
+
+// FindString is Find for a string. To convert a long one allocates, which a repeat of the last lookup is spared.
+func (t *Subjects) FindString(text string) uint32 {
+	if t.recent != NoSubject && t.Text(t.recent) == text {
+		return t.recent
+	}
+	return t.Find([]byte(text))
 }
 
 // Text returns the subject with an ID.

@@ -29,10 +29,10 @@ func (a *Advisories) Event(kind string) advisory.Event {
 // Stream announces that the stream was created, changed or deleted.
 func (a *Advisories) Stream(entry *meta.Stream, subject, action string) {
 	subject += entry.Name
-	if !a.backend.HasInterest(entry.Account, subject) {
+	if !a.backend.HasInterest(entry.Account, []byte(subject)) {
 		return
 	}
-	a.backend.Reply(entry.Account, subject, nil, jsapi.AppendJSON(nil, advisory.StreamAction{
+	a.backend.Reply(entry.Account, []byte(subject), nil, jsapi.AppendJSON(nil, advisory.StreamAction{
 		Event: a.Event(advisory.TypeStreamAction), Stream: entry.Name, Action: action, Domain: a.config.Domain,
 	}))
 }
@@ -57,10 +57,10 @@ func (a *Advisories) adviseConsumer(account, stream, consumer, action string) {
 		subject = advisory.SubjectConsumerDeleted
 	}
 	subject += stream + "." + consumer
-	if !a.backend.HasInterest(account, subject) {
+	if !a.backend.HasInterest(account, []byte(subject)) {
 		return
 	}
-	a.backend.Reply(account, subject, nil, jsapi.AppendJSON(nil, advisory.ConsumerActionEvent{
+	a.backend.Reply(account, []byte(subject), nil, jsapi.AppendJSON(nil, advisory.ConsumerActionEvent{
 		Event: a.Event(advisory.TypeConsumerAction), Stream: stream, Consumer: consumer, Action: action,
 		Domain: a.config.Domain,
 	}))

@@ -30,7 +30,8 @@ func (a *Advisories) LeaderElected(group ident.Group) {
 // adviseConsumerLeader announces the leader of a new consumer of a replicated stream, which is the stream's leader.
 func (a *Advisories) adviseConsumerLeader(account, stream, consumer string) {
 	entry, subject := a.backend.Catalog().Stream(account, stream), advisory.SubjectConsumerLeaderElected+stream+"."+consumer
-	if entry == nil || entry.Config.Replicas < 2 || !a.backend.HasInterest(account, subject) && !a.backend.HasInterest(a.config.SystemAccount, subject) {
+	if entry == nil || entry.Config.Replicas < 2 ||
+		!a.backend.HasInterest(account, []byte(subject)) && !a.backend.HasInterest(a.config.SystemAccount, []byte(subject)) {
 		return
 	}
 	members := a.members(entry.Group)
@@ -73,8 +74,8 @@ func (a *Advisories) MetaRescued(r *jsapi.RescueResponse) {
 }
 
 func (a *Advisories) adviseSystem(subject string, build func() any) {
-	if a.backend.HasInterest(a.config.SystemAccount, subject) {
-		a.backend.Reply(a.config.SystemAccount, subject, nil, jsapi.AppendJSON(nil, build()))
+	if a.backend.HasInterest(a.config.SystemAccount, []byte(subject)) {
+		a.backend.Reply(a.config.SystemAccount, []byte(subject), nil, jsapi.AppendJSON(nil, build()))
 	}
 }
 
@@ -107,9 +108,9 @@ func (a *Advisories) adviseBoth(account string, as [2]string, e advisory.GroupEv
 	if e.Consumer != "" {
 		subject += "." + e.Consumer
 	}
-	if a.backend.HasInterest(account, subject) {
+	if a.backend.HasInterest(account, []byte(subject)) {
 		e.Event = a.Event(as[1])
-		a.backend.Reply(account, subject, nil, jsapi.AppendJSON(nil, e))
+		a.backend.Reply(account, []byte(subject), nil, jsapi.AppendJSON(nil, e))
 	}
 	a.adviseSystem(subject, func() any {
 		e.Event, e.Account = a.Event(as[1]), account

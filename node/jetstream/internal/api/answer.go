@@ -13,10 +13,10 @@ import (
 func defect() *jsapi.Error { return msgget.Defect() }
 
 // guarded runs read for a request on the subject and reports false if it panicked. read must change nothing but its caller's variables.
-func (a *API) guarded(subject string, read func()) (ok bool) {
+func (a *API) guarded(subject []byte, read func()) (ok bool) {
 	defer func() {
 		if !ok {
-			a.config.Panicked(subject, recover())
+			a.config.Panicked(string(subject), recover())
 		}
 	}()
 	read()

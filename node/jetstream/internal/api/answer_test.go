@@ -58,7 +58,7 @@ func TestGetDoesNotGoOnWithAReplicaThatHasBeenReplaced(t *testing.T) {
 
 		// The get passes its barrier, and then waits for its turn.
 		w.replies, w.deferring = nil, true
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.S", Reply: "_INBOX.1", Body: []byte(body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.S"), Reply: []byte("_INBOX.1"), Body: []byte(body)})
 		barrier := w.deferred[0]
 		w.deferred, w.busy = w.deferred[1:], true
 		barrier()

@@ -70,7 +70,7 @@ func TestBatchSkipsMessagesThatVanishWhileItIsRead(t *testing.T) {
 	w.deferring = true
 	w.replies = nil
 	w.api.Handle(&Request{
-		Account: "A", Subject: "$JS.API.DIRECT.GET.S", Reply: "_INBOX.1", Body: []byte(`{"seq":1,"batch":200}`),
+		Account: "A", Subject: []byte("$JS.API.DIRECT.GET.S"), Reply: []byte("_INBOX.1"), Body: []byte(`{"seq":1,"batch":200}`),
 	})
 	w.deferred[0]() // the barrier: the first window is being read
 	w.deferred = w.deferred[1:]
@@ -99,7 +99,7 @@ func TestLastMessageThatVanishesWhileItIsReadIsNotAbsence(t *testing.T) {
 		w.mustRequest(t, "STREAM.CREATE.S", `{"name":"S","subjects":["a"],"allow_direct":true,"max_msgs_per_subject":1}`)
 		w.publish("a", nil, []byte("old"))
 		w.deferring, w.replies = true, nil
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API." + subject, Reply: "_INBOX.1", Body: []byte(`{"last_by_subj":"a"}`)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API." + subject), Reply: []byte("_INBOX.1"), Body: []byte(`{"last_by_subj":"a"}`)})
 		w.deferred[0]() // the barrier: the message is being read
 		w.deferred = w.deferred[1:]
 		w.publish("a", nil, []byte("new"))
@@ -246,8 +246,8 @@ func TestPagesCoverAListOnce(t *testing.T) {
 func TestRequestsWithoutReplyAreCarriedOut(t *testing.T) {
 	w := filledWorld(t, 3)
 	w.replies = nil
-	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.PURGE.S"})
-	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.S", Body: []byte(`{"seq":1}`)})
+	w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.PURGE.S")})
+	w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.S"), Body: []byte(`{"seq":1}`)})
 	s, _ := w.Stream(w.catalog.Stream("A", "S").Group)
 	if len(w.replies) != 0 || s.State().Msgs != 0 {
 		t.Fatalf("%d replies, %d messages left", len(w.replies), s.State().Msgs)
@@ -263,7 +263,7 @@ func FuzzHandle(f *testing.F) {
 		w := newWorld()
 		w.request("STREAM.CREATE.S", nil, `{"name":"S","subjects":["a.*"],"allow_direct":true}`)
 		w.publish("a.b", nil, []byte("x"))
-		w.api.Handle(&Request{Account: "A", Subject: subject, Reply: "r", Body: body})
+		w.api.Handle(&Request{Account: "A", Subject: []byte(subject), Reply: []byte("r"), Body: body})
 	})
 }
 
@@ -272,7 +272,7 @@ func TestSnapshotReadsItsBodyBeforeItWaits(t *testing.T) {
 	w := filledWorld(t, 1)
 	w.deferring, w.replies = true, nil
 	body := []byte(`{"deliver_subject":"a.*"}`)
-	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.SNAPSHOT.S", Reply: "_INBOX.1", Body: body})
+	w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.SNAPSHOT.S"), Reply: []byte("_INBOX.1"), Body: body})
 	clear(body)
 	w.drain()
 	if got := string(w.replies[0].body); !strings.Contains(got, jsapi.CodeSnapshotDeliverSubjectInvalid.Err().Description) {

@@ -9,16 +9,18 @@ import (
 	"weir/node/internal/violations"
 )
 
+var auditSubject = []byte(advisory.SubjectAPIAudit)
+
 // audit publishes the audit advisory for a request and its response.
 func (c *call) audit(response []byte) {
 	audit := advisory.APIAudit{
-		Event: c.api.Advisories.Event(advisory.TypeAPIAudit), Server: c.api.config.ServerName, Subject: c.subject,
+		Event: c.api.Advisories.Event(advisory.TypeAPIAudit), Server: c.api.config.ServerName, Subject: string(c.subject),
 		Request: c.body, Response: string(response), Domain: c.api.config.Domain,
 	}
 	if c.client != nil {
 		audit.Client = c.client()
 	}
-	c.backend.Reply(c.account, advisory.SubjectAPIAudit, nil, jsapi.AppendJSON(nil, audit))
+	c.backend.Reply(c.account, auditSubject, nil, jsapi.AppendJSON(nil, audit))
 }
 
 // describeClient returns what is known of the requester. A server of an earlier release forwards requests without a description.

@@ -15,7 +15,7 @@ type Read struct {
 	Bytes   int
 	// Sender, Reply and Confirmation are those of the Request.
 	Sender       uint64
-	Reply        string
+	Reply        []byte
 	Confirmation replica.Confirmation
 	// Consumer names the consumer whose deliveries and acks show in the answer, if any. AllConsumers is set if those of all do.
 	Consumer     string
@@ -31,4 +31,4 @@ func (c *call) barrier(group ident.Group, then func(*jsapi.Error)) {
 }
 
 // Barrier implements msgget.Source.
-func (s source) Barrier(entry *meta.Stream, then func(*jsapi.Error)) { s.c.barrier(entry.Group, then) }
+func (s *source) Barrier(entry *meta.Stream, then func(*jsapi.Error)) { s.c.barrier(entry.Group, then) }

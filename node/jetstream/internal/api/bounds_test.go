@@ -40,7 +40,7 @@ func TestQueuedScansAroundTheirBounds(t *testing.T) {
 	} {
 		w.replies = nil
 		for _, hdr := range c.headers {
-			w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.INFO.S", Reply: "_INBOX.1", Header: hdr, Body: []byte(body)})
+			w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.INFO.S"), Reply: []byte("_INBOX.1"), Header: hdr, Body: []byte(body)})
 		}
 		w.drain()
 		answered, refused := 0, 0

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/rules"
@@ -112,7 +114,7 @@ func (a *API) clustered() bool { return a.config.Cluster != "" }
 
 // Target returns the group whose leader answers the request, or false if it needs no leader. The client's server uses it to route
 // the request.
-func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
+func (a *API) Target(account string, subject []byte) (group ident.Group, ok bool) {
 	e, args, ok := find(subject)
 	switch {
 	case account == a.config.SystemAccount && account != "":
@@ -124,8 +126,9 @@ func (a *API) Target(account, subject string) (group ident.Group, ok bool) {
 	case e.catalog:
 		return meta.Group, true
 	}
-	entry := a.backend.Catalog().DirectReader(account, args.stream)
-	if entry != nil && (entry.Name == args.stream || e.words == directGetWords) {
+	name := a.streamName(account, args.stream)
+	entry := a.backend.Catalog().DirectReader(account, name)
+	if entry != nil && (entry.Name == name || e.words == directGetWords) {
 		return entry.Group, true
 	}
 	return meta.Group, true
@@ -182,6 +185,7 @@ func (c *call) unavailable() *jsapi.Error {
 // copied returns a copy of the request that stays valid.
 func (r *Request) copied() *Request {
 	kept := *r
+	kept.Subject, kept.Reply = slices.Clone(r.Subject), slices.Clone(r.Reply)
 	kept.Body = append([]byte(nil), r.Body...)
 	if !r.sharesHeader {
 		kept.Header = append([]byte(nil), r.Header...)

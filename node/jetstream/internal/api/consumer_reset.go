@@ -13,7 +13,7 @@ import (
 // server, requests for a consumer that does not exist are not answered, and none are counted.
 func (c *call) reset(r *Request) Outcome {
 	entry := c.backend.Catalog().Stream(c.account, c.stream)
-	if entry == nil || r.Reply == "" {
+	if entry == nil || len(r.Reply) == 0 {
 		return Ignored
 	}
 	s, ok := c.backend.Stream(entry.Group)

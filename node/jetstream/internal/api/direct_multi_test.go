@@ -28,7 +28,7 @@ func TestLastMessagesOfAllKeysAreOneState(t *testing.T) {
 			write()
 		}
 		w.deferring, w.replies = true, nil
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.K", Reply: "r", Body: []byte(`{"multi_last":["k.*"]}`)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.K"), Reply: []byte("r"), Body: []byte(`{"multi_last":["k.*"]}`)})
 		for len(w.deferred) > 0 {
 			if written < 6*keys && rapid.Bool().Draw(t, "write") {
 				w.deferring = false
@@ -91,7 +91,7 @@ func TestScaledSearchCatchesUpWithAPublisher(t *testing.T) {
 	writeAll()
 
 	w.replies = nil
-	w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.K", Reply: "r", Body: []byte(`{"multi_last":["k.*"]}`)})
+	w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.K"), Reply: []byte("r"), Body: []byte(`{"multi_last":["k.*"]}`)})
 	steps := 0
 	for ; len(w.deferred) > 0 && steps < mostSteps; steps++ {
 		writeAll()

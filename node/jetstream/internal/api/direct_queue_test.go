@@ -26,7 +26,7 @@ func batchWorld(t *testing.T, messages int) *world {
 
 func (w *world) directGets(count int, body string) {
 	for range count {
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.S", Reply: "_INBOX.1", Body: []byte(body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.S"), Reply: []byte("_INBOX.1"), Body: []byte(body)})
 	}
 }
 

@@ -20,7 +20,7 @@ func TestLongBatchesAreSentInSteps(t *testing.T) {
 	w.deferring = true
 	for _, body := range []string{`{"seq":1,"batch":2000}`, `{"multi_last":["a.*"]}`} {
 		w.replies = nil
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API.DIRECT.GET.S", Reply: "_INBOX.1", Body: []byte(body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.DIRECT.GET.S"), Reply: []byte("_INBOX.1"), Body: []byte(body)})
 		steps := 0
 		for ; len(w.deferred) > 0; steps++ {
 			before := len(w.replies)
@@ -81,7 +81,7 @@ func TestLongSearchesContinueInLaterSteps(t *testing.T) {
 		{"STREAM.MSG.GET.S", `{"seq":2,"next_by_subj":"a.*.*"}`, "no message found"},
 	} {
 		w.replies = nil
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API." + c.request, Reply: "_INBOX.1", Body: []byte(c.body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API." + c.request), Reply: []byte("_INBOX.1"), Body: []byte(c.body)})
 		steps := 1
 		for ; len(w.deferred) > 0; steps++ {
 			next := w.deferred[0]

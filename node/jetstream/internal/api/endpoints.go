@@ -1,7 +1,7 @@
 package api
 
 import (
-	"strings"
+	"bytes"
 
 	"weir/model/jsapi"
 	"weir/model/mqtt"
@@ -54,7 +54,8 @@ const (
 
 // arguments are the variable tokens of a subject.
 type arguments struct {
-	stream, consumer, tail string
+	stream, consumer []byte
+	tail             []byte // the end of the subject
 }
 
 func success(r jsapi.Response) any { return jsapi.SuccessResponse{Response: r} }
@@ -202,22 +203,24 @@ func allEndpoints() []endpoint {
 	return all
 }
 
+var dot = []byte(".")
+
 // find returns the row for the subject and its arguments.
-func find(subject string) (*endpoint, arguments, bool) {
-	rest, ok := strings.CutPrefix(subject, prefix)
-	if !ok || strings.Contains(rest, "..") || strings.HasSuffix(rest, ".") {
+func find(subject []byte) (*endpoint, arguments, bool) {
+	rest, ok := bytes.CutPrefix(subject, []byte(prefix))
+	if !ok || bytes.Contains(rest, []byte("..")) || bytes.HasSuffix(rest, dot) {
 		return nil, arguments{}, false
 	}
 	for i := range table {
 		e := &table[i]
 		if e.form == noArgs {
-			if rest == e.words {
-				return e, arguments{stream: e.stream}, true
+			if string(rest) == e.words {
+				return e, arguments{stream: []byte(e.stream)}, true
 			}
 			continue
 		}
-		tail, ok := strings.CutPrefix(rest, e.words)
-		if !ok || tail == "" {
+		tail, ok := bytes.CutPrefix(rest, []byte(e.words))
+		if !ok || len(tail) == 0 {
 			continue
 		}
 		if args, ok := e.form.parse(tail); ok {
@@ -228,15 +231,15 @@ func find(subject string) (*endpoint, arguments, bool) {
 }
 
 // parse splits the tokens that follow the words of an endpoint.
-func (f form) parse(tail string) (arguments, bool) {
-	stream, rest, more := strings.Cut(tail, ".")
+func (f form) parse(tail []byte) (arguments, bool) {
+	stream, rest, more := bytes.Cut(tail, dot)
 	switch f {
 	case streamArg:
 		return arguments{stream: stream}, !more
 	case streamTailArgs:
 		return arguments{stream: stream, tail: rest}, more
 	}
-	consumer, filter, filtered := strings.Cut(rest, ".")
+	consumer, filter, filtered := bytes.Cut(rest, dot)
 	args := arguments{stream: stream, consumer: consumer, tail: filter}
 	switch f {
 	case consumerArgs:

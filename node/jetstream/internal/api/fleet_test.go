@@ -241,7 +241,7 @@ func (f *fleet) dispatch(r *Request) Outcome {
 // ask sends a request of the account and returns the answer, "" when there is none.
 func (f *fleet) ask(account, tail, body string) string {
 	f.replies = nil
-	f.dispatch(&Request{Account: account, Subject: "$JS.API." + tail, Reply: "_INBOX.1", Body: []byte(body)})
+	f.dispatch(&Request{Account: account, Subject: []byte("$JS.API." + tail), Reply: []byte("_INBOX.1"), Body: []byte(body)})
 	f.drain()
 	var answers []string
 	for _, p := range f.replies {

@@ -56,7 +56,7 @@ func TestStreamListsInProgressAreBounded(t *testing.T) {
 	for _, w.gone = range []bool{true, false} {
 		w.busy, w.replies = false, nil
 		for range requests {
-			w.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.LIST", Reply: "_INBOX.1"})
+			w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.LIST"), Reply: []byte("_INBOX.1")})
 		}
 		if w.round(); len(w.deferred) != fairshare.RunningMax {
 			t.Errorf("%d lists query the stream at once", len(w.deferred))

@@ -186,7 +186,7 @@ func (a *API) captureMarked(group ident.Group) (order *backup.Backup) {
 		return nil
 	}
 	everything := &archive.SnapshotRequest{Since: &archive.Since{}}
-	a.guarded(QueryMoment, func() { order, _ = a.capture(entry, s, everything) }) // a request without the moment reports the error
+	a.guarded([]byte(QueryMoment), func() { order, _ = a.capture(entry, s, everything) }) // a request without the moment reports the error
 	return order
 }
 

@@ -28,7 +28,7 @@ func TestRequestsGoToTheNextLeader(t *testing.T) {
 			f.mustAsk(t, "CONSUMER.DURABLE.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`)
 			group := f.catalog.Stream("A", "S").Group
 			f.follows, f.replies = follows, nil
-			f.dispatch(&Request{Account: "A", Subject: "$JS.API." + c.tail, Reply: "_INBOX.1", Body: []byte(c.body)})
+			f.dispatch(&Request{Account: "A", Subject: []byte("$JS.API." + c.tail), Reply: []byte("_INBOX.1"), Body: []byte(c.body)})
 			f.leaders[group] = ident.Server(f.leads(group)%3 + 1)
 			f.drain()
 			answers := 0
@@ -60,7 +60,7 @@ func getDuringMove(t *testing.T, r Request, sent int, change func(*fleet, ident.
 	f.drain()
 
 	f.replies, f.deferring = nil, true
-	r.Account, r.Subject, r.Reply = "A", "$JS.API."+r.Subject, "_INBOX.1"
+	r.Account, r.Subject, r.Reply = "A", append([]byte("$JS.API."), r.Subject...), []byte("_INBOX.1")
 	f.dispatch(&r)
 	for passedBarrier := false; !passedBarrier || len(f.replies) < sent; passedBarrier = true {
 		next := f.deferred[0]
@@ -93,7 +93,7 @@ func TestGetsFollowAMovedStream(t *testing.T) {
 		{"DIRECT.GET.S", `{"seq":1,"batch":3}`},
 		{"DIRECT.GET.S", `{"multi_last":["s.>"],"up_to_seq":5}`},
 	} {
-		r := Request{Subject: c.tail, Body: []byte(c.body)}
+		r := Request{Subject: []byte(c.tail), Body: []byte(c.body)}
 		want := getDuringMove(t, r, 0, func(*fleet, ident.Group) {})
 		got := getDuringMove(t, r, 0, moveStream)
 		if len(got) == 0 || !slices.Equal(got, want) {
@@ -103,7 +103,7 @@ func TestGetsFollowAMovedStream(t *testing.T) {
 }
 
 func TestGetsThatCannotFollowAMovedStream(t *testing.T) {
-	batch := Request{Subject: "DIRECT.GET.S", Body: []byte(`{"seq":1,"batch":100}`)}
+	batch := Request{Subject: []byte("DIRECT.GET.S"), Body: []byte(`{"seq":1,"batch":100}`)}
 	got := getDuringMove(t, batch, 1, moveStream)
 	if len(got) > 100 || !strings.Contains(got[len(got)-1], "500 stream is offline") {
 		t.Errorf("a batch that has begun must not start over, but it has %d answers, the last being %q", len(got), got[len(got)-1])
@@ -118,7 +118,7 @@ func TestGetsThatCannotFollowAMovedStream(t *testing.T) {
 // The message that the user may read is deleted during the move, so the same request selects a forbidden message on the next server.
 func TestGetStaysCheckedOnAMovedStream(t *testing.T) {
 	r := Request{
-		Subject: "DIRECT.GET.S", Header: header.Append(nil, readrules.Field, "+s.a"), Body: []byte(`{"start_time":"2000-01-01T00:00:00Z"}`),
+		Subject: []byte("DIRECT.GET.S"), Header: header.Append(nil, readrules.Field, "+s.a"), Body: []byte(`{"start_time":"2000-01-01T00:00:00Z"}`),
 	}
 	got := getDuringMove(t, r, 0, func(f *fleet, group ident.Group) {
 		moveStream(f, group)

@@ -13,7 +13,7 @@ import (
 func (w *world) overlap(tail string, bodies ...string) []string {
 	w.replies, w.deferring = nil, true
 	for i, body := range bodies {
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API." + tail, Reply: fmt.Sprint("_INBOX.", i), Body: []byte(body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API." + tail), Reply: []byte(fmt.Sprint("_INBOX.", i)), Body: []byte(body)})
 	}
 	w.drain()
 	w.deferring = false
@@ -143,7 +143,7 @@ func TestUpdateThatIsOvertakenAgainAndAgainIsRefused(t *testing.T) {
 	for i := range redeclarationsMax + 2 {
 		body := fmt.Appendf(nil, `{"name":"S","metadata":{"weir.%d":"x"}}`, i)
 		leader := New(f.api.config, f.api.step, f.api.backend)
-		leader.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.UPDATE.S", Reply: "_INBOX.u", Body: body})
+		leader.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.UPDATE.S"), Reply: []byte("_INBOX.u"), Body: body})
 	}
 	succeeded, refused := f.finishUpdates(t, `"weir.0":"x"`), f.finishUpdates(t, "send the request again")
 	if succeeded != redeclarationsMax+1 || refused != 1 {

@@ -80,7 +80,7 @@ func (a *API) HandleQuery(q *Query, done func(answer []byte)) {
 		a.handleRoutedQuery(q, done)
 	case QueryUsage:
 		var answer []byte
-		if !a.guarded(q.Topic, func() { answer = jsapi.AppendJSON(nil, a.usage(q.Account)) }) {
+		if !a.guarded([]byte(q.Topic), func() { answer = jsapi.AppendJSON(nil, a.usage(q.Account)) }) {
 			answer = nil
 		}
 		done(answer)

@@ -26,7 +26,7 @@ func TestScansOfManySubjectsTakeStepsAndStayExact(t *testing.T) {
 	}
 	ask := func(request, body string, answer any) {
 		w.deferring, w.replies = true, nil
-		w.api.Handle(&Request{Account: "A", Subject: "$JS.API." + request, Reply: "_INBOX.1", Body: []byte(body)})
+		w.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API." + request), Reply: []byte("_INBOX.1"), Body: []byte(body)})
 		steps := 0
 		for ; len(w.deferred) > 0; steps++ {
 			w.deferring = false

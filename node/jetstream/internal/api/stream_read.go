@@ -28,7 +28,7 @@ func (a *API) describe(entry *meta.Stream, s Stream) *jsapi.StreamInfo {
 
 // described wraps describe for answers to clients and other servers, and returns an error if it fails.
 func (a *API) described(entry *meta.Stream, s Stream) (info *jsapi.StreamInfo, err *jsapi.Error) {
-	if !a.guarded("STREAM.INFO."+entry.Name, func() { info = a.describe(entry, s) }) {
+	if !a.guarded([]byte("STREAM.INFO."+entry.Name), func() { info = a.describe(entry, s) }) {
 		return nil, defect()
 	}
 	return info, nil

@@ -15,7 +15,7 @@ import (
 func (f *fleet) startUpdate(stream string, maxMsgs int) {
 	f.deferring = true
 	body := fmt.Appendf(nil, `{"name":%q,"max_msgs":%d}`, stream, maxMsgs)
-	f.api.Handle(&Request{Account: "A", Subject: "$JS.API.STREAM.UPDATE." + stream, Reply: "_INBOX.u", Body: body})
+	f.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.UPDATE." + stream), Reply: []byte("_INBOX.u"), Body: body})
 }
 
 // finishUpdates returns how many updates have had an answer with a text, and demands that no turn is left.

@@ -273,7 +273,7 @@ func (c *call) restrictConfig(config *jsapi.StreamConfig) *jsapi.Error {
 // AdmitPullByAck refuses the ack +NXT, and reports false, if the rules in its header are known to forbid a pull request for the consumer.
 // An ack cannot wait for a search of the stream, so the caller must still pass the ack's pull request to Handle.
 func (a *API) AdmitPullByAck(r *Request, entry *meta.Stream, s Stream, state *consumer.State) bool {
-	c := a.call(&pullByAck, arguments{stream: entry.Name, consumer: state.Name()}, r)
+	c := a.call(&pullByAck, arguments{stream: []byte(entry.Name), consumer: []byte(state.Name())}, r)
 	return c.admitSubscribers(r) && (!c.restrictTo(entry, s) || c.admitPull(r, state))
 }
 

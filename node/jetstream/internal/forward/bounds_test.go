@@ -20,11 +20,11 @@ func TestTrackedRequestsAroundTheirBound(t *testing.T) {
 			t.Fatalf("of %d requests %d are executed and %d tracked", n, len(x.executed), len(x.fw.origins))
 		}
 		tracked := len(x.fw.origins)
-		x.fw.Reply(x.Stream.Account, fmt.Sprint(n-1), nil, []byte("newest"))
+		x.fw.Reply(x.Stream.Account, fmt.Append(nil, n-1), nil, []byte("newest"))
 		if x.sent(t, peerwire.Reply); len(x.fw.origins) != tracked-1 {
 			t.Errorf("%d requests: one that is answered is still tracked", n)
 		}
-		if x.fw.Reply(x.Stream.Account, "0", nil, []byte("oldest")); n <= originsMax {
+		if x.fw.Reply(x.Stream.Account, []byte("0"), nil, []byte("oldest")); n <= originsMax {
 			x.sent(t, peerwire.Reply)
 			x.Clients.Expect(t)
 		} else {

@@ -103,7 +103,7 @@ func TestPeerCannotPublishToTheCatalog(t *testing.T) {
 func TestCatalogResponseWaitsUntilTheClientCanReadItsWrite(t *testing.T) {
 	x := start()
 	x.receive(peerwire.Request, multiraft.CatalogID, "A", "create")
-	x.fw.Reply(x.Stream.Account, "r", nil, []byte("created"))
+	x.fw.Reply(x.Stream.Account, []byte("r"), nil, []byte("created"))
 	reply := x.sent(t, peerwire.Reply)
 
 	reply.Index++ // as seen by a server that is one entry behind

@@ -85,7 +85,7 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) 
 		to := origin{"A", "reply"}
 		permit := permitOf(&request, nil, readrules.Cluster{}, true, &x.fw.Readers.subscribers)
 		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permit}
-		x.fw.Readers.noteResponse(to, nil, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered))
+		x.fw.Readers.noteResponse(to.account, []byte(to.reply), nil, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered))
 		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("%s: the consumer is followed: %t", name, followed)
 		}
@@ -122,7 +122,7 @@ func TestStoredMessageDoesNotPassForAConsumerBeyondTheSubscribeRules(t *testing.
 
 		x.fw.Readers.noteRequest(g, x.Stream.Account, request, Path{}, false)
 		response := fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0},"num_pending":0}`, c.answered)
-		x.fw.Readers.noteResponse(origin{"A", "reply"}, nil, response)
+		x.fw.Readers.noteResponse("A", []byte("reply"), nil, response)
 		if followed := x.fw.Readers.byName[g.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("%s: the consumer is followed: %t", c.name, followed)
 		}

@@ -83,7 +83,7 @@ func (fw *Forwarder) redispatch(a *multiraft.Account, m *Message) {
 
 func (fw *Forwarder) refuseRequest(a *multiraft.Account, m *Message) {
 	r := api.Request{
-		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: clientOf(m.Client),
+		Account: a.Name(), Subject: m.Subject, Reply: m.Reply, Header: m.Header, Body: m.Payload, Client: clientOf(m.Client),
 	}
 	if !fw.JetStream || fw.Handler.Unavailable(&r) == api.NoResponders {
 		a.SendNoResponders(m.Reply)

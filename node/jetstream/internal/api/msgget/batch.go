@@ -229,17 +229,17 @@ func (b *batch) send(at *slot) bool {
 
 func (b *batch) sendOne(at *slot) {
 	g := b.get
-	var hdr []byte
 	if !b.request.NoHeaders || b.upTo > 0 {
 		if b.pending > 0 {
 			b.pending--
 		}
-		hdr = AppendOrigin(make([]byte, 0, len(at.msg.Header)+headerOverhead), at.msg.Header, b.get.Entry.Name, &at.known)
+		hdr := AppendOrigin(g.takeHeader(), at.msg.Header, b.get.Entry.Name, &at.known)
 		hdr = header.AppendUintField(hdr, header.NumPending, b.pending)
 		hdr = header.AppendUintField(hdr, header.LastSequence, b.lastSeq)
-		hdr = header.AppendEnd(hdr)
+		g.reply(hdr, at.msg.Payload)
+	} else {
+		g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, at.msg.Payload)
 	}
-	g.Node.Reply(g.Entry.Account, g.ReplyTo, hdr, at.msg.Payload)
 	g.sentAny = true
 	b.lastSeq = at.known.Seq
 	b.countLeft--
@@ -258,12 +258,12 @@ func (b *batch) end(s Stream) {
 	if b.upTo == 0 && s.State().LastSeq > b.grown {
 		b.pending = s.CountFrom(b.pattern(), b.lastSeq+1)
 	}
-	hdr := appendStatus(nil, jsapi.StatusEndOfBatch)
+	hdr := appendStatus(b.get.takeHeader(), jsapi.StatusEndOfBatch)
 	hdr = header.AppendUintField(hdr, header.NumPending, b.pending)
 	hdr = header.AppendUintField(hdr, header.LastSequence, b.lastSeq)
 	if b.upTo > 0 {
 		hdr = header.AppendUintField(hdr, header.UpToSequence, b.upTo)
 	}
-	b.get.Node.Reply(b.get.Entry.Account, b.get.ReplyTo, header.AppendEnd(hdr), nil)
+	b.get.reply(hdr, nil)
 	b.get.leave()
 }

@@ -13,32 +13,30 @@ import (
 	"weir/model/subject"
 )
 
-// headerOverhead is the expected size of the fields that a direct get adds.
-const headerOverhead = 192
-
 // Direct answers DIRECT.GET.stream. It does not keep body.
 func (g *Get) Direct(body []byte) {
-	var request jsapi.MsgGetRequest
+	request := &g.request
 	switch {
 	case len(body) == 0:
 		g.status(jsapi.StatusEmptyRequest)
-	case json.Unmarshal(body, &request) != nil:
+	case json.Unmarshal(body, request) != nil:
 		g.status(jsapi.StatusMalformedRequest)
 	case request.Seq == 0 && request.LastFor == "" && request.NextFor == "" && len(request.MultiLast) == 0 &&
 		request.StartTime == nil:
 		g.status(jsapi.StatusEmptyRequest)
-	case Conflicting(&request) || request.LastFor != "" && (request.Batch > 0 || len(request.MultiLast) > 0) ||
+	case Conflicting(request) || request.LastFor != "" && (request.Batch > 0 || len(request.MultiLast) > 0) ||
 		request.NextFor != "" && len(request.MultiLast) > 0 || request.UpToSeq > 0 && request.UpToTime != nil:
 		g.status(jsapi.StatusBadRequest)
 	default:
-		g.direct(&request)
+		g.Source.Barrier(g.Entry, g.onBarrier)
 	}
 }
 
-// DirectLast answers DIRECT.GET.stream.subject with the last message on the subject. It does not keep body.
-func (g *Get) DirectLast(subject string, body []byte) {
-	var request jsapi.MsgGetRequest
-	if len(body) > 0 && json.Unmarshal(body, &request) != nil {
+// DirectLast answers DIRECT.GET.stream.subject with the last message on the subject. It keeps subject until the request ends, and does
+// not keep body.
+func (g *Get) DirectLast(subject, body []byte) {
+	request := &g.request
+	if len(body) > 0 && json.Unmarshal(body, request) != nil {
 		g.status(jsapi.StatusMalformedRequest)
 		return
 	}
@@ -47,34 +45,34 @@ func (g *Get) DirectLast(subject string, body []byte) {
 		g.status(jsapi.StatusBadRequest)
 		return
 	}
-	request.LastFor = subject
-	g.direct(&request)
+	g.key = subject
+	g.Source.Barrier(g.Entry, g.onBarrier)
 }
 
-// direct answers a valid direct get behind a barrier of the stream.
-func (g *Get) direct(r *jsapi.MsgGetRequest) {
-	g.request = r
-	g.Source.Barrier(g.Entry, func(err *jsapi.Error) {
-		// A replica that is removed fails its barriers, although the new leader can answer.
-		if jsapi.CodeClusterNotAvail.Is(err) && g.Source.ForwardIfDeposed(g.Entry, r) {
-			return
-		}
+// passedBarrier continues a valid direct get when the barrier of the stream has opened or failed.
+func (g *Get) passedBarrier(err *jsapi.Error) {
+	// A replica that is removed fails its barriers, although the new leader can answer.
+	if jsapi.CodeClusterNotAvail.Is(err) && g.Source.ForwardIfDeposed(g.Entry, &g.request) {
+		return
+	}
 
-		s, missing := g.Source.Stream(g.Entry)
-		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
-			err = missing
-		}
-		if err != nil {
-			g.status("500 " + err.Description)
-			return
-		}
+	s, missing := g.Source.Stream(g.Entry)
+	if err == nil || jsapi.CodeStreamNotFound.Is(missing) {
+		err = missing
+	}
+	switch {
+	case err != nil:
+		g.status("500 " + err.Description)
+	case g.key != nil && !g.guarded(func() { g.request.LastFor = s.Intern(g.key) }):
+		g.status(statusDefect)
+	default:
 		g.directCurrent(s)
-	})
+	}
 }
 
 // directCurrent answers a direct get that has passed its barrier.
 func (g *Get) directCurrent(s Stream) {
-	r := g.request
+	r := &g.request
 	reader, ready := g.Source.Reader(g.Entry)
 	g.Reader = reader
 	switch {
@@ -85,33 +83,49 @@ func (g *Get) directCurrent(s Stream) {
 	case r.Batch > 0:
 		g.enter(func(s Stream) { g.directBatch(s, r) })
 	case subject.HasWildcard(r.LastFor) || subject.HasWildcard(r.NextFor):
-		g.inTurn(func(s Stream) { g.directOne(s, r) })
+		g.inTurn(g.directOne)
 	default:
-		g.directOne(s, r)
+		g.directOne(s)
 	}
 }
 
 // directOne answers with one message.
-func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
-	g.One(s, r, func(known stream.Meta, m msgstore.Msg, err *jsapi.Error) {
-		switch {
-		case err == nil && r.NoHeaders:
-			g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, m.Payload)
-		case err == nil:
-			hdr := AppendOrigin(make([]byte, 0, len(m.Header)+headerOverhead), m.Header, g.Entry.Name, &known)
-			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
-		case jsapi.CodeNoMessageFound.Is(err):
-			g.status(jsapi.StatusMessageNotFound)
-		case readrules.IsRefusal(err):
-			g.deny(err.Description)
-		case err == errUnreadable:
-			g.status(statusUnreadable)
-		case jsapi.CodeStreamGeneralError.Is(err):
-			g.status(statusDefect)
-		default:
-			g.status("500 " + err.Description)
-		}
-	})
+func (g *Get) directOne(s Stream) { g.One(s, &g.request, g.onPicked) }
+
+// sendPicked sends the result of One.
+func (g *Get) sendPicked(known stream.Meta, m msgstore.Msg, err *jsapi.Error) {
+	switch {
+	case err == nil && g.request.NoHeaders:
+		g.Node.Reply(g.Entry.Account, g.ReplyTo, nil, m.Payload)
+		g.end()
+	case err == nil:
+		g.reply(AppendOrigin(g.takeHeader(), m.Header, g.Entry.Name, &known), m.Payload)
+		g.end()
+	case jsapi.CodeNoMessageFound.Is(err):
+		g.status(jsapi.StatusMessageNotFound)
+		g.end()
+	case readrules.IsRefusal(err):
+		g.deny(err.Description)
+	case err == errUnreadable:
+		g.status(statusUnreadable)
+	case jsapi.CodeStreamGeneralError.Is(err):
+		g.status(statusDefect)
+	default:
+		g.status("500 " + err.Description)
+	}
+}
+
+// takeHeader returns an empty buffer for the header of a response. A request that the response causes meanwhile gets another buffer.
+func (g *Get) takeHeader() (hdr []byte) {
+	hdr, g.header = g.header[:0], nil
+	return hdr
+}
+
+// reply closes a header block that has begun with takeHeader, sends a response with it, and gives the buffer back.
+func (g *Get) reply(hdr, payload []byte) {
+	hdr = header.AppendEnd(hdr)
+	g.Node.Reply(g.Entry.Account, g.ReplyTo, hdr, payload)
+	g.header = hdr
 }
 
 // originFields are the header fields that only the server may set in a response. Clients use the first field of a name, ignoring case.
@@ -132,7 +146,7 @@ func AppendOrigin(dst, stored []byte, name string, known *stream.Meta) []byte {
 
 // status ends the request with a status line.
 func (g *Get) status(line string) {
-	g.Node.Reply(g.Entry.Account, g.ReplyTo, StatusHeader(line), nil)
+	g.reply(appendStatus(g.takeHeader(), line), nil)
 	g.leave()
 }
 

@@ -24,8 +24,8 @@ type Node interface {
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
 	Charge(account string, work cost.Work)
-	Reply(account, subject string, header, body []byte)
-	HasInterest(account, subject string) bool
+	Reply(account string, subject, header, body []byte)
+	HasInterest(account string, subject []byte) bool
 }
 
 // Source gives access to the applied state of streams.
@@ -48,29 +48,74 @@ type Source interface {
 	Denied(reason string)
 	// Panicked reports a panic during a read of that state, while its stack is still there.
 	Panicked(cause any)
+	// Answered reports that a direct get for one message has sent that message, or that there is none. No callback of the request is
+	// outstanding, so the Get and the memory of its subjects may serve another request from now on.
+	Answered()
 }
 
-// Get is one request. Set its fields and call one of its methods.
-type Get struct {
-	Node   Node
-	Source Source
-	// Batches limits the batches in progress. All requests of a server share it.
-	Batches *fairshare.Gate
+// Shared is what all requests of a server share.
+type Shared struct {
+	Node Node
+	// Batches limits the batches in progress.
+	Batches fairshare.Gate
+
+	header []byte // memory for the header of a response; nil while a response is being sent
+}
+
+// Params describe a request.
+type Params struct {
 	// Entry is the stream to read.
 	Entry *meta.Stream
 	// Reader says which messages the requester may read; nil allows all.
 	Reader *readrules.Rules
 	// ReplyTo is the subject for the answers to a direct get.
-	ReplyTo string
+	ReplyTo []byte
 	// BytesMax is the default and the limit for the size of a batch.
 	BytesMax int
 	// RequestBytes is the size of the request, which stays in memory until it is answered.
 	RequestBytes int
+}
 
-	request  *jsapi.MsgGetRequest // of a direct get
-	attempts int                  // how often a message was removed while it was being read
-	running  bool                 // the request has passed Batches
-	sentAny  bool                 // a batch has sent a message
+// Get serves one request at a time. Call Begin, and then Direct, DirectLast or One.
+type Get struct {
+	*Shared
+	Source Source
+	progress
+
+	// A method value allocates, so those that every direct get needs are made once.
+	onBarrier func(*jsapi.Error)
+	onFetched func(*msgstore.Msg, error)
+	onPicked  func(stream.Meta, msgstore.Msg, *jsapi.Error)
+}
+
+// progress is the state of the current request.
+type progress struct {
+	Params
+	request  jsapi.MsgGetRequest // of a direct get
+	key      []byte              // the subject of DirectLast, which becomes request.LastFor behind the barrier
+	pick     pick
+	attempts int  // how often a message was removed while it was being read
+	running  bool // the request has passed Batches
+	sentAny  bool // a batch has sent a message
+}
+
+// New returns a Get that reads from a source.
+func New(shared *Shared, source Source) *Get {
+	g := &Get{Shared: shared, Source: source}
+	g.onBarrier, g.onFetched, g.onPicked = g.passedBarrier, g.pick.fetched, g.sendPicked
+	return g
+}
+
+// Begin starts a request. The previous one, if any, must have reached Source.Answered or the callback of One, from which Begin may be called.
+func (g *Get) Begin(p Params) {
+	g.progress = progress{}
+	g.Params = p
+}
+
+// end lets go of all that the request refers to, and offers g for the next one. The caller and those above it must not use g afterwards.
+func (g *Get) end() {
+	g.progress = progress{}
+	g.Source.Answered()
 }
 
 // Stream finds the messages of a stream. Patterns have to be valid.
@@ -79,6 +124,8 @@ type Stream interface {
 	State() jsapi.StreamState
 	// Get returns what is known of a message besides its bytes.
 	Get(seq uint64) (stream.Meta, bool)
+	// Intern returns a subject as a string. It allocates only if no message has that subject.
+	Intern(subject []byte) string
 	// Search continues a search for one message and reports whether it is complete.
 	Search(s *query.Search, budget int) bool
 	// NextBySubject returns the first message at or after seq that matches the pattern.
@@ -177,7 +224,7 @@ func (g *Get) stream() (Stream, bool) {
 	s, err := g.Source.Stream(g.Entry)
 	switch {
 	case err == nil:
-	case !g.sentAny && g.Source.ForwardIfMoved(g.Entry, g.request):
+	case !g.sentAny && g.Source.ForwardIfMoved(g.Entry, &g.request):
 		g.leave()
 	default:
 		g.status("500 " + err.Description)

@@ -16,16 +16,19 @@ var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
 // caller has passed a barrier of the stream. The search for a pattern may continue in later steps. If the stream moves to another
 // server meanwhile, the request is forwarded and then is not called.
 func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, msgstore.Msg, *jsapi.Error)) {
-	(&pick{get: g, request: r, then: then}).begin(s)
+	g.pick = pick{get: g, request: r, then: then}
+	g.pick.begin(s)
 }
 
 // pick is the state of a call of One.
 type pick struct {
-	get     *Get
-	request *jsapi.MsgGetRequest
-	search  *query.Search // nil when seq selects the message
-	seq     uint64
-	then    func(stream.Meta, msgstore.Msg, *jsapi.Error)
+	get      *Get
+	request  *jsapi.MsgGetRequest
+	searches bool // a pattern selects the message; otherwise seq does
+	search   query.Search
+	seq      uint64
+	known    stream.Meta // of the message that is being read
+	then     func(stream.Meta, msgstore.Msg, *jsapi.Error)
 }
 
 func (p *pick) fail(err *jsapi.Error) { p.then(stream.Meta{}, msgstore.Msg{}, err) }
@@ -63,9 +66,9 @@ func (p *pick) begin(s Stream) {
 		p.fail(jsapi.CodeNoMessageFound.Err())
 		return
 	case r.NextFor != "":
-		p.search = query.FirstOf(pattern, p.seq)
+		p.search, p.searches = *query.FirstOf(pattern, p.seq), true
 	default:
-		p.search = query.NewestOf(pattern)
+		p.search, p.searches = *query.NewestOf(pattern), true
 	}
 	p.look(s)
 }
@@ -75,8 +78,8 @@ func (p *pick) look(s Stream) {
 	var known stream.Meta
 	found, done, before := false, true, 0
 	if !p.get.guarded(func() {
-		if p.search != nil {
-			before, done = p.search.Looked(), s.Search(p.search, ScaledBudget(s, SearchBudget))
+		if p.searches {
+			before, done = p.search.Looked(), s.Search(&p.search, ScaledBudget(s, SearchBudget))
 			p.seq = p.search.Result()
 		}
 		if done {
@@ -86,7 +89,7 @@ func (p *pick) look(s Stream) {
 		p.fail(Defect())
 		return
 	}
-	if p.search != nil {
+	if p.searches {
 		p.get.Node.Charge(p.get.Entry.Account, cost.Of(p.search.Looked()-before, cost.Visit))
 	}
 	switch {
@@ -101,7 +104,7 @@ func (p *pick) look(s Stream) {
 
 func (p *pick) read(known stream.Meta) {
 	// A search has had its pattern checked. If a sequence or a time selects the message, its subject is known only now.
-	if p.get.Reader != nil && p.search == nil && !readrules.Permits(p.get.Reader, known.Subject) {
+	if p.get.Reader != nil && !p.searches && !readrules.Permits(p.get.Reader, known.Subject) {
 		p.fail(readrules.Error(p.get.Reader.RefusalOfStored(known.Subject)))
 		return
 	}
@@ -109,15 +112,18 @@ func (p *pick) read(known stream.Meta) {
 		p.fail(readrules.Error(refusal))
 		return
 	}
-	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, func(m *msgstore.Msg, err error) {
-		switch {
-		case err == nil && m != nil:
-			p.then(known, *m, nil)
-		case err == nil && p.get.again():
-			// No new barrier is needed: the applied state only gets newer.
-			p.resume(p.begin)
-		default:
-			p.forwardOrFail(errUnreadable)
-		}
-	})
+	p.known = known
+	p.get.Node.Fetch(p.get.Entry.Group, known.Seq, p.get.onFetched)
+}
+
+func (p *pick) fetched(m *msgstore.Msg, err error) {
+	switch {
+	case err == nil && m != nil:
+		p.then(p.known, *m, nil)
+	case err == nil && p.get.again():
+		// No new barrier is needed: the applied state only gets newer.
+		p.resume(p.begin)
+	default:
+		p.forwardOrFail(errUnreadable)
+	}
 }
