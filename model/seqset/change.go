@@ -14,7 +14,7 @@ func (s *Set) Add(seq uint64) bool {
 	}
 	var buf [inlineMax]uint64
 	list := s.asList(&buf)
-	i, found := slices.BinarySearch(list, seq)
+	i, found := insertionPoint(list, seq)
 	if found {
 		return false
 	}
@@ -30,6 +30,14 @@ func (s *Set) Add(seq uint64) bool {
 	s.big.count++
 	s.big.growList()
 	return true
+}
+
+// insertionPoint is slices.BinarySearch for a number that usually belongs at the end, as that of a new message does.
+func insertionPoint[T uint16 | uint64](list []T, x T) (i int, found bool) {
+	if n := len(list); n == 0 || list[n-1] < x {
+		return n, false
+	}
+	return slices.BinarySearch(list, x)
 }
 
 // addInline inserts seq at position i of the inline form, unless it does not fit.

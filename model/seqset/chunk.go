@@ -95,7 +95,7 @@ func (c *chunk) add(x uint16) bool {
 		c.joinDense(x)
 		return true
 	}
-	i, found := slices.BinarySearch(c.array, x)
+	i, found := insertionPoint(c.array, x)
 	if found {
 		return false
 	}

@@ -22,6 +22,8 @@ const (
 	fetchComparisons = 1024
 	// sweepWriters is the least number of new writers between two sweeps.
 	sweepWriters = 1024
+	// recentWriters is the number of streams whose latest writer is found without the map.
+	recentWriters = 16
 )
 
 // writer is a connection that writes to a stream.
@@ -51,12 +53,14 @@ func (r *rememberedSubject) text() []byte { return r.buffer[:r.length] }
 
 // ownWrites holds the latest write of each writer. Decided batches are swept out, so the backlogs of proposals bound its size.
 type ownWrites struct {
-	latest map[writer]write
+	latest map[writer]*write
 	// sweepAt is the size of latest at which the next sweep is due.
 	sweepAt int
-	// last and lastWrite repeat the newest entry, which spares a run of publishes the map.
-	last      writer
-	lastWrite write
+	// recent repeats an entry of latest for each of some streams, which spares a run of publishes the map. A sweep clears it.
+	recent [recentWriters]struct {
+		writer writer
+		write  *write
+	}
 	// subjects is a ring. Its entries are numbered from 1 to newestSubject.
 	subjects      []rememberedSubject
 	newestSubject uint64
@@ -70,14 +74,18 @@ func (o *ownWrites) subjectOf(w write) *rememberedSubject {
 	return &o.subjects[(w.subject-1)%rememberedSubjects]
 }
 
-// remember returns the number for the subject of a writer's next publish, or 0 if the subject is empty or too long.
-func (o *ownWrites) remember(w writer, text []byte) uint64 {
+// latestOf returns the latest write of a writer.
+func (o *ownWrites) latestOf(w writer) write {
+	if latest := o.latest[w]; latest != nil {
+		return *latest
+	}
+	return write{}
+}
+
+// remember returns the number for the subject of the publish that follows a write, or 0 if the subject is empty or too long.
+func (o *ownWrites) remember(previous write, text []byte) uint64 {
 	if len(text) == 0 || len(text) > rememberedBytes {
 		return 0
-	}
-	previous := o.lastWrite
-	if w != o.last {
-		previous = o.latest[w]
 	}
 	if r := o.subjectOf(previous); r != nil && bytes.Equal(r.text(), text) {
 		return previous.subject
@@ -113,29 +121,40 @@ func (s *shared) noteWrite(g *multiraft.Group, w writer, storedSubject []byte) {
 		return
 	}
 	o := &s.ownWrites
-	next := write{batch: g.Replica.Proposals.Newest(), subject: o.remember(w, storedSubject)}
-	if w == o.last && next == o.lastWrite {
-		return
+	recent := &o.recent[w.group%recentWriters]
+	if recent.writer != w {
+		latest := s.entryOf(w)
+		recent.writer, recent.write = w, latest
 	}
+	*recent.write = write{batch: g.Replica.Proposals.Newest(), subject: o.remember(*recent.write, storedSubject)}
+}
 
-	if len(o.latest) >= o.sweepAt {
-		s.sweepWrites()
+// entryOf returns the entry of a writer in ownWrites.latest, and adds one if there is none.
+func (s *shared) entryOf(w writer) *write {
+	o := &s.ownWrites
+	latest := o.latest[w]
+	if latest == nil {
+		if len(o.latest) >= o.sweepAt {
+			s.sweepWrites()
+		}
+		latest = new(write)
+		o.latest[w] = latest
 	}
-	o.latest[w] = next
-	o.last, o.lastWrite = w, next
+	return latest
 }
 
 // sweepWrites forgets the writers whose batches are decided.
 func (s *shared) sweepWrites() {
 	o := &s.ownWrites
 	if o.latest == nil {
-		o.latest = map[writer]write{}
+		o.latest = map[writer]*write{}
 	}
 	for w, latest := range o.latest { // order-free: each entry is judged by itself
 		if !s.undecided(w.group, latest.batch) {
 			delete(o.latest, w)
 		}
 	}
+	clear(o.recent[:])
 	o.sweepAt = 2*len(o.latest) + sweepWriters
 }
 
@@ -152,13 +171,13 @@ func (s *shared) undecided(id ident.Group, batch uint64) bool {
 func (d *deliveries) Undecided(id ident.Group, batch uint64) bool { return d.undecided(id, batch) }
 
 func (d *deliveries) LastWrite(id ident.Group, consumer, client uint64, filters []string) uint64 {
-	nak := d.ownWrites.latest[writer{group: id, client: client, consumer: consumer}]
+	nak := d.ownWrites.latestOf(writer{group: id, client: client, consumer: consumer})
 	return max(d.lastPublish(id, client, filters), nak.batch)
 }
 
 // lastPublish returns the latest batch with a publish of a client that filters may select. If there is none, it returns 0 or a decided batch.
 func (d *deliveries) lastPublish(id ident.Group, client uint64, filters []string) uint64 {
-	publish := d.ownWrites.latest[writer{group: id, client: client}]
+	publish := d.ownWrites.latestOf(writer{group: id, client: client})
 	if len(filters) == 0 {
 		return publish.batch
 	}

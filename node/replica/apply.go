@@ -21,9 +21,8 @@ import (
 // Config.Postpones asks for that.
 type applier struct {
 	machine   Machine
-	term      uint64      // of the machine's last entry, which the log may no longer have
-	raftIndex uint64      // applied index as reported to Raft; below the machine's while a snapshot is installed
-	effects   effect.List // of the last entry
+	term      uint64 // of the machine's last entry, which the log may no longer have
+	raftIndex uint64 // applied index as reported to Raft; below the machine's while a snapshot is installed
 
 	queue  []committed // oldest first
 	next   int         // position of the next entry in queue[0]
@@ -62,8 +61,8 @@ func commands(e *pb.Entry) []byte {
 	return nil
 }
 
-// execute applies e to the machine. It turns a panic into a Fault, because the process serves other groups too.
-func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
+// execute applies e to the machine, and fills effects. It turns a panic into a Fault, because the process serves other groups too.
+func (a *applier) execute(e *pb.Entry, effects *effect.List, panicked func(*Fault)) (fault *Fault) {
 	data := commands(e)
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -74,21 +73,30 @@ func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
 		}
 	}()
 
-	a.effects.Reset()
+	effects.Reset()
 	a.term = e.GetTerm()
-	a.machine.Apply(e.GetIndex(), data, &a.effects)
+	a.machine.Apply(e.GetIndex(), data, effects)
 	return nil
 }
 
-// releasedBytesMin is the size from which an applied entry is worth the time that release takes.
+// takeEffects lends out a list for the effects of one entry. All replicas use the same list, which therefore stays in the processor's cache.
+// A Sink may apply entries of another group while it has the list, and those get a second one.
+func (l *Load) takeEffects() *effect.List {
+	if effects := l.effects.Take(); effects != nil {
+		return effects
+	}
+	return new(effect.List)
+}
+
+// releasedBytesMin is the size from which an applied entry is worth the time that it takes to clear its effects.
 const releasedBytesMin = 16 << 10
 
-// release clears the effects of an entry after they have been delivered. They point into the entry, so each idle group would otherwise keep
-// its last entry in memory.
-func (a *applier) release(e *pb.Entry) {
+// releaseEffects takes the list back after the effects of e have been delivered. They point into e, and would keep it in memory.
+func (l *Load) releaseEffects(effects *effect.List, e *pb.Entry) {
 	if len(e.GetData()) >= releasedBytesMin {
-		clear(a.effects.Effects)
+		clear(effects.Effects)
 	}
+	l.effects.Put(effects)
 }
 
 // Fault is the error of a replica whose state machine panicked. A command may be half applied, so the state cannot be trusted. The
@@ -174,8 +182,10 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	// If the state machine was loaded from a snapshot, Raft may still hand out entries that the snapshot covers. Such an entry must not be
 	// executed a second time.
 	inSnapshot := e.GetIndex() <= applied
+	var effects *effect.List
 	if !inSnapshot {
-		if fault := r.applier.execute(e, r.config.Panicked); fault != nil {
+		effects = r.config.Load.takeEffects()
+		if fault := r.applier.execute(e, effects, r.config.Panicked); fault != nil {
 			r.Fail(fault)
 			return
 		}
@@ -200,11 +210,11 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 
 	switch {
 	case !inSnapshot:
-		sink.Applied(r, batch, &r.applier.effects)
+		sink.Applied(r, batch, effects)
+		r.config.Load.releaseEffects(effects, e)
 	case batch != nil:
 		batch.abandon() // a snapshot has no results
 	}
-	r.applier.release(e)
 	if batch != nil {
 		r.Proposals.recycle(batch)
 	}

@@ -5,13 +5,19 @@ package buffers
 type Boxes[T any] struct{ free []*T }
 
 // Get returns a box that holds v. It is valid until Put.
-func (b *Boxes[T]) Get(v T) (box *T) {
-	if last := len(b.free) - 1; last >= 0 {
-		box, b.free = b.free[last], b.free[:last]
-	} else {
-		box = new(T)
-	}
+func (b *Boxes[T]) Get(v T) *T {
+	box := b.Zero()
 	*box = v
+	return box
+}
+
+// Zero is Get for the zero value. To set a few fields of the box is cheaper than to copy a large value.
+func (b *Boxes[T]) Zero() (box *T) {
+	last := len(b.free) - 1
+	if last < 0 {
+		return new(T)
+	}
+	box, b.free = b.free[last], b.free[:last]
 	return box
 }
 
