@@ -3,12 +3,17 @@ package replica
 import (
 	"slices"
 
+	"weir/node/replica/internal/groupcommit"
 	"weir/spec/assert"
 )
 
 // Audit asserts the invariants of the replica, and recounts what its parts keep count of. Simulations and tests call it between two steps.
 // A production server does not, because a failed assertion would end it.
 func (r *Replica) Audit() {
+	if r.Dirty() && r.AwaitsDisk() && !r.writer.saturated() {
+		// This case of group commit neither reads the time nor begins a wait.
+		assert.True(r.Proposals.decide(r.writer.newest(), 0) == groupcommit.Hold, "a replica that awaits the disk would propose nothing")
+	}
 	if r.broken != nil {
 		return // it may have stopped in the middle of a Ready
 	}

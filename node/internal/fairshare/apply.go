@@ -1,8 +1,6 @@
 package fairshare
 
 import (
-	"slices"
-
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/spec/ident"
@@ -25,9 +23,16 @@ const EntryBytes = 8 << 10
 // groups of an account that has used its budget take turns in the following steps. The zero value is ready to use.
 type ApplyBudget struct {
 	step    uint64
-	queue   []ident.Group // the groups that wait
-	inQueue map[ident.Group]bool
-	taken   bool // Take has been called in this step
+	queue   []waitingGroup
+	spare   []waitingGroup       // memory for Resume
+	inQueue map[ident.Group]bool // the groups in queue, and those that Resume has yet to reach
+	taken   bool                 // Resume has been called in this step
+}
+
+// waitingGroup is a group whose next entry has found its account above a limit.
+type waitingGroup struct {
+	group   ident.Group
+	account *ApplyAccount
 }
 
 // ApplyAccount is one account's use of an ApplyBudget. The zero value is ready to use.
@@ -52,7 +57,7 @@ func (b *ApplyBudget) Exhausted(a *ApplyAccount, group ident.Group, limit cost.W
 			b.inQueue = make(map[ident.Group]bool)
 		}
 		b.inQueue[group] = true
-		b.queue = append(b.queue, group)
+		b.queue = append(b.queue, waitingGroup{group, a})
 	}
 	return true
 }
@@ -77,17 +82,26 @@ func (a *ApplyAccount) Count(applied *effect.List, proposer bool) cost.Work {
 // Behind reports whether a group has an entry that waits for the next step.
 func (b *ApplyBudget) Behind() bool { return len(b.queue) > 0 }
 
-// Take removes and returns the waiting groups.
-func (b *ApplyBudget) Take() []ident.Group {
+// Resume takes the waiting groups out of the queue in turn, and calls advance for each. Once an account is above ApplyAlone, the highest limit, its
+// other groups stay in the queue and are not visited, unless all is set. advance must not call Resume.
+func (b *ApplyBudget) Resume(all bool, advance func(ident.Group)) {
 	b.taken = true
 	if len(b.queue) == 0 {
-		return nil
+		return
 	}
+
 	// The first goes last, or a group that always has entries would keep the others waiting.
-	waiting := slices.Concat(b.queue[1:], b.queue[:1])
+	b.spare = append(append(b.spare[:0], b.queue[1:]...), b.queue[0])
 	b.queue = b.queue[:0]
-	clear(b.inQueue)
-	return waiting
+	for _, w := range b.spare {
+		if a := w.account; a.step == b.step && a.spent > ApplyAlone && !all {
+			a.queued = true
+			b.queue = append(b.queue, w)
+			continue
+		}
+		delete(b.inQueue, w.group)
+		advance(w.group)
+	}
 }
 
 // EndStep renews the budgets.

@@ -32,14 +32,14 @@ func TestEveryKindOfWorkUsesTheBudget(t *testing.T) {
 			t.Errorf("%s: exhausted is %t, want %t", c.name, got, c.exhausted)
 		}
 		b.EndStep()
-		b.Take()
+		b.Resume(false, func(ident.Group) {})
 		if b.Exhausted(&a, 1, ApplyShared) || b.Behind() {
 			t.Errorf("%s: the next step has no budget", c.name)
 		}
 	}
 }
 
-// TestGroupsThatSendMuchTakeTurns has groups that never run out of entries, and one whose entries arrive before Take in every step.
+// TestGroupsThatSendMuchTakeTurns has groups that never run out of entries, and one whose entries arrive before Resume in every step.
 func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
 	var b ApplyBudget
 	var busy, other ApplyAccount
@@ -55,9 +55,7 @@ func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
 	advance(2)
 	for step := 1; step <= 30; step++ {
 		advance(3)
-		for _, g := range b.Take() {
-			advance(g)
-		}
+		b.Resume(false, advance)
 		if entries != step || len(b.queue) != 3 || !b.Behind() || b.Exhausted(&other, 4, ApplyAlone) {
 			t.Fatalf("after step %d, %d entries are applied and the groups %d wait", step, entries, b.queue)
 		}
@@ -65,5 +63,43 @@ func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
 	}
 	if min(served[1], served[2], served[3]) < 9 {
 		t.Errorf("entries by group: %v, want about 10 each", served)
+	}
+}
+
+// TestResumeVisitsOnlyGroupsWithBudget has many groups of one account, each of which uses up a step, and behind them a group of another.
+func TestResumeVisitsOnlyGroupsWithBudget(t *testing.T) {
+	const last = 100
+	var b ApplyBudget
+	var busy, other ApplyAccount
+	large := effect.List{Commands: int(ApplyAlone/cost.Command) + 1}
+	account := func(g ident.Group) *ApplyAccount {
+		if g == last {
+			return &other
+		}
+		return &busy
+	}
+	for g := ident.Group(1); g <= last; g++ {
+		account(g).Count(&large, true)
+		b.Exhausted(account(g), g, ApplyAlone)
+	}
+	step := func(all bool) (visited []ident.Group) {
+		b.EndStep()
+		b.Resume(all, func(g ident.Group) {
+			visited = append(visited, g)
+			if all || !b.Exhausted(account(g), g, ApplyAlone) {
+				account(g).Count(&large, true)
+			}
+		})
+		return visited
+	}
+
+	if visited := step(false); !slices.Equal(visited, []ident.Group{2, last}) {
+		t.Errorf("the first step visits the groups %d", visited)
+	}
+	if visited := step(false); len(visited) != 1 {
+		t.Errorf("the second step visits the groups %d", visited)
+	}
+	if visited := step(true); len(visited) != last-3 || b.Behind() || len(b.inQueue) > 0 {
+		t.Errorf("the rest are %d groups, and %d still wait", len(visited), len(b.inQueue))
 	}
 }

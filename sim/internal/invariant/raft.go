@@ -90,7 +90,7 @@ func (m *Monitor) Stepped() {
 	}
 	ch.raft.due = ch.raft.due[:0]
 	if group, asleep := m.Node.Engine().Asleep(); asleep {
-		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked", group, m.Index)
+		ch.Violate("asleep", "group %d on node %d has work to do, and is not ticked or not flushed", group, m.Index)
 	}
 	if group, misled := m.Node.Engine().Misled(); misled {
 		ch.Violate("misled", "node %d still acts as the leader of group %d, or has not begun to", m.Index, group)
