@@ -29,8 +29,9 @@ const (
 //     possible slot.
 //   - A stem: all subjects below a prefix, such as the acks below "$JS.ACK.". Only the latest stem is kept.
 //
-// The index calls find, findFamily or holdsStem for each message. After a miss, it claims the slot and fills in the result. It calls
-// invalidate whenever a subscription comes or goes. A slot reuses the memory of the result that it evicts, so a warm cache does not allocate.
+// The index calls findLatest, holdsStem, findFamily and find for each message. After a miss, it claims the slot and fills in the
+// result. It calls invalidate whenever a subscription comes or goes. A slot reuses the memory of the result that it evicts, so a warm cache
+// does not allocate.
 type cache struct {
 	slots []*slot // allocated on first use
 	// seen holds for each slot the hash of a recent subject. A subject gets the slot when it comes again while its hash is
@@ -41,6 +42,8 @@ type cache struct {
 	families []slot
 	// stem holds the result for all subjects below one prefix. It serves runs of acks, each of which is in a family of its own.
 	stem slot
+	// latestSubject and latestFamily are the slots of each kind that have had the latest hit, or nil. They may have been claimed since.
+	latestSubject, latestFamily *slot
 	// version counts changes of patterns with wildcards. A slot with another version is stale. Versions start at 1.
 	version uint64
 }
@@ -77,6 +80,20 @@ func (c *cache) find(literal []byte) (*slot, bool) {
 	evicted := pair[c.missed>>63]
 	c.seen[evicted] = h
 	return nil, false
+}
+
+// findLatest returns the slot with the result of a subject if that slot has had the latest hit of its kind, and otherwise nil. It needs no
+// hash. Deliveries and PubAcks come in runs for one inbox, and a delivery is looked up twice.
+func (c *cache) findLatest(literal []byte) *slot {
+	if s := c.latestSubject; s != nil && s.holds(c.version, literal) {
+		return s
+	}
+	if s := c.latestFamily; s != nil && s.version == c.version {
+		if last, ok := bytes.CutPrefix(literal, s.subject); ok && len(last) > 0 && bytes.IndexByte(last, '.') < 0 {
+			return s
+		}
+	}
+	return nil
 }
 
 // slotsOf returns the two slots in which a subject with this hash can be. They are neighbours, so that they share a line of the

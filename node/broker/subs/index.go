@@ -16,11 +16,12 @@ type index struct {
 	large    largeCache
 	changes  changes
 	// depth counts the results that are being delivered, since receivers may route in turn. While there is one the cache takes no new
-	// result, which could overwrite it; scratch holds one result for each depth instead.
-	depth   int
-	scratch []*Result
-	matched []*Sub
-	mark    []byte // scratch for muted
+	// result, which could overwrite it; scratch holds one result for each depth instead. Replies are the exception; see mayReplace.
+	depth     int
+	outermost *Result // the latest result at depth 0
+	scratch   []*Result
+	matched   []*Sub
+	mark      []byte // scratch for muted
 	// searched counts the subscriptions and forks that lookups have visited, beside the cache.
 	searched uint64
 	stats    Stats
@@ -102,7 +103,26 @@ func (x *index) Match(to []byte) *Result { return x.lookup(to, math.MaxInt) }
 // lookup is Match, but returns nil if the result is not cached and finding it takes more work than limit. If limit is at most
 // cachedResultMax, x.matched then holds a part of the matches.
 func (x *index) lookup(to []byte, limit int) *Result {
+	result := x.resolve(to, limit)
+	if x.depth == 0 {
+		x.outermost = result
+	}
+	return result
+}
+
+// mayReplace reports whether the slot of a family is certain not to be in use. At depth 1, only the outermost result is being delivered.
+// The server sends its answers to requests from there, and the family of an inbox may never be looked up at depth 0.
+func (x *index) mayReplace(family *slot) bool {
+	return x.depth == 0 || x.depth == 1 && &family.result != x.outermost
+}
+
+// resolve is lookup without noting the result.
+func (x *index) resolve(to []byte, limit int) *Result {
 	x.stats.Matches++
+	if latest := x.cache.findLatest(to); latest != nil {
+		x.stats.Hits++
+		return &latest.result
+	}
 	if x.cache.holdsStem(to) {
 		x.stats.Hits++
 		return &x.cache.stem.result
@@ -110,11 +130,13 @@ func (x *index) lookup(to []byte, limit int) *Result {
 	family, hit := x.cache.findFamily(to)
 	if hit {
 		x.stats.Hits++
+		x.cache.latestFamily = family
 		return &family.result
 	}
 	slot, hit := x.cache.find(to)
 	if hit {
 		x.stats.Hits++
+		x.cache.latestSubject = slot
 		return &slot.result
 	}
 	found, scope := x.subs.Find(to, limit)
@@ -141,7 +163,7 @@ func (x *index) lookup(to []byte, limit int) *Result {
 	case x.depth == 0 && slot == nil && isUsefulStem(to, scope.Stem): // a subject that repeats gets a place of its own
 		slot = &x.cache.stem
 		x.cache.claim(slot, to[:scope.Stem])
-	case x.depth == 0 && scope.Family && family != nil:
+	case scope.Family && family != nil && x.mayReplace(family):
 		x.cache.claimFamily(family, to)
 		slot = family
 	case x.depth == 0 && slot != nil:

@@ -558,3 +558,34 @@ func TestOnlyObserversOfEverythingAreIgnored(t *testing.T) {
 		}
 	}
 }
+
+// TestAnswersUseTheCacheAndLeaveTheRequestItsReceivers answers a request from its first receiver, to so many inboxes that some of them have
+// the slot of the request's family.
+func TestAnswersUseTheCacheAndLeaveTheRequestItsReceivers(t *testing.T) {
+	const inboxes = 8 * familySlots
+	table := newTable(1)
+	var service, observer, clients inbox
+	service.sub(table, "service", "request.*", "")
+	observer.sub(table, "observer", "request.*", "")
+	for i := range inboxes {
+		clients.sub(table, "first", fmt.Sprintf("inbox%d.*", i), "")
+		clients.sub(table, "second", fmt.Sprintf("inbox%d.*", i), "")
+	}
+
+	cached := 0
+	for i := range inboxes {
+		service.then = func(*Sub, *Message) {
+			send(table, fmt.Sprintf("inbox%d.a", i))
+			before := table.index.stats.Hits
+			send(table, fmt.Sprintf("inbox%d.b", i))
+			cached += int(table.index.stats.Hits - before)
+		}
+		send(table, fmt.Sprint("request.", i))
+	}
+	if len(observer.got) != inboxes || len(clients.got) != 4*inboxes {
+		t.Errorf("of %d requests, the observer got %d, and the clients got %d answers", inboxes, len(observer.got), len(clients.got))
+	}
+	if cached == inboxes || cached < inboxes*9/10 {
+		t.Errorf("%d of %d second answers were cached, want all but those with the slot of the request", cached, inboxes)
+	}
+}
