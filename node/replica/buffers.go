@@ -11,6 +11,10 @@ const (
 	// The initial capacity of a batch lies between smallBatchBytes and mediumBatchBytes.
 	smallBatchBytes  = 512
 	mediumBatchBytes = BatchBytesMax / 4
+	// keptBytesMin is the size from which a batch may pass its buffer on to its entry. To copy a smaller batch costs less than a new buffer.
+	// The capacity for such a batch is a multiple of keptStepBytes.
+	keptBytesMin  = 16 << 10
+	keptStepBytes = 4 << 10
 	// singleHeadBytes is the initial capacity of a batch for one large message. The payload deliberately does not fit: append then
 	// allocates the final buffer without zeroing it first.
 	singleHeadBytes = 256
@@ -39,6 +43,10 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 		return make([]byte, 0, singleHeadBytes)
 	case single:
 		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
+	case p.recentBytes >= keptBytesMin && p.mayWithhold(p.recentBytes): // a close fit saves the copy; see worthKeeping
+		steps := (p.recentBytes + bytes + keptStepBytes - 1) / keptStepBytes
+		capacity := min(steps*keptStepBytes, mediumBatchBytes)
+		return pool.Get(capacity, capacity)
 	}
 	// Expect a little more than recently, so that the batch rarely has to grow. A fixed size would suit either one busy stream, or many
 	// streams with a few messages in each batch, but not both.

@@ -9,10 +9,12 @@ import (
 	"weir/spec/assert"
 )
 
-// worthKeeping reports whether the entry of b should take over its buffer: a copy would be large, and little of the buffer is unused. A buffer
-// that has grown goes back to the pool, or the next batch would have to grow again.
+// worthKeeping reports whether the entry of b should take over its buffer: a copy would be large, and little of the buffer is unused. The
+// entry then owns the buffer for good, because the message index and the writes of the log refer to it. A buffer that has grown beyond the
+// largest initial capacity goes back to the pool, or the next batch would have to grow again.
 func (b *Batch) worthKeeping() bool {
-	return b.single || cap(b.data) == mediumBatchBytes && len(b.data) >= mediumBatchBytes/8*7
+	wellUsed := len(b.data) >= keptBytesMin && len(b.data) >= cap(b.data)/4*3
+	return b.single || wellUsed && cap(b.data) <= mediumBatchBytes
 }
 
 // uncountedBytes is the largest entry that is withheld in a group with followers. Raft does not count withheld data among the bytes in
