@@ -57,7 +57,7 @@ func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
 		advance(3)
 		b.Resume(false, advance)
 		if entries != step || len(b.queue) != 3 || !b.Behind() || b.Exhausted(&other, 4, ApplyAlone) {
-			t.Fatalf("after step %d, %d entries are applied and the groups %d wait", step, entries, b.queue)
+			t.Fatalf("after step %d, %d entries are applied and %d groups wait", step, entries, len(b.queue))
 		}
 		b.EndStep()
 	}
