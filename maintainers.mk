@@ -6,7 +6,7 @@
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make mutants [SEED=] [MUTANTS=240]                   count how many of a new sample of random one-line bugs the simulator catches,
-#                                                        alone and with other tests, and list the survivors; takes about an hour of
+#                                                        alone and with other tests, and list the survivors; takes over an hour of
 #                                                        processor time, and continues a stopped run if it gets the same SEED
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
