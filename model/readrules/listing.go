@@ -129,6 +129,16 @@ func (l Listed) partialBuckets() patterns {
 	return newPatterns(slices.DeleteFunc(slices.Collect(l.listing.buckets.all()), l.allow.contain))
 }
 
+// unlistedKeys returns what a valid pattern selects in a bucket whose entries do not allow all of that, or "" if there is no such bucket.
+func (l Listed) unlistedKeys(pattern string) string {
+	for bucket := range l.listing.buckets.overlapping(pattern) {
+		if keys, _ := subject.Intersection(pattern, bucket); !l.allow.contain(keys) {
+			return keys
+		}
+	}
+	return ""
+}
+
 // rules returns what the list allows in a stream with these parts, or nil if it binds nowhere. The result has closed patterns only if a
 // configuration shows that the stream can hold an unlisted subject.
 func (l Listed) rules(parts []part, coarse bool) *Rules {
@@ -194,8 +204,8 @@ func (s *Subscriber) CheckListed(config, old *jsapi.StreamConfig, cluster Cluste
 		listed := s.ListedIn(stream)
 		for _, p := range t.selected(parts, cmp.Or(filter, ">")) {
 			// An origin whose subjects are not known here can hold the keys of any bucket.
-			if bucket := listed.partialBuckets().find(p.pattern, nil); renamed && p.opaque && bucket != "" && !listed.lacksSome(p.pattern) {
-				p.pattern, _ = subject.Intersection(p.pattern, bucket)
+			if renamed && (p.opaque || p.filtered) && !listed.lacksSome(p.pattern) {
+				p.pattern = cmp.Or(listed.unlistedKeys(p.pattern), p.pattern)
 			}
 			if needed == "" && (renamed || !p.opaque) && listed.lacksSome(p.pattern) {
 				rules := listed.rules(nil, s.coarse)

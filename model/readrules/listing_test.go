@@ -88,6 +88,10 @@ func TestAnOriginElsewhereIsNotRenamedPastTheEntriesForABucket(t *testing.T) {
 	const far = `"name":"FAR","external":{"api":"$JS.hub.API"}`
 	for _, c := range []struct{ allow, source, needed string }{
 		{"$KV.b.own.>", `"subject_transforms":[{"src":">","dest":"t.>"}]`, "$KV.b.>"},
+		{"$KV.b.own.>", `"subject_transforms":[{"src":"*.>","dest":"t.$1.>"}]`, "$KV.b.>"},
+		{"$KV.b.own.>", `"subject_transforms":[{"src":"*.b.>","dest":"t.$1.>"}]`, "$KV.b.>"},
+		{"$KV.b.own.>", `"subject_transforms":[{"src":"*.orders.>","dest":"t.$1.>"}]`, ""},
+		{"$KV.b.own.>", `"filter_subject":"*.>"`, ""},
 		{"$KV.b.own.>", `"subject_transforms":[{"src":"$KV.b.own.>","dest":"t.>"}]`, ""},
 		{"$KV.b.own.>", `"subject_transforms":[{"src":"orders.>","dest":"t.>"}]`, ""},
 		{"$KV.b.own.>", `"filter_subject":">"`, ""},
@@ -96,6 +100,31 @@ func TestAnOriginElsewhereIsNotRenamedPastTheEntriesForABucket(t *testing.T) {
 		stream := config(t, `"sources":[{`+far+","+c.source+`}]`)
 		if needed, refusal := client(t, c.allow).CheckListed(stream, nil, latest); needed != c.needed {
 			t.Errorf("%s with %s needs %q, want %q: %s", c.allow, c.source, needed, c.needed, refusal)
+		}
+	}
+}
+
+func TestARenamedOriginIsHeldToTheEntriesForEachBucket(t *testing.T) {
+	stream := config(t, `"sources":[{"name":"FAR","external":{"api":"$JS.hub.API"},"subject_transforms":[{"src":"*.*.own.>","dest":"t.$1.$2.>"}]}]`)
+	for allow, want := range map[string]string{
+		"$KV.a.own.> $KV.b.own.>":   "",
+		"$KV.a.own.> $KV.b.other.>": "$KV.b.own.>",
+		"$KV.a.other.> $KV.b.own.>": "$KV.a.own.>",
+	} {
+		if needed, refusal := client(t, allow).CheckListed(stream, nil, latest); needed != want {
+			t.Errorf("%s needs %q, want %q: %s", allow, needed, want, refusal)
+		}
+	}
+}
+
+func TestAFilteredCopyIsNotRepublishedPastTheEntriesForABucket(t *testing.T) {
+	const republish = `,"republish":{"src":">","dest":"_INBOX_me.>"}`
+	for input, want := range map[string]string{
+		`"sources":[{"name":"FAR","external":{"api":"$JS.hub.API"},"filter_subject":"*.*.x"}]`: "$KV.b.x",
+		`"subjects":["*.*.x"]`: "",
+	} {
+		if needed, refusal := client(t, "$KV.b.own.>").CheckListed(config(t, input+republish), nil, latest); needed != want {
+			t.Errorf("%s needs %q, want %q: %s", input, needed, want, refusal)
 		}
 	}
 }

@@ -19,6 +19,8 @@ type part struct {
 	pattern string
 	// opaque is set if the pattern is only an upper bound, because the origin is unknown.
 	opaque bool
+	// filtered is set if the pattern is no subject of a configuration, but what a filter selects of an unknown origin.
+	filtered bool
 	// granted is set if the user may read all of these messages under the subjects that they had before a transform.
 	granted bool
 	// numbered is set if the first token of these subjects is a number, although the pattern has a wildcard there.
@@ -210,7 +212,9 @@ func (t *tracer) selected(parts []part, filter string) (result []part) {
 			// A filter such as "*.orders" is no more likely than ">" to select "$SYS.>", so the stored subjects decide.
 			result = append(result, part{pattern: common, opaque: true})
 		case p.opaque && common != p.pattern:
-			result = append(result, t.known(common))
+			narrowed := t.known(common)
+			narrowed.filtered = true
+			result = append(result, narrowed)
 		default:
 			p.pattern = common
 			result = append(result, p)
