@@ -9,6 +9,7 @@ import (
 	"weir/model/marks"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
+	"weir/node/internal/budget"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
@@ -45,9 +46,10 @@ func (m *heldMessage) cost() int {
 	return len(m.to) + len(m.subject) + len(m.header) + len(m.payload) + backpressure.MessageBytes
 }
 
-// add appends a copy of a message to the queue of a stream, and reports whether there was room.
-func (h *heldMessages) add(account, stream string, m heldMessage) bool {
-	if h.bytes+m.cost() > heldBytesMax {
+// add appends a copy of a message to the queue of a stream, and reports whether there was room under a memory limit.
+func (h *heldMessages) add(memory budget.Budget, account, stream string, m heldMessage) bool {
+	// No publisher is slowed down meanwhile, and the messages are copied several times when they leave.
+	if h.bytes+m.cost() > memory.Fit(budget.Publishes, heldBytesMax) {
 		return false
 	}
 	at := slices.IndexFunc(h.queues, func(q *heldQueue) bool { return q.account == account && q.stream == stream })
@@ -96,7 +98,7 @@ func (in *ingest) keptForHold(g *multiraft.Group, m *bridge.Message) bool {
 	if getsPubAck || header.Has(m.Header, header.BatchID) || marks.HasOffer(m.Header) {
 		return false
 	}
-	if !in.held.add(g.Entry.Account, g.Entry.Name, heldMessage{m.To, m.Subject, m.Header, m.Payload}) {
+	if !in.held.add(in.step.Budget, g.Entry.Account, g.Entry.Name, heldMessage{m.To, m.Subject, m.Header, m.Payload}) {
 		in.step.Reached(limits.HeldMessages, g.Entry.Account, g.Entry.Name)
 	}
 	return true
