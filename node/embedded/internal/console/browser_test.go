@@ -226,4 +226,13 @@ func TestChromiumShowsAnOutage(t *testing.T) {
 		return [...document.querySelectorAll('#outage a')].join();
 	}`
 	expect(t, "links to other consoles", b.Run(links), "http://192.0.2.1:8222/#streams")
+
+	// The page's clock makes the next request seem to take 15 seconds, as one to a frozen server does.
+	const pause = `() => new Promise(resolve => {
+		let clock = 0;
+		performance.now = () => clock += 15000;
+		window.setTimeout = (_, millis) => resolve(String(millis));
+		location.hash = 'flow';
+	})`
+	expect(t, "milliseconds until the next request", b.Run(pause), "8000")
 }

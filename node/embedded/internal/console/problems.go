@@ -129,11 +129,11 @@ func (s *selection) concerns(p *monitor.Problem) bool {
 	return within(s.Server, p.Server) && within(s.Account, p.Account) && related(s.Stream, p.Stream) && related(s.Consumer, p.Consumer)
 }
 
-// silentProblem is the one problem that only the console has.
+// silentProblem is the problem of a server that has a route, but has not answered the console in time.
 func silentProblem(server string) monitor.Problem {
 	return monitor.Problem{
 		Server: server, About: server,
 		What:   "the server is connected but sent no report, so its problems, its clients and the state of the streams that it leads are not shown",
-		Remedy: "The server is probably very busy. Ask its own /healthz.",
+		Remedy: "The server may be very busy or frozen, or the route to it may have just broken. Ask its own /healthz.",
 	}
 }

@@ -11,9 +11,11 @@ import {address, currentRoute} from './route.js';
 import {fetchState} from './state.js';
 import {setServerTime} from './text.js';
 
-// The page asks every two seconds, but keeps a slow server busy for a fifth of the time at most.
+// The page asks every two seconds, and less often if the server answers slowly. The pause has a bound, because a frozen server is slow too,
+// and its page would otherwise show the outage for a minute after the server has resumed.
 const PAUSE_MS = 2000;
 const PAUSE_FACTOR = 4;
+const LONGEST_PAUSE_MS = 8000;
 const TYPING_MS = 150;
 
 const main = byId('main');
@@ -61,7 +63,8 @@ async function poll() {
   const answer = await fetchState(route).catch(error => String(error.message));
   if (mine !== polls || hash !== location.hash) return; // the address has changed meanwhile
 
-  if (!document.hidden) timer = setTimeout(poll, Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - began)));
+  const pause = Math.min(Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - began)), LONGEST_PAUSE_MS);
+  if (!document.hidden) timer = setTimeout(poll, pause);
   main.classList.toggle('stale', typeof answer === 'string');
   if (typeof answer === 'string') {
     fill(byId('verdict'), [badge('wrong', 'No answer')]);
