@@ -18,21 +18,31 @@ import (
 //
 //	length (uvarint) | kind (1 byte) | the fields of that kind
 //
+// These kinds have fields, of which those in brackets may be absent:
+//
+//	Greeting  readiness | reason | system id | four bools | [two bools | history]
+//	Filters   filters | is complete list | received positions | [slow streams]
+//	Message   flags | [run] | number | publisher | [version] | expiry | subject | header | payload
+//	Ack       run | number | forbidden count
+//
 // A reader ignores kinds that it does not know, and fields beyond those that it knows, so that a later release can add
-// both. The most frequent frame is Message, whose fields are
+// both.
 //
-//	flags | [run] | number | publisher | [version] | expiry | subject | header | payload
-//
-// The run and the number are the message's position in the sender's queue. The run takes eight bytes and seldom
-// changes, so it is sent only when it does. Only a retained message has a version.
+// The run and the number are a message's position in the sender's queue. The queue numbers its messages, and begins a
+// new run whenever it might otherwise use a number twice, as after a restart. The run takes eight bytes and seldom
+// changes, so a Message has it only when it does. The number 0 means that the message has no position, because it was
+// in no queue. Only a retained message has a version.
 
 // The flags of a Message, which take the lower half of one byte.
 const (
+	// flagRetain marks a retained message.
 	flagRetain = 1 << iota
+	// flagSkipsSharedSubs says that a member of a shared subscription has got the message at the sender's end.
 	flagSkipsSharedSubs
 	// flagNewRun says that the run of the position follows. Without this flag, the run is that of the previous message
 	// with a position.
 	flagNewRun
+	// flagForbidden says that the sender has removed the content, because the link's permissions or limits forbid it.
 	flagForbidden
 )
 
@@ -43,8 +53,9 @@ const envelopeFlagsShift = 4
 type Writer struct {
 	// Bytes are the frames that its owner has yet to send.
 	Bytes []byte
-	// run is the run of the last message with a position. head is scratch space for a frame without its payload.
-	run  uint64
+	// run is the run of the last message with a position.
+	run uint64
+	// head is scratch space for a frame without its payload.
 	head []byte
 }
 
@@ -56,17 +67,13 @@ func (w *Writer) Add(f *Frame) {
 	case GreetingFrame:
 		w.addGreeting(&f.Greeting)
 	case FiltersFrame:
-		w.head = mqtt.AppendLinkFilters(w.head, f.Filters)
-		w.head = fields.AppendBool(w.head, f.IsCompleteList)
-		w.head = mqtt.AppendReceivedPositions(w.head, f.ReceivedPositions)
-		if f.SlowStreams != "" {
-			w.head = fields.AppendText(w.head, truncated(f.SlowStreams))
-		}
+		w.addFilters(f)
 	case MessageFrame:
 		w.addItem(&f.Item)
 		payload = f.Item.Payload
 	case AckFrame:
-		w.head = binary.AppendUvarint(f.AckedThrough.Append(w.head), f.ForbiddenCount)
+		w.head = f.AckedThrough.Append(w.head)
+		w.head = binary.AppendUvarint(w.head, f.ForbiddenCount)
 	}
 	w.Bytes = binary.AppendUvarint(w.Bytes, uint64(len(w.head)+len(payload)))
 	w.Bytes = append(append(w.Bytes, w.head...), payload...)
@@ -80,14 +87,27 @@ func (w *Writer) addGreeting(g *Greeting) {
 	w.head = append(w.head, byte(g.Readiness))
 	w.head = fields.AppendText(w.head, truncated(g.Reason))
 	w.head = binary.AppendUvarint(w.head, g.SystemID)
-	flags := [...]bool{g.HasSessionStream, g.WantsEverything, g.IsPrimary, g.JetStreamElsewhere, g.Restored, g.KnowsSlowStreams}
-	for _, flag := range flags {
-		w.head = fields.AppendBool(w.head, flag)
-	}
+	w.head = fields.AppendBool(w.head, g.HasSessionStream)
+	w.head = fields.AppendBool(w.head, g.WantsEverything)
+	w.head = fields.AppendBool(w.head, g.IsPrimary)
+	w.head = fields.AppendBool(w.head, g.JetStreamElsewhere)
+	w.head = fields.AppendBool(w.head, g.Restored)
+	w.head = fields.AppendBool(w.head, g.KnowsSlowStreams)
 	w.head = g.History.Append(w.head)
 }
 
-// addItem appends a message to w.head, except for the bytes of its payload, which Add copies only once.
+// addFilters appends the fields of a FiltersFrame to w.head.
+func (w *Writer) addFilters(f *Frame) {
+	w.head = mqtt.AppendLinkFilters(w.head, f.Filters)
+	w.head = fields.AppendBool(w.head, f.IsCompleteList)
+	w.head = mqtt.AppendReceivedPositions(w.head, f.ReceivedPositions)
+	if f.SlowStreams != "" {
+		w.head = fields.AppendText(w.head, truncated(f.SlowStreams))
+	}
+}
+
+// addItem appends an Item, which is the body of a MessageFrame, to w.head. It leaves out the bytes of the payload, so
+// that Add copies them only once.
 func (w *Writer) addItem(it *Item) {
 	flags := byte(it.Flags) << envelopeFlagsShift
 	if it.Retain {
@@ -122,17 +142,18 @@ var ErrMalformed = errors.New("malformed frame of the queue for MQTT messages")
 
 // Reader decodes the frames of one connection. The zero value is ready to use.
 type Reader struct {
-	// rest has the bytes that are not decoded yet. Items alias the bytes before them, so it is only ever appended to.
+	// rest has the bytes that are not decoded yet. Decoded frames point into the same buffer, so bytes that have
+	// been consumed are never overwritten.
 	rest []byte
 	// run is the last run that a message has named; see flagNewRun.
 	run uint64
 }
 
-// Add adds a piece of the stream, which it copies.
+// Add copies the next bytes that have arrived on the connection. They need not end where a frame ends.
 func (r *Reader) Add(piece []byte) { r.rest = append(r.rest, piece...) }
 
 // Next decodes the next frame, and reports false if that is not complete yet. A frame of more than bytesMax is
-// malformed. The slices of the frame stay valid.
+// malformed. The caller may keep the slices of the frame for as long as it likes.
 func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	size, n := binary.Uvarint(r.rest) // n is negative if the size overflows, and 0 if its bytes have not all arrived
 	switch {
@@ -156,7 +177,8 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 	case MessageFrame:
 		r.readItem(&body, &f.Item)
 	case AckFrame:
-		f.AckedThrough, f.ForbiddenCount = marks.ReadPosition(&body), body.Uvarint()
+		f.AckedThrough = marks.ReadPosition(&body)
+		f.ForbiddenCount = body.Uvarint()
 	}
 	if body.Failed() {
 		return false, ErrMalformed
@@ -166,12 +188,18 @@ func (r *Reader) Next(f *Frame, bytesMax int) (ok bool, err error) {
 
 // readGreeting decodes the output of addGreeting.
 func readGreeting(body *fields.Reader) Greeting {
-	g := Greeting{
-		Readiness: Readiness(body.Byte()), Reason: string(body.Bytes()), SystemID: body.Uvarint(),
-		HasSessionStream: body.Bool(), WantsEverything: body.Bool(), IsPrimary: body.Bool(), JetStreamElsewhere: body.Bool(),
-	}
+	var g Greeting
+	g.Readiness = Readiness(body.Byte())
+	g.Reason = string(body.Bytes())
+	g.SystemID = body.Uvarint()
+	g.HasSessionStream = body.Bool()
+	g.WantsEverything = body.Bool()
+	g.IsPrimary = body.Bool()
+	g.JetStreamElsewhere = body.Bool()
 	if body.Len() > 0 { // Weir 0.14.0 ends the frame here
-		g.Restored, g.KnowsSlowStreams, g.History = body.Bool(), body.Bool(), mqtt.ReadLinkHistory(body)
+		g.Restored = body.Bool()
+		g.KnowsSlowStreams = body.Bool()
+		g.History = mqtt.ReadLinkHistory(body)
 	}
 	if g.Readiness > CannotQueue || len(g.Reason) > textBytesMax {
 		body.Fail()
@@ -179,9 +207,11 @@ func readGreeting(body *fields.Reader) Greeting {
 	return g
 }
 
-// readFilters decodes the fields of a FiltersFrame.
+// readFilters decodes the output of addFilters.
 func readFilters(body *fields.Reader, f *Frame) {
-	f.Filters, f.IsCompleteList, f.ReceivedPositions = mqtt.ReadLinkFilters(body), body.Bool(), mqtt.ReadReceivedPositions(body)
+	f.Filters = mqtt.ReadLinkFilters(body)
+	f.IsCompleteList = body.Bool()
+	f.ReceivedPositions = mqtt.ReadReceivedPositions(body)
 	if body.Len() > 0 { // an empty SlowStreams is left out
 		f.SlowStreams = string(body.Bytes())
 	}
@@ -190,7 +220,7 @@ func readFilters(body *fields.Reader, f *Frame) {
 	}
 }
 
-// readItem decodes the output of addItem, and the payload behind it.
+// readItem decodes the output of addItem, and the payload that follows it.
 func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	flags := body.Byte()
 	it.Flags = mqtt.EnvelopeFlags(flags >> envelopeFlagsShift)
@@ -203,6 +233,7 @@ func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	if number := body.Uvarint(); number != 0 {
 		it.At = marks.Position{Run: r.run, Number: number}
 	}
+	it.AckPosition = it.At // the ack for a frame names the position that the frame has brought
 
 	const publisherBytes = 4
 	if publisher := body.Take(publisherBytes); len(publisher) == publisherBytes {
@@ -213,5 +244,4 @@ func (r *Reader) readItem(body *fields.Reader, it *Item) {
 	}
 	it.Expiry = uint32(body.Uvarint())
 	it.Subject, it.Header, it.Payload = body.Bytes(), body.Bytes(), body.Bytes()
-	it.AckPosition = it.At
 }

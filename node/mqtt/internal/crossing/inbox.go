@@ -17,6 +17,10 @@ import (
 //	9         committed   not wanted   settled, but behind 8
 //
 // Here the receiver acknowledges 7. Once the sessions have committed 8, it acknowledges 9.
+//
+// These numbers are positions in the sender's queue. An ack names Item.AckPosition, and duplicates are recognized by
+// Item.At. The two are equal for a message that comes straight from the connection. A message at QoS 0 has neither,
+// because it is neither acknowledged nor repeated.
 
 // Inbox holds the messages that a receiver has not acknowledged. An item passes through three stages, in the order of
 // arrival:
@@ -25,6 +29,9 @@ import (
 //	routed    TakeUnrouted has returned it, and the caller has added it to the Pipeline of each destination that wants it.
 //	settled   None of those pipelines has it any more. TakeSettled removes it once all earlier items are settled too.
 //
+// Each Pipeline raises Item.pendingPipelines when it gets an item, and lowers that counter when it is done with the
+// item. The Inbox only reads that counter.
+//
 // The zero value is ready to use.
 type Inbox struct {
 	// items[:routed] are routed or settled, and 0 <= routed <= len(items). bytes is the sum of Item.bytes over all
@@ -32,27 +39,22 @@ type Inbox struct {
 	items  []*Item
 	routed int
 	bytes  int
-	// seen has the highest positions that have arrived here, by which Add recognizes a repetition.
+	// seen has the highest number that has arrived, by which Add recognizes a duplicate. The sender numbers its messages
+	// in runs, and begins a new run after a restart, for example. So seen has one number for each run.
 	seen marks.List
-	// spare is memory for further items, so that Add seldom allocates.
+	// spare is memory for further items, so that newItem seldom allocates.
 	spare []Item
 }
 
-// Add appends a copy of an item, which shares the item's slices. Of a repetition, it keeps only what the ack needs.
+// Add appends a copy of an item, which shares the item's slices. For a duplicate, it keeps only what the ack needs.
 func (b *Inbox) Add(arrived *Item) {
-	const itemsPerAllocation = 16
-	if len(b.spare) == 0 {
-		b.spare = make([]Item, min(len(b.items)+1, itemsPerAllocation))
-	}
-	it := &b.spare[0]
-	b.spare = b.spare[1:]
-
+	it := b.newItem()
 	switch {
 	case !arrived.HasPosition():
 		*it = *arrived
 	case b.seen.Passed(arrived.At):
-		// A sender repeats all unacknowledged messages whenever it takes its queue anew. The first arrival is earlier
-		// in this inbox, or is settled, so the repetition only needs an ack in its turn.
+		// After a failure, such as a change of its leader, the sender repeats all unacknowledged messages. The first
+		// arrival is earlier in this inbox, or is settled, so the duplicate only needs an ack in its turn.
 		it.AckPosition, it.Forbidden = arrived.AckPosition, arrived.Forbidden
 	default:
 		*it = *arrived
@@ -60,6 +62,17 @@ func (b *Inbox) Add(arrived *Item) {
 	}
 	b.items = append(b.items, it)
 	b.bytes += it.bytes()
+}
+
+// newItem returns a zero Item.
+func (b *Inbox) newItem() *Item {
+	const itemsPerAllocation = 16
+	if len(b.spare) == 0 {
+		b.spare = make([]Item, min(len(b.items)+1, itemsPerAllocation))
+	}
+	it := &b.spare[0]
+	b.spare = b.spare[1:]
+	return it
 }
 
 // Bytes estimates the memory of the items.
@@ -80,7 +93,8 @@ func (b *Inbox) TakeUnrouted() []*Item {
 }
 
 // TakeSettled removes the settled items from the front. It returns the position for a cumulative ack of them, which is
-// zero if none needs an ack, and the number of those that are Forbidden.
+// zero if none needs an ack. forbidden counts the removed items whose message the connection's permissions or limits
+// have kept out. The ack carries that count, so that the sender can report those messages as dropped.
 func (b *Inbox) TakeSettled() (ack marks.Position, forbidden uint64) {
 	for b.firstIsSettled() {
 		it := b.items[0]

@@ -1,7 +1,6 @@
 package crossing
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -12,29 +11,39 @@ import (
 // This file keeps the filters that the other end of a leaf connection has sent. A filter is a subject pattern for which
 // that end wants MQTT messages, with a mqtt.Want that says who wants them.
 //
-// The filters belong in this system's queue for the other end, which is replicated, and gets them by an operation
-// (mqtt.SetLeafFilters). But they may arrive before this server has taken the queue, and it may lose the queue and take
-// it again while the connection lasts. The other end sends each change only once, so the server keeps a copy:
+// The filters decide which messages enter this system's queue for the other end. That queue is replicated, so the
+// server submits the filters to it as an operation, mqtt.SetLeafFilters. Only one server of a cluster holds the queue
+// at a time, and only that server may submit them.
 //
-//	the other end sends          the copy has        the queue is given
-//	the complete list a.>, b.>   a.>, b.>            nothing, because it is not taken yet
-//	                             a.>, b.>            all of it (CompleteArgs), once it is taken
-//	the change "no more b.>"     a.>                 only that change (ChangeArgs)
+// Filters may arrive before this server holds the queue, and the server may lose and regain the queue while the
+// connection lasts. The other end sends each change only once, so the server keeps a copy:
+//
+//	what happens                         the copy has   the server submits
+//	the complete list a.>, b.> arrives   a.>, b.>       nothing, because it does not hold the queue yet
+//	the server gets the queue            a.>, b.>       the whole copy (CompleteArgs)
+//	the change "no more b.>" arrives     a.>            only that change (ChangeArgs)
+//
+// Two reports of the other end travel with the filters, and are submitted with them: how far it has received our
+// messages, and which of its streams are far behind.
+
+// wantedByNobody is the Want that withdraws a filter.
+const wantedByNobody mqtt.Want = 0
 
 // IncomingFilters holds the filters that the other end has sent. The zero value is ready to use.
 type IncomingFilters struct {
 	// filters is nil until the other end has sent a complete list.
 	filters map[string]mqtt.Want
-	// receivedPositions and slowStreams come with the filters, and are passed on with them; see Frame.
-	// receivedPositions is nil once the queue has seen it.
+	// receivedPositions is the other end's report of the last messages that it has committed from our queue. The queue
+	// learns from it whether the other end has lost data. It is nil once the queue has applied the report.
 	receivedPositions *marks.List
-	slowStreams       string
+	// slowStreams names, for operators, the streams at the other end that are far behind.
+	slowStreams string
 	// outdated is set from MarkOutdated until the other end sends a complete list again.
 	outdated bool
 }
 
-// MarkOutdated says that the other end now sends its filters over another link. The older filters here must not replace
-// those in the queue.
+// MarkOutdated says that the other end now sends its filters over a different connection, as when another server of its
+// cluster has taken over. The queue gets newer filters from there, so this copy must not be submitted any more.
 func (in *IncomingFilters) MarkOutdated() { in.outdated = true }
 
 // Apply applies a FiltersFrame. It fails if the other end exceeds the bounds, or sends a change before any
@@ -47,11 +56,15 @@ func (in *IncomingFilters) Apply(f *Frame) error {
 		return ErrMalformed
 	}
 
-	in.receivedPositions, in.slowStreams = cmp.Or(f.ReceivedPositions, in.receivedPositions), f.SlowStreams
+	if f.ReceivedPositions != nil { // most frames have no such report, and leave the last one in force
+		in.receivedPositions = f.ReceivedPositions
+	}
+	in.slowStreams = f.SlowStreams
 	for _, filter := range f.Filters {
-		in.filters[filter.Pattern] = filter.Want
-		if filter.Want == 0 {
+		if filter.Want == wantedByNobody {
 			delete(in.filters, filter.Pattern)
+		} else {
+			in.filters[filter.Pattern] = filter.Want
 		}
 	}
 	if in.exceedsBounds() {
@@ -63,7 +76,7 @@ func (in *IncomingFilters) Apply(f *Frame) error {
 // exceedsBounds reports whether the other end has sent more filters than the protocol allows.
 func (in *IncomingFilters) exceedsBounds() bool {
 	bytes := 0
-	for pattern := range in.filters { // order-free: a sum
+	for pattern := range in.filters { // order-free: a sum does not depend on the order
 		bytes += len(pattern)
 	}
 	return len(in.filters) > FiltersMax || bytes > FilterBytesMax
@@ -98,15 +111,18 @@ func (in *IncomingFilters) CompleteArgs() *mqtt.LeafArgs {
 // isCurrent reports whether a complete list has come, and is not outdated.
 func (in *IncomingFilters) isCurrent() bool { return in.filters != nil && !in.outdated }
 
-// Recorded says that the queue has applied a result of ChangeArgs or CompleteArgs. The other end's report of what it
-// has received is then used up. If it were submitted again later, it would lack the newer messages, and the queue would
-// conclude that the other end has lost them.
+// Recorded forgets the report in receivedPositions once the queue has applied it. args is a result of ChangeArgs or
+// CompleteArgs whose operation has been applied.
+//
+// A report must not be submitted again later. It would lack the messages that have been acknowledged since, and the
+// queue would conclude that the other end has lost them.
 func (in *IncomingFilters) Recorded(args *mqtt.LeafArgs) {
 	recorded, latest := args.ReceivedPositions, in.receivedPositions
 	if recorded == nil || latest == nil {
 		return
 	}
-	if isSameReport := recorded.Sum() == latest.Sum(); isSameReport {
+	// A newer report may have arrived while the operation was pending, and has to be kept. Sum is a hash of a report.
+	if recorded.Sum() == latest.Sum() {
 		in.receivedPositions = nil
 	}
 }

@@ -9,17 +9,19 @@ import (
 
 // This file collects the filters by which one end of a leaf connection tells the other which MQTT messages it wants.
 //
-// A filter is a subject pattern with a mqtt.Want, a set of bits that says who wants the messages. Two parts of a system
-// ask independently of each other: its MQTT sessions, and its catalog of streams. The other end gets the union of their
-// wishes, first as a complete list, and from then on only the changes. A Want of 0 withdraws a filter.
+// A filter is a subject pattern with a mqtt.Want, a set of bits that says who wants the messages. Filters come from two
+// independent sources: the system's MQTT sessions, and its catalog, which is the list of its streams. The other end
+// gets the union of both, first as a complete list, and from then on only the changes.
 //
 //	call                             the next frame says
 //	AddForCatalog("a.>", stream)     complete list: a.> for a stream
 //	SetForSessions("a.>", session)   a.> for a stream and a session
-//	SetForSessions("a.>", 0)         a.> for a stream
-//	ClearCatalog()                   a.> for nobody
+//	SetForSessions("a.>", nobody)    a.> for a stream
+//	ClearCatalog()                   a.> for nobody, which withdraws the filter
 //
-// The number of filters is bounded. Beyond the bound, they are merged into fewer and wider ones (widen.go).
+// The number of filters is bounded. Beyond the bound, they are widened: one token becomes a wildcard, so that a.1.t and
+// a.2.t merge into a.*.t, for example. Later filters are widened in the same way, until Reset. The other end then sends
+// more than is wanted, but never less.
 
 // The bounds on the filters of one end, in number and in the bytes of their patterns. At 256 kbit/s, the bytes take a
 // second and a half.
@@ -28,43 +30,50 @@ const (
 	FilterBytesMax = 48 << 10
 )
 
-// wishes are what the two parts of a system want of one pattern.
-type wishes struct {
-	// sessions stands for MQTT clients and for the queues of further links. catalog stands for streams, mappings and
-	// importing accounts.
-	sessions, catalog mqtt.Want
+// wantsBySource is what each of the two sources wants of one pattern.
+type wantsBySource struct {
+	// sessions stands for MQTT clients. It includes the filters of other leaf connections, because a hub has to ask one
+	// leaf node for the messages that it passes on to another.
+	sessions mqtt.Want
+	// catalog stands for streams, subject mappings and importing accounts.
+	catalog mqtt.Want
 }
 
-func (w wishes) union() mqtt.Want { return w.sessions | w.catalog }
+func (w wantsBySource) union() mqtt.Want { return w.sessions | w.catalog }
 
 // OutgoingFilters collects the filters of this end, and tracks which of them the other end has yet to be sent. Call
 // Reset before the first use.
 type OutgoingFilters struct {
 	// byPattern has the filters, and bytes is the total length of their patterns. Between calls, neither exceeds its
 	// bound.
-	byPattern map[string]wishes
+	byPattern map[string]wantsBySource
 	bytes     int
-	widening  widening
+	// widening says which tokens have become wildcards. It has been applied to all patterns in byPattern.
+	widening widening
 
-	// hasSentList is set once the other end has been sent a complete list, so that it needs only the changes. sent then
-	// has the filters that it knows, and changed the patterns in which byPattern may differ from sent.
+	// hasSentList is set once the other end has been sent a complete list, so that it needs only the changes.
 	hasSentList bool
-	sent        map[string]mqtt.Want
-	changed     map[string]bool
+	// sent has the filters that the other end knows. It is valid only while hasSentList is set.
+	sent map[string]mqtt.Want
+	// changed has the patterns whose entries in byPattern and in sent may differ.
+	changed map[string]bool
 }
 
 // Reset forgets all filters, and that the other end knows any.
 func (f *OutgoingFilters) Reset() {
-	*f = OutgoingFilters{byPattern: map[string]wishes{}}
+	*f = OutgoingFilters{byPattern: map[string]wantsBySource{}, changed: map[string]bool{}}
 }
 
 // SetForSessions replaces what the sessions want of a valid pattern. It reports whether that has exceeded a bound, so
 // that filters were widened.
+//
+// If the pattern falls under a widened filter, the call can only add to what is wanted. That filter may stand for other
+// patterns too, which are still wanted, so it stays until Reset.
 func (f *OutgoingFilters) SetForSessions(pattern string, want mqtt.Want) (widened bool) {
-	pattern, isMerged := f.widening.apply(pattern)
+	pattern, isWidened := f.widening.apply(pattern)
 	w := f.byPattern[pattern]
-	if isMerged {
-		want |= w.sessions // the pattern stands for several filters, and one must not withdraw what the others want
+	if isWidened {
+		want |= w.sessions
 	}
 	w.sessions = want
 	f.put(pattern, w)
@@ -83,18 +92,18 @@ func (f *OutgoingFilters) AddForCatalog(pattern string, want mqtt.Want) (widened
 
 // ClearCatalog withdraws all that the catalog wants, so that the caller can add it anew.
 func (f *OutgoingFilters) ClearCatalog() {
-	for pattern, w := range f.byPattern { // order-free: each by itself
-		f.put(pattern, wishes{sessions: w.sessions})
+	for pattern, w := range f.byPattern { // order-free: each entry is updated independently
+		f.put(pattern, wantsBySource{sessions: w.sessions})
 	}
 }
 
 // put replaces the entry of a pattern, or removes it if nobody wants anything.
-func (f *OutgoingFilters) put(pattern string, w wishes) {
+func (f *OutgoingFilters) put(pattern string, w wantsBySource) {
 	if _, known := f.byPattern[pattern]; known {
 		f.bytes -= len(pattern)
 		delete(f.byPattern, pattern)
 	}
-	if w.union() != 0 {
+	if w.union() != wantedByNobody {
 		f.bytes += len(pattern)
 		f.byPattern[pattern] = w
 	}
@@ -103,7 +112,8 @@ func (f *OutgoingFilters) put(pattern string, w wishes) {
 	}
 }
 
-// widenToBounds widens the filters until they are within the bounds, and reports whether they were not.
+// widenToBounds widens the filters until they are within the bounds, and reports whether it has widened any. The loop
+// ends, because the last resort of widening is the single filter ">".
 func (f *OutgoingFilters) widenToBounds() (widened bool) {
 	for len(f.byPattern) > FiltersMax || f.bytes > FilterBytesMax {
 		f.hasSentList = false // most patterns are about to change, so the other end gets a complete list again
@@ -116,13 +126,13 @@ func (f *OutgoingFilters) widenToBounds() (widened bool) {
 // widenOneToken turns one more token into a wildcard, and merges the filters that become equal.
 func (f *OutgoingFilters) widenOneToken() {
 	former := f.byPattern
-	f.widening.extend(slices.Sorted(maps.Keys(former)))
+	f.widening.extend(slices.Sorted(maps.Keys(former))) // chooses the token in which the patterns differ most
 
-	f.byPattern, f.bytes = map[string]wishes{}, 0
-	for pattern, w := range former { // order-free: only bits are added
+	f.byPattern, f.bytes = map[string]wantsBySource{}, 0
+	for pattern, w := range former { // order-free: a union does not depend on the order
 		pattern, _ = f.widening.apply(pattern)
 		other := f.byPattern[pattern]
-		f.put(pattern, wishes{sessions: w.sessions | other.sessions, catalog: w.catalog | other.catalog})
+		f.put(pattern, wantsBySource{sessions: w.sessions | other.sessions, catalog: w.catalog | other.catalog})
 	}
 }
 
@@ -141,8 +151,8 @@ func (f *OutgoingFilters) TakeFrame() (_ Frame, due bool) {
 	return Frame{Kind: FiltersFrame, Filters: changes}, len(changes) > 0
 }
 
-// takeDifferences returns the filters for those patterns of which the other end knows something else, and counts them
-// as sent.
+// takeDifferences compares some patterns with what the other end knows. It returns the filters that differ, and counts
+// them as sent.
 func (f *OutgoingFilters) takeDifferences(patterns []string) (differences []mqtt.LinkFilter) {
 	for _, pattern := range patterns {
 		want := f.byPattern[pattern].union()
@@ -150,7 +160,7 @@ func (f *OutgoingFilters) takeDifferences(patterns []string) (differences []mqtt
 			continue
 		}
 		differences = append(differences, mqtt.LinkFilter{Pattern: pattern, Want: want})
-		if want == 0 {
+		if want == wantedByNobody {
 			delete(f.sent, pattern)
 		} else {
 			f.sent[pattern] = want

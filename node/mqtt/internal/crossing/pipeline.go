@@ -13,7 +13,11 @@ import (
 // The destination has to get each message once and in order, although any attempt may fail or go unanswered. So a
 // pipeline keeps each message until the destination has committed it, and offers (sends) it again after a failure. That
 // is safe because the message has a position, its number in the sender's queue, and the destination skips positions
-// that it already has. A committed message is settled: it leaves the pipeline, and may be acknowledged to its sender.
+// that it already has. A committed message is settled: it leaves the pipeline. A message may be in the pipelines of
+// several destinations, and is acknowledged to its sender when all of them have settled it.
+//
+// A message at QoS 0 is the exception. It has no position, so the destination could not recognize a duplicate. The
+// pipeline offers such a message once, and settles it without waiting for an answer.
 //
 // Waiting for an answer to each message would be slow, so messages are offered in batches, several of which may be in
 // flight. Each offer names the message before it, and the destination refuses a message whose predecessor it lacks.
@@ -21,7 +25,7 @@ import (
 // answer.
 //
 // A failure does not say which message has caused it. So the pipeline then offers its first message alone, and doubles
-// the number in flight after each success:
+// the number in flight after each success. The positions have gaps, because a destination wants only some messages:
 //
 //	offered    answer
 //	4, 7, 9    failure
@@ -29,7 +33,15 @@ import (
 //	7, 9       failure
 //	7          failure, which can only be due to 7
 
-// Pipeline holds the messages of an Inbox that one destination has yet to commit. The zero value is ready to use.
+// Pipeline holds the messages that one destination has yet to commit. The caller adds them with Add, calls Offer
+// whenever Due is true, and reports what becomes of each batch:
+//
+//	the destination has committed the batch    Succeeded
+//	the batch has failed                       Rewind
+//	one message will never be accepted         SoleCauseOfFailure to identify it, and then Skip in place of Rewind
+//	the destination has been replaced          Restart
+//
+// The zero value is ready to use.
 type Pipeline struct {
 	// items are the messages that the destination has not confirmed, oldest first. items[:inFlight] have been offered,
 	// and await an answer.
@@ -39,10 +51,10 @@ type Pipeline struct {
 	items    []*Item
 	inFlight int
 	batches  []batch
-	// inFlightMax bounds inFlight after a failure, and is otherwise unlimited. Nothing is offered before the monotonic
-	// time retryAt.
+	// inFlightMax bounds inFlight after a failure. At other times it is the constant unlimited.
 	inFlightMax int
-	retryAt     int64
+	// retryAt is the monotonic time before which nothing is offered.
+	retryAt int64
 	// waitingSince is the monotonic time of the last success, or of the first offer if none has succeeded since the
 	// pipeline was empty.
 	waitingSince int64
@@ -65,9 +77,9 @@ type batch struct {
 	count int
 }
 
-// Add appends an item. Its Inbox does not acknowledge the item until the pipeline has settled it.
+// Add appends an item. The item is not acknowledged to its sender until the pipeline has settled it.
 func (p *Pipeline) Add(it *Item) {
-	it.countPipeline(+1)
+	it.retain()
 	p.items = append(p.items, it)
 }
 
@@ -95,49 +107,50 @@ func (p *Pipeline) Due(now int64) bool {
 // Offer calls offer for each item of the next batch. It passes batchID with the item that must ask for an answer, and
 // NoBatch with the others. The caller reports that answer by Succeeded or Rewind, but not during this call. Due must be
 // true.
-//
-// The destination could not recognize the repetition of an item without a position. So such an item is offered once,
-// and is then settled.
 func (p *Pipeline) Offer(now int64, batchID uint64, offer func(it *Item, batchID uint64)) {
 	assert.True(p.Due(now) && batchID != NoBatch, "a batch is offered when it is due, and has an id")
-	end := len(p.items)
+	start, end := p.inFlight, len(p.items)
 	if p.inFlightMax != unlimited {
 		end = min(end, p.inFlightMax)
 	}
-	asksForAnswer := p.lastWithPosition(p.inFlight, end)
+	next := p.items[start:end]
 
-	// The loop compacts the items as it goes: items[:kept] are those with a position, which stay in flight.
-	kept := p.inFlight
-	for i := p.inFlight; i < end; i++ {
-		it := p.items[i]
-		it.After = marks.Position{} // the first item needs no predecessor, because all earlier ones are settled
-		if kept > 0 {
-			it.After = p.items[kept-1].At
-		}
-		if i == asksForAnswer {
+	answerIndex, predecessor := lastWithPosition(next), p.lastInFlight()
+	for i, it := range next {
+		it.After = predecessor
+		if i == answerIndex {
 			offer(it, batchID)
 		} else {
 			offer(it, NoBatch)
 		}
-
 		if it.HasPosition() {
-			p.items[kept] = it
-			kept++
+			predecessor = it.At
 		} else {
-			it.countPipeline(-1)
+			it.release()
 		}
 	}
-	p.items = slices.Delete(p.items, kept, end)
 
-	if count := kept - p.inFlight; count > 0 {
-		p.addBatch(batch{id: batchID, count: count}, now)
+	// Only the items with a position stay in the pipeline, and await the answer.
+	awaiting := slices.DeleteFunc(p.items[start:end], func(it *Item) bool { return !it.HasPosition() })
+	p.items = slices.Delete(p.items, start+len(awaiting), end)
+	if len(awaiting) > 0 {
+		p.addBatch(batch{id: batchID, count: len(awaiting)}, now)
 	}
 }
 
-// lastWithPosition returns the index of the last item in items[from:to] that has a position, or -1.
-func (p *Pipeline) lastWithPosition(from, to int) int {
-	for i := to - 1; i >= from; i-- {
-		if p.items[i].HasPosition() {
+// lastInFlight returns the position of the last item in flight. If none is in flight, it returns the zero position: all
+// earlier items are settled, so the next one needs no predecessor.
+func (p *Pipeline) lastInFlight() marks.Position {
+	if p.inFlight == 0 {
+		return marks.Position{}
+	}
+	return p.items[p.inFlight-1].At
+}
+
+// lastWithPosition returns the index of the last item that has a position, or -1.
+func lastWithPosition(items []*Item) int {
+	for i, it := range slices.Backward(items) {
+		if it.HasPosition() {
 			return i
 		}
 	}
@@ -162,7 +175,8 @@ func (p *Pipeline) find(batchID uint64) int {
 func (p *Pipeline) Awaits(batchID uint64) bool { return p.find(batchID) >= 0 }
 
 // SoleCauseOfFailure returns the item that must have caused the failure of a batch, or nil if several items may have.
-// The batch has to be the oldest in flight, and to consist of that item.
+// The batch has to be the oldest in flight, and to consist of that item. Call it before Rewind or Skip, which forget
+// the batch.
 func (p *Pipeline) SoleCauseOfFailure(batchID uint64) *Item {
 	if p.find(batchID) == 0 && p.batches[0].count == 1 {
 		return p.items[0]
@@ -186,8 +200,15 @@ func (p *Pipeline) Succeeded(batchID uint64, now int64) {
 	assert.True(p.inFlight >= 0, "the items of a batch are in flight", uint64(count))
 	p.settle(count, now)
 
+	if p.inFlightMax != unlimited {
+		p.relaxBound()
+	}
+}
+
+// relaxBound doubles the bound that a failure has set, or lifts it once the pipeline has recovered.
+func (p *Pipeline) relaxBound() {
 	p.inFlightMax *= 2
-	if hasRecovered := p.inFlightMax >= recoveredInFlight || p.Empty(); hasRecovered {
+	if p.inFlightMax >= recoveredInFlight || p.Empty() {
 		p.inFlightMax = unlimited
 	}
 }
@@ -199,10 +220,10 @@ func (p *Pipeline) Skip(now int64) {
 	p.settle(1, now)
 }
 
-// settle removes the first count items, and lets their Inbox acknowledge them.
+// settle removes the first count items, so that this pipeline no longer holds up their acks.
 func (p *Pipeline) settle(count int, now int64) {
 	for _, it := range p.items[:count] {
-		it.countPipeline(-1)
+		it.release()
 	}
 	clear(p.items[:count])
 	p.items, p.waitingSince = p.items[count:], now

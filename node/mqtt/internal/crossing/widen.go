@@ -16,28 +16,32 @@ import (
 //	devices.all           -->    devices.all
 //
 // The site then sends a little more than is wanted, but never less, and "devices.17.reading" still stays off the link.
-// If the list is still too long, another token is widened, and as a last resort everything becomes ">".
 //
-// Nothing counts the filters that a widened filter stands for, so it stays until OutgoingFilters.Reset.
+// The caller repeats two steps until the list is short enough: widening.extend chooses one more token, and
+// widening.apply rewrites each filter. As a last resort, every filter becomes ">".
+//
+// A widened filter is not removed when its originals are, because it has no reference count. It stays until the caller
+// builds a new list.
 
-// column names the token at one index in all patterns of one shape. A shape is a first token and a number of tokens. In
-// the example above, the column is {first: "devices", index: 1, tokens: 3}. A pattern of another shape, such as
-// "devices.all", is not affected by it.
+// column names the token at one index in all patterns of one shape. Patterns have the same shape if they agree in their
+// first token, in their number of tokens, and in whether they end in ">". In the example above, the column is
+// {first: "devices", index: 1, tokenCount: 3}, which does not affect "devices.all".
 type column struct {
-	// first is the first token of those patterns. It is empty if index is 0.
-	first         string
-	index, tokens int
+	// first is the first token of the patterns. It is empty in a column with index 0, which spans all first tokens.
+	first             string
+	index, tokenCount int
 	// openEnded is set if the patterns end in ">".
 	openEnded bool
 }
 
 // columnOf returns the column of a token, and reports whether that may become a wildcard.
 func columnOf(tokens []string, index int) (_ column, mayWiden bool) {
-	c := column{index: index, tokens: len(tokens), openEnded: tokens[len(tokens)-1] == ">"}
+	c := column{index: index, tokenCount: len(tokens), openEnded: tokens[len(tokens)-1] == ">"}
 	if index > 0 {
 		c.first = tokens[0]
 	}
-	// In MQTT, a wildcard in the first place matches no topic that begins with "$".
+	// In MQTT, a wildcard in the first place matches no topic that begins with "$", so widening would lose those
+	// topics.
 	hiddenFromWildcards := index == 0 && tokens[0][0] == '$'
 	return c, tokens[index] != ">" && !hiddenFromWildcards
 }
@@ -48,14 +52,14 @@ const columnsMax = 256
 // widening says which tokens are replaced by wildcards. The zero value replaces none.
 type widening struct {
 	columns map[column]bool
-	// matchesEverything is set once no further column can be widened, or columnsMax are. Every pattern then becomes
-	// ">".
+	// matchesEverything is set once no further column can be widened, or the number of columns has reached
+	// columnsMax. Every pattern then becomes ">".
 	matchesEverything bool
 }
 
-// apply returns a pattern with wildcards in the widened columns. isMerged reports whether other patterns may have the
-// same result.
-func (w *widening) apply(pattern string) (_ string, isMerged bool) {
+// apply returns a pattern with wildcards in the widened columns. isWidened reports whether the pattern has any such
+// column, so that the result may stand for other patterns too.
+func (w *widening) apply(pattern string) (_ string, isWidened bool) {
 	if w.matchesEverything {
 		return ">", true
 	}
@@ -63,22 +67,25 @@ func (w *widening) apply(pattern string) (_ string, isMerged bool) {
 		return pattern, false
 	}
 
+	// The first token is part of the name of the other columns, so widening it puts the pattern into new columns.
+	// Suppose that extend has chosen {first: "a", index: 1}, then {index: 0}, and then {first: "*", index: 2}. The
+	// three steps turn a.b.c into a.*.c, then into *.*.c, and then into *.*.*.
 	tokens := strings.Split(pattern, ".")
-	widen := func(index int) {
+	underOwnFirst := w.widenRange(tokens, 1, len(tokens))
+	first := w.widenRange(tokens, 0, 1)
+	underWildcard := w.widenRange(tokens, 1, len(tokens))
+	return strings.Join(tokens, "."), underOwnFirst || first || underWildcard
+}
+
+// widenRange puts a wildcard in the place of each of tokens[from:to] that is in a widened column, and reports whether
+// there was such a token.
+func (w *widening) widenRange(tokens []string, from, to int) (isWidened bool) {
+	for index := from; index < to; index++ {
 		if c, mayWiden := columnOf(tokens, index); mayWiden && w.columns[c] {
-			tokens[index], isMerged = "*", true
+			tokens[index], isWidened = "*", true
 		}
 	}
-	// A column is named by the first token of its patterns, and that token may itself be widened. A column may have
-	// been chosen before that, as "devices", or afterwards, as "*". So the first loop works from the back and ends with
-	// the first token, and the second loop tries the others again.
-	for index := len(tokens) - 1; index >= 0; index-- {
-		widen(index)
-	}
-	for index := 1; index < len(tokens); index++ {
-		widen(index)
-	}
-	return strings.Join(tokens, "."), isMerged
+	return isWidened
 }
 
 // extend widens one more column. patterns are the present ones, to which the widening so far has been applied.
@@ -96,13 +103,13 @@ func (w *widening) extend(patterns []string) {
 
 // variety describes the tokens in one column: the distinct ones, and the total length of all.
 type variety struct {
-	tokens map[string]bool
-	bytes  int
+	distinct map[string]bool
+	bytes    int
 }
 
 // exceeds reports whether widening this column would save more than widening the other.
 func (v *variety) exceeds(other *variety) bool {
-	return cmp.Or(cmp.Compare(len(v.tokens), len(other.tokens)), cmp.Compare(v.bytes, other.bytes)) > 0
+	return cmp.Or(cmp.Compare(len(v.distinct), len(other.distinct)), cmp.Compare(v.bytes, other.bytes)) > 0
 }
 
 // mostVariedColumn returns the column with the most distinct tokens, because widening that one merges the most
@@ -119,15 +126,15 @@ func mostVariedColumn(patterns []string) (best column, found bool) {
 				continue
 			}
 			if varieties[c] == nil {
-				varieties[c] = &variety{tokens: map[string]bool{}}
+				varieties[c] = &variety{distinct: map[string]bool{}}
 			}
 			v := varieties[c]
-			v.tokens[token] = true
+			v.distinct[token] = true
 			v.bytes += len(token)
 			if v.exceeds(bestVariety) {
-				best, bestVariety = c, v
+				best, bestVariety, found = c, v, true
 			}
 		}
 	}
-	return best, bestVariety.bytes > 0
+	return best, found
 }

@@ -14,15 +14,21 @@ import (
 // The messages that a sender has in flight delay all other traffic on the link, such as requests and PINGs. A window
 // that is too large thus stalls a slow link, and one that is too small wastes a fast link. So the window is sized to
 // what the link has lately carried in one round trip plus delayTarget. At 32 kB/s and a round trip of 100 ms, that is
-// 32 kB/s * 0.6 s = 19 kB. On a fast link, the window reaches mqtt.LeafWindowBytesMax after a few round trips.
+// 32 kB/s * 0.6 s = 19 kB. The window begins at its minimum of 16 KiB. On a fast link, it reaches its maximum of 1 MiB
+// after a few round trips.
+//
+// Messages and acks name a position in the sender's queue, which is a run and a number. The queue begins a new run
+// after a restart, for example, and its numbers keep rising across runs. With A:7, A:8 and B:9 in flight, an ack for
+// B:9 covers all three. An ack for C:9 covers nothing, because the run C may belong to an earlier queue, whose numbers
+// mean other messages.
 
 const (
 	// delayTarget is how long the window may delay other traffic.
 	delayTarget = 500 * time.Millisecond
 	// growthMax is how many times the window may exceed what one round trip has carried. A modem may pass a short burst
-	// at once.
+	// at once, so one measurement can overstate the link's rate by far.
 	growthMax = 4
-	// decayDivisor lets an ack that comes in time shrink the window by an eighth at most.
+	// decayDivisor limits how fast the window shrinks while acks arrive within the target delay: by an eighth for each.
 	decayDivisor = 8
 	// fastestByte and slowestByte bound the time that a byte is expected to take, at 256 and at 8 kbit/s.
 	fastestByte = time.Second / (32 << 10)
@@ -38,7 +44,7 @@ type Window struct {
 	ackedBytes int64
 	// shortestTrip is the shortest time that an ack has taken, or 0. It estimates the round trip of the idle link.
 	shortestTrip time.Duration
-	// bytes is the size that resize has last computed.
+	// bytes is the size that resize has last computed, or 0. The method Bytes raises it to the minimum.
 	bytes int64
 	// ackedAt is the monotonic time of the last ack that covered a message. perByte is the time that each byte took in
 	// the round trip of that message, or 0 before the first ack.
@@ -62,18 +68,8 @@ func (w *Window) Sent(at marks.Position, bytes int, now int64) {
 
 // Settle handles a cumulative ack, and resizes the window. It returns the number of the last message that the ack
 // covers, or 0 if it covers none that is in flight.
-//
-// A position is a number within a run, which names one sequence of numbers. An ack for a run that was not sent here
-// covers nothing: it may belong to an earlier queue, whose numbers mean other messages.
 func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
-	// The ack covers the messages up to the last that has its run and at most its number, including earlier ones of
-	// other runs.
-	count := 0
-	for i := 0; i < len(w.inFlight) && w.inFlight[i].at.Number <= through.Number; i++ {
-		if w.inFlight[i].at.Run == through.Run {
-			count = i + 1
-		}
-	}
+	count := w.countCovered(through)
 	if count == 0 {
 		return 0
 	}
@@ -93,6 +89,20 @@ func (w *Window) Settle(through marks.Position, now int64) (number uint64) {
 	return last.at.Number
 }
 
+// countCovered returns how many of the messages in flight an ack covers. It finds the newest message of the ack's run
+// whose number the ack has reached. All messages that were sent before that one are covered too, whatever their run.
+func (w *Window) countCovered(through marks.Position) (count int) {
+	for i, sent := range w.inFlight {
+		if sent.at.Number > through.Number {
+			break
+		}
+		if sent.at.Run == through.Run {
+			count = i + 1
+		}
+	}
+	return count
+}
+
 // resize computes the window from one measurement: carried bytes were acknowledged while one message took its round
 // trip.
 func (w *Window) resize(carried int64, took time.Duration) {
@@ -103,12 +113,16 @@ func (w *Window) resize(carried int64, took time.Duration) {
 	// At the measured rate, the link carries carriedInTarget within the delay that we allow ourselves.
 	target := w.shortestTrip + delayTarget
 	carriedInTarget := carried * int64(target/time.Microsecond) / int64(took/time.Microsecond)
-	fitting := min(carriedInTarget, growthMax*carried+mqtt.LeafWindowBytesMin)
+
+	// Adding the minimum lets the window grow beyond its minimum even if the measurement has only a few bytes.
+	growthLimit := growthMax*carried + mqtt.LeafWindowBytesMin
+	size := min(carriedInTarget, growthLimit)
 	if took <= target {
-		// The sender may just have had little to send, so the window falls slowly.
-		fitting = max(fitting, w.bytes-w.bytes/decayDivisor)
+		// The link is not congested. The sender may just have had little to send, so the window falls slowly.
+		decayFloor := w.bytes - w.bytes/decayDivisor
+		size = max(size, decayFloor)
 	}
-	w.bytes = min(fitting, mqtt.LeafWindowBytesMax)
+	w.bytes = min(size, mqtt.LeafWindowBytesMax)
 }
 
 // Bytes returns the size that the window should have.

@@ -23,6 +23,15 @@ func (ls *ledStream) memoryBounds() (refusing mqtt.MemoryBound, pool mqtt.Pool, 
 	return refusing, mqtt.Pool{End: max(share+half-others.memory, 0), Size: half}, atMost - others.memory
 }
 
+// queueMemoryLimit returns the memory at which the queues of clients are full. isLimited is false if the server has no memory limit.
+func (ls *ledStream) queueMemoryLimit() (bytes int64, isLimited bool) {
+	if ls.leader.Step.Budget <= 0 {
+		return 0, false
+	}
+	refusing, _, _ := ls.memoryBounds()
+	return refusing.Bytes, true
+}
+
 // arrears is the memory that the longest queues have to give up for imports.
 type arrears struct {
 	bytes int64
@@ -50,7 +59,7 @@ func (ls *ledStream) boundMemory(b *mqtt.Batch, stores bool, imports int) {
 // shorten proposes that the longest queues pay the arrears.
 func (ls *ledStream) shorten() {
 	a, now := &ls.arrears, ls.leader.Step.Mono
-	if a.bytes == 0 || a.proposed || now < a.planAt || !ls.controllable() {
+	if a.bytes == 0 || a.proposed || now < a.planAt || !ls.canProposeControl() {
 		return
 	}
 
@@ -64,5 +73,5 @@ func (ls *ledStream) shorten() {
 	}
 
 	a.bytes, a.proposed = max(a.bytes-plan.Bytes, 0), true
-	ls.control(plan.Control, func() { a.proposed = false })
+	ls.proposeControl(plan.Control, func() { a.proposed = false })
 }

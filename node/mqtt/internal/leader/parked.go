@@ -12,20 +12,29 @@ import (
 // This file keeps the queues of parked MQTT messages from overflowing.
 //
 // If a stream does not take a message that has crossed a link (a leaf connection), the receiving server parks the
-// message: it stores the message in a queue for that stream in the session table, and acknowledges it to the sender
-// (leafqueue/parking.go). The sender then deletes its copy, so a queue of parked messages must never overflow. The
-// leader prevents that by slowing the inflow in three stages:
+// message: it stores the message in a queue for that stream, and acknowledges it to the sender. The sender then deletes
+// its copy, so a queue of parked messages must not overflow.
+//
+// These queues are in the session table, the replicated state of an account's MQTT sessions. The leader of that table
+// (a ledStream) measures them, and reports to each server with links through its channel to that server (an
+// attachment). The inflow is slowed in three stages:
 //
 //	the queue has used   stage     and then
-//	1/4 of its bound     slow      the gateways ask the senders to keep the stream's messages, until the queue is empty
-//	2/4 of its bound     stalled   the gateways park no more, so a link that still brings such messages waits
+//	1/4 of its bound     slow      the servers ask the senders to keep the stream's messages, until the queue is empty
+//	2/4 of its bound     stalled   the servers park no more, so a link that still brings such messages waits
 //	3/4 of its bound     overfull  the leader refuses to park, and the senders repeat those messages later
 //
-// The gateways are the servers with the links. They learn of a stage one commit late, and meanwhile each of many links
-// may bring a burst of messages. That is why the leader itself has to refuse in the last stage.
+// The servers learn of a stage one commit late, and meanwhile each of many links may bring a burst of messages. That is
+// why the leader itself has to refuse in the last stage.
 //
-// The queues of all streams share one bound equally. For example, with 1,200 MB of room, leaf queues may hold 400 MB
-// (leafroom.go). A single queue then reaches the first stage at 100 MB, and each of two queues at 50 MB.
+// The exception is a stream of another account that imports the messages. A refusal holds up the whole link, which
+// another account must not be able to do. So the leader never refuses for such a stream, whose queue drops messages
+// when it is full.
+//
+// A queue has three bounds: on its length, its storage and its memory. The queues of all streams together may use a
+// third of the storage that is free or taken by queued messages, and divide that equally. With 1,200 MB, a single queue
+// has a bound of 400 MB and becomes slow at 100 MB, and each of two queues becomes slow at 50 MB. They divide the
+// memory equally too.
 
 // The stages, in quarters of a queue's bound.
 const (
@@ -42,8 +51,7 @@ type parkedStreams struct {
 	scratch gatewaywire.ParkedStreams
 }
 
-// measureParked brings parkedStreams.latest up to date for a session table that this server leads (a ledStream), and
-// reports whether it has changed.
+// measureParked brings parkedStreams.latest up to date, and reports whether it has changed.
 func (ls *ledStream) measureParked() (changed bool) {
 	parked, table := &ls.parked, ls.group.Stream.MQTT()
 	next := &parked.scratch
@@ -54,9 +62,10 @@ func (ls *ledStream) measureParked() (changed bool) {
 
 	for queue := range table.ParkedQueues() {
 		quarters := ls.quartersUsed(queue, int64(len(next.All)))
-		// A queue stays slow until it is empty. Otherwise the filters at all senders would change with every few
-		// messages.
+		// A queue stays slow until it is empty. Otherwise the senders would be told to stop and to resume with every
+		// few messages.
 		isSlow := quarters >= slowQuarters || slices.Contains(parked.latest.Slow, queue.Stream)
+		// Older servers do not know the slow stage, so it is used only once the whole cluster is upgraded.
 		if isSlow && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
 			next.Slow = append(next.Slow, queue.Stream)
 		}
@@ -72,46 +81,54 @@ func (ls *ledStream) measureParked() (changed bool) {
 	return true
 }
 
-// quartersUsed returns how many whole quarters of its bound a queue has used. A queue has bounds on its length, its
-// storage and its memory, and the nearest counts. queueCount is the number of queues that share the storage and the
-// memory.
+// quartersUsed returns how many whole quarters of its bound a queue has used. Of the three bounds, the one that is
+// closest to being reached decides. queueCount is the number of queues that share the storage and the memory.
 func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
-	storage, memory := int64(math.MaxInt64), int64(math.MaxInt64)
-	if ls.group.Account != nil {
-		storage = ls.storageForQueues() / leafRoomShare
-	}
-	if hasMemoryLimit := ls.leader.Step.Budget > 0; hasMemoryLimit {
-		bound, _, _ := ls.memoryBounds()
-		memory = bound.Bytes
-	}
-
 	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
 	messages := int64(queue.Messages)
 	return max(
 		quarters(messages, int64(queue.MessagesMax)),
-		quarters(queue.Bytes, storage/queueCount),
-		quarters(messages*mqtt.BytesPerMessage, memory/queueCount),
+		quarters(queue.Bytes, ls.parkedStorageMax()/queueCount),
+		quarters(messages*mqtt.BytesPerMessage, ls.parkedMemoryMax()/queueCount),
 	)
 }
 
-// parkedStreamOf returns the stream for which an operation parks a message, or "" for any other operation.
-func parkedStreamOf(op *mqtt.Op) string {
-	if op.Kind == mqtt.Park {
-		return op.Leaf.Stream
+// parkedStorageMax returns the storage that all queues of parked messages may use together.
+func (ls *ledStream) parkedStorageMax() int64 {
+	if ls.group.Account == nil {
+		return math.MaxInt64 // the limits are not known without the account
 	}
-	return ""
+	return ls.queueRoom() / leafBoundDivisor
 }
 
-// overfillsParked reports whether so many more bytes would make the queue of a stream overfull. stream is a result of
-// parkedStreamOf.
-func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
-	// A refusal holds up the whole link. A stream of an importing account must not be able to do that, so its queue
-	// drops messages instead.
-	if stream == "" || mqtt.IsImporterStream(stream) {
-		return false
+// parkedMemoryMax returns the memory that all queues of parked messages may use together.
+func (ls *ledStream) parkedMemoryMax() int64 {
+	if bytes, isLimited := ls.queueMemoryLimit(); isLimited {
+		return bytes
+	}
+	return math.MaxInt64
+}
+
+// refusesToPark reports whether so many more bytes would make the queue of a stream overfull.
+func (ls *ledStream) refusesToPark(stream string, bytes int64) bool {
+	if mqtt.IsImporterStream(stream) {
+		return false // another account must not be able to hold up the link
 	}
 
-	queue, queueCount := mqtt.ParkedQueue{MessagesMax: mqtt.LeafQueueMax}, int64(1) // as for a stream that has no queue yet
+	queue, queueCount := ls.parkedQueueOf(stream)
+	// The table does not show the messages that are proposed and not yet applied. All of them may be for this queue.
+	proposedBytes := ls.room.storing
+	if queue.Bytes+proposedBytes == 0 {
+		return false // the first message may have any size, or a large message could never pass
+	}
+	queue.Bytes += proposedBytes + bytes
+	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
+}
+
+// parkedQueueOf returns the size of a stream's queue, and the number of all queues including that one. A stream that
+// has no queue yet counts as having an empty one.
+func (ls *ledStream) parkedQueueOf(stream string) (queue mqtt.ParkedQueue, queueCount int64) {
+	queue, queueCount = mqtt.ParkedQueue{MessagesMax: mqtt.LeafQueueMax}, 1
 	table := ls.group.Stream.MQTT()
 	for existing := range table.ParkedQueues() {
 		if existing.Stream == stream {
@@ -120,25 +137,19 @@ func (ls *ledStream) overfillsParked(stream string, bytes int64) bool {
 			queueCount++
 		}
 	}
-	// The table does not show what is proposed and not yet applied. All of that may be for this queue.
-	queue.Bytes += ls.room.storing
-	if queue.Bytes == 0 {
-		return false // an empty queue takes a message of any size, or a large message could never pass
-	}
-	queue.Bytes += bytes
-	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
+	return queue, queueCount
 }
 
-// reportParkedStreams tells the gateway of one server, to which an attachment leads, which streams have parked
-// messages, if that has changed. It must precede the confirmation of the operations that have parked them. Otherwise
-// the gateway would take a stream's queue for empty, and let later messages overtake the parked ones.
+// reportParkedStreams tells one server which streams have parked messages, if that has changed. The report must precede
+// the confirmation of the operations that have parked the messages. Otherwise the server would take a stream's queue
+// for empty, and let later messages overtake the parked ones.
 func (a *attachment) reportParkedStreams() {
 	ls := a.stream
 	if ls.group.Stream.MQTT() == nil {
 		return
 	}
 	if ls.measureParked() {
-		ls.markBusy() // other attachments may have had their turn in this flush already
+		ls.markBusy() // asks for another round of reports, because other servers may just have got the old measurement
 	}
 	if latest := &ls.parked.latest; !latest.Equal(&a.parkedSent) {
 		a.parkedSent = *latest

@@ -175,7 +175,7 @@ func (ls *ledStream) makeRoom(bytes int64, imported bool) {
 	// A plan starts from the applied state, so it includes those that are under way. Another is of use only if it can go further.
 	covered := short.bytes <= r.freeing || r.evictions > 0 && bytes == 0
 	spared := short.headroom / sparedShare
-	if covered || int64(stream.Bytes()) <= spared || !ls.controllable() {
+	if covered || int64(stream.Bytes()) <= spared || !ls.canProposeControl() {
 		return
 	}
 
@@ -199,7 +199,7 @@ func (ls *ledStream) makeRoom(bytes int64, imported bool) {
 	r.evictions++
 	r.freeing = plan.Bytes
 	r.diskFullAt = 0
-	ls.control(plan.Control, func() {
+	ls.proposeControl(plan.Control, func() {
 		r.evictions--
 		r.freeing = max(r.freeing-plan.Bytes, 0)
 		if r.evictions == 0 {

@@ -40,6 +40,7 @@ type ledStream struct {
 
 	interest      leafInterest
 	leafEvictions leafEvictions
+	stripping     stripping
 	parked        parkedStreams
 
 	// loggedSeries is the last mqtt.Refusal.Series that the log has.
@@ -179,7 +180,7 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			}
 		}
 		*op = mqtt.Op{}
-		if b.Full = ls.overfillsParked(parksFor, int64(stored)); !b.Full {
+		if b.Full = parksFor != "" && ls.refusesToPark(parksFor, int64(stored)); !b.Full {
 			ls.evictFromLeafQueues(int64(stored))
 			b.Full = stored > 0 && (ls.full(expected, imports > 0) || ls.lacksStorageForLeafQueues(stored-expected))
 		}
@@ -205,13 +206,21 @@ func (ls *ledStream) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			ls.group.Replica.Proposals.Reserve(min(stored, 1))
 		}
 		if selects {
-			ls.interest.lastFilterProposal = ls.group.Replica.Proposals.Newest()
+			ls.stripping.lastFilterProposal = ls.group.Replica.Proposals.Newest()
 		}
 		ls.addWork(work)
 		b.First += count
 		ops = ops[end:]
 	}
 	return nil
+}
+
+// parkedStreamOf returns the stream for which an operation parks a message, or "" for any other operation.
+func parkedStreamOf(op *mqtt.Op) string {
+	if op.Kind == mqtt.Park {
+		return op.Leaf.Stream
+	}
+	return ""
 }
 
 // withoutPayloads shortens the operations of a batch that is Full, so that devices which repeat refused messages do not use up the log's

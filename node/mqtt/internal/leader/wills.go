@@ -89,7 +89,7 @@ func (ls *ledStream) forbids(s *mqtt.Session) bool {
 }
 
 func (ls *ledStream) withdrawWill(s *mqtt.Session) {
-	if !ls.controllable() {
+	if !ls.canProposeControl() {
 		return
 	}
 
