@@ -13,6 +13,7 @@ import (
 // A queue outlasts its links, and has two states:
 //
 //	disconnected --linkUp--> connected --linkDown--> disconnected
+//	                         connected --linkUp----> connected      (a new link replaces one that seemed alive)
 //
 // While the queue is connected, one server of this system (a gateway) sends its messages over the link, and the queue
 // takes every message that the far end has any use for. While it is disconnected, it takes only durable messages: those
@@ -25,36 +26,30 @@ import (
 
 // linkUp gives the queue to a connection of a gateway, and begins to send. login describes the far end as it is now.
 //
-// The outcome is Done, except for the first connection after this system has been restored from a backup. That one gets
-// Resumed, with the number of queued messages as the token, so that the gateway can warn that the far end may have got
-// them before.
-func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (_ Outcome, token uint64) {
+// It reports whether this is the first link since this system was restored from a backup.
+func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (isFirstSinceRestore bool) {
 	q.session.markChanged()
 	if q.session.Connected() {
-		// The new link has come up before the old one was found dead. That is no outage, so no message becomes
-		// DelayedByOutage.
+		// The new link has come up before the old one was found dead, so there was no outage.
 		q.evictConnection()
 	} else if q.hasHadOutage() {
+		// The messages up to here have waited out the outage, and are too old for clean sessions at the far end.
 		q.delayedThroughSeq = q.session.table.stream.LastSeq()
 	}
 
-	q.resend.expectMarks()
+	q.resend.expectMarks() // the far end has to report anew which messages it has received
 	q.changeLogin(login)
 	q.attach(g, conn)
 
-	// The order of these calls is the order in which messages get their turn on the link: the few messages of
-	// low-volume publishers, such as alarms, then the backlog, and then the retained values that the far end has
-	// missed.
-	q.sendLowVolumeFirst()
-	q.advance()
-	q.enqueueRetainedSuccessors()
-	q.resendRetained()
+	// The order of these calls is the order in which messages get their turn on the link.
+	q.sendAheadOfBacklog()        // the messages of publishers that say little, such as alarms
+	q.advance()                   // the backlog
+	q.enqueueRetainedSuccessors() // the retained messages that have replaced ones in the backlog
+	q.resendRetained()            // the other retained messages that the far end has missed
 
-	if q.restored {
-		q.restored = false
-		return Resumed, uint64(q.session.messageCount())
-	}
-	return Done, noToken
+	isFirstSinceRestore = q.restored
+	q.restored = false
+	return isFirstSinceRestore
 }
 
 // hasHadOutage reports whether a disconnected queue has lost an earlier link. The opposite is a queue that has just
@@ -62,13 +57,13 @@ func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (_ Out
 func (q *leafQueue) hasHadOutage() bool { return q.session.connections > 0 || q.restored }
 
 // evictConnection takes the queue away from the connection that has it, and tells that connection's gateway. The
-// unacknowledged messages stay, and the next connection sends them again.
+// unacknowledged messages stay, and the next connection sends them again. The caller has to call attach next.
 func (q *leafQueue) evictConnection() {
 	s, former := &q.session, q.session.gateway
 	former.notify(Notice{Outcome: TakenOver, Op: former.Applied, Conn: s.conn})
-	s.wake()
+	s.wake() // has the gateway look at that connection
 	delete(former.sessions, s.conn)
-	s.withdrawOffers()
+	s.withdrawOffers() // the messages in flight count as not yet sent
 }
 
 // changeLogin records the new description of the far end, and reacts to what has changed since the last link.
@@ -77,7 +72,7 @@ func (q *leafQueue) changeLogin(login *LeafLogin) {
 		q.resend.planResendFrom(firstSeq) // retained values that were forbidden may be permitted now
 	}
 	if login.isRebuildOf(&q.farEnd) {
-		q.waitForMissingStreams() // the far end has lost its disk, so its streams are missing until an operator restores them
+		q.beginWaitForStreams() // the far end has lost its disk, so its streams are missing until an operator restores them
 	}
 
 	// The table lists the queues for hubs apart from those for leaf nodes, and the far end may have changed its role.
@@ -90,42 +85,58 @@ func (q *leafQueue) changeLogin(login *LeafLogin) {
 // attach makes a connection the owner of the queue. The window starts small, because the speed of the link is not known
 // yet.
 func (q *leafQueue) attach(g *Gateway, conn ident.Conn) {
+	// The run is a part of the identity of each message that is first sent on this link.
 	q.currentRun = runOf(g)
 
 	s := &q.session
-	s.gateway, s.conn, g.sessions[conn] = g, conn, s
+	s.gateway, s.conn = g, conn
+	g.sessions[conn] = s
 	s.connections++
 	s.expiry, s.endAt, s.leftAt = NeverExpires, 0, 0 // cancels the expiry that began when the link went down
 	s.window.Resize(leafWindowDeliveries, LeafWindowBytesMin)
 }
 
-// linkDown prepares the queue for an outage, after its connection has ended. The queue forgets the filters and the
+// linkDown prepares the queue for an outage, once the caller has disconnected it. The queue forgets the filters and the
 // messages that matter only while the link is up. A queue that is left with nothing gets an expiry interval, from which
 // the caller plans its removal.
 func (q *leafQueue) linkDown() {
 	assert.True(!q.session.Connected(), "a leaf queue whose link is down has no gateway", q.session.serial)
 
-	// A disconnected queue takes a new retained message only if that is durable, so the others are sent afterwards.
+	// A disconnected queue takes a new retained message only if that is durable. The others are sent when the link
+	// returns.
 	t := q.session.table
 	q.resend.planResendFrom(t.stream.LastSeq() + 1)
 
-	for _, filter := range slices.Clone(q.session.subscriptions) {
-		q.setFilter(filter.Filter.Pattern, filter.want&wantedDurably)
+	for _, sub := range slices.Clone(q.session.subscriptions) {
+		q.setFilter(sub.Filter.Pattern, sub.want&wantedDurably)
 	}
 	q.slowStreams.names = ""
-	q.dropBestEffort()
+	q.dropBestEffortIfDue()
 
 	q.session.expiry = NeverExpires
 	if isUnused := q.session.messageCount() == 0 && len(q.session.subscriptions) == 0; isUnused {
-		q.session.expiry = q.kind.idleExpiry()
+		q.session.expiry = q.idleExpiry()
 	}
 }
 
-// applyIdleLeaf stops a disconnected queue from taking new messages, by removing all its filters. A gateway asks for
-// this when the far end is linked but cannot use queues, and so gets the messages directly. The messages that are
+// idleExpiry returns how many seconds the queue outlives its connection if it has neither messages nor filters.
+func (q *leafQueue) idleExpiry() uint32 {
+	switch {
+	case q.isParked():
+		return 0 // a queue for a full local stream is simply created again when it is needed
+	case q.farEnd.weDial():
+		return NeverExpires // the systems that we dial are few, because each is in our configuration
+	}
+	return idleLeafExpiry // any number of sites may have dialed us once and never again
+}
+
+// stopTakingMessages stops a disconnected queue from taking new messages, by removing all its filters. A gateway asks
+// for this when the far end is linked but cannot use queues, and so gets the messages directly. The messages that are
 // already queued stay, in case the far end can take them later.
-func (q *leafQueue) applyIdleLeaf() {
-	q.bestEffortCount = 0 // prevents a search by dropBestEffort, to which no message would seem durable without the filters
+func (q *leafQueue) stopTakingMessages() {
+	// Without filters no message looks durable, so dropBestEffortIfDue would delete them all. It runs only if this
+	// count is positive.
+	q.bestEffortCount = 0
 	q.setFilters(&LeafArgs{IsCompleteList: true})
 }
 

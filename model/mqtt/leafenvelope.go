@@ -20,8 +20,9 @@ import (
 //
 // For example, a device publishes at the site north, and a session at the site south subscribes:
 //
-//	north ---------------> hub -------------------------------> south
-//	Origin 0   no flags    FromLeafNode    BetweenLeafNodes     FromHub|FromSibling
+//	                    north ---------> hub -------------------> south
+//	Origin              0                FromLeafNode             FromHub|FromSibling
+//	flags on the link         none             BetweenLeafNodes
 //
 // The encodings are part of the log format and of the protocol between systems.
 
@@ -33,22 +34,24 @@ type Origin uint8
 const (
 	// FromHub says that the message has come from a hub. It goes to no further hub.
 	FromHub Origin = 1 << iota
-	// FromLeafNode says that the message has come from a leaf node. It goes to no leaf node that is isolated.
+	// FromLeafNode says that the message has come from a leaf node. It goes to no leaf node that an operator has
+	// isolated from the others.
 	FromLeafNode
 	// FromSibling says that a hub has passed the message on from another of its leaf nodes.
 	FromSibling
-	// onlyCopy says that no link of this account would bring the message again if this system lost it. Either a leaf
-	// node without sessions of its own has posted it here, or it has come over the link of another account.
+	// onlyCopy marks a retained message as data of this system, which a restore must not overwrite, because no link of
+	// this account would bring it again. Either a leaf node without MQTT sessions has handed it to this system, or it
+	// has come over the link of another account.
 	onlyCopy
 
-	// unknownOrigin is for a message that is imported from another system by an unknown way. To be safe, it has the
-	// restrictions of both FromHub and FromLeafNode.
+	// unknownOrigin is for an imported message that is only for this account's own clients, and whose way here is not
+	// recorded. To be safe, it goes neither to hubs nor to isolated leaf nodes.
 	unknownOrigin Origin = FromHub | FromLeafNode
 )
 
 // fromOtherLeafNode reports whether a message that goes on to a leaf node has come from another leaf node.
 func (o Origin) fromOtherLeafNode() bool {
-	// With both of these bits, the origin may be unknownOrigin, which is not taken for a leaf node.
+	// FromLeafNode counts only without FromHub, because both together may be unknownOrigin.
 	fromOwnLeafNode := o&(FromHub|FromLeafNode) == FromLeafNode
 	return fromOwnLeafNode || o&FromSibling != 0
 }
@@ -60,16 +63,17 @@ type EnvelopeFlags uint8
 // The bits of EnvelopeFlags.
 const (
 	// BetweenLeafNodes is set for a message that a hub passes from one leaf node to another. Streams do not get it from
-	// the queue, but only as the plain NATS message that crosses while both links are up.
+	// the queue, so a hub need not keep each site's readings for the streams of all other sites. They get only the live
+	// message, the unconfirmed NATS message that also crosses while both links are up.
 	BetweenLeafNodes EnvelopeFlags = 1 << iota
 	// DelayedByOutage is set for a message that has waited in a queue while a link was down. Clean sessions do not get
-	// it.
+	// it, because they may not have existed when it was published.
 	DelayedByOutage
-	// ResentRetained is set for a retained value that is sent only because the far end may lack it. Streams do not get
-	// it.
+	// ResentRetained is set for a retained message that is sent only because the far end may lack it. Streams do not
+	// get it, because nobody has just published it.
 	ResentRetained
-	// ReplacedRetained is set for a message with the retain flag that is no longer the value of its topic. It is
-	// delivered, but not retained.
+	// ReplacedRetained is set for a message with the retain flag whose topic has got a newer retained message since. It
+	// is delivered, but not retained.
 	ReplacedRetained
 
 	// FlagsKeptOnRelay are the bits that a message keeps on further links.
@@ -81,32 +85,53 @@ const (
 
 // LinkEnvelope is what accompanies a message on a link.
 type LinkEnvelope struct {
-	// Offer.At is the message's position in the sender's queue, or zero for a message at QoS 0 that was in no queue.
-	// The receiving server adds Offer.After, the position of the message that has to be taken before this one.
+	// Offer has two positions, At and After. A position is a number that a message keeps however often it is sent. At
+	// is the message's own position in the sender's queue, or zero for a message at QoS 0 that was in no queue. After
+	// is added by the receiving server, and names the message that has to be taken before this one.
 	marks.Offer
 	// Publisher is a hash of the client that has published the message. The receiver keeps the messages of one
 	// publisher in order.
 	Publisher uint32
 	Flags     EnvelopeFlags
-	// Version is that of the topic's value at the sender. It is set only with the retain flag.
+	// Version is that of the topic's latest retained message at the sender. It is set only with the retain flag.
 	Version Version
+}
+
+// EnvelopeOf returns the envelope for a message that a leaf queue is sending. s is the queue's session, and subject is
+// that of the message.
+func (t *Table) EnvelopeOf(s *Session, d *Delivery, subject []byte) LinkEnvelope {
+	_, publisher := s.leaf.orderKeys(d.Seq)
+	envelope := LinkEnvelope{Publisher: uint32(publisher), Flags: EnvelopeFlags(d.EnvelopeFlags)}
+	envelope.At = s.leaf.position(d)
+	if d.Seq <= s.leaf.delayedThroughSeq {
+		envelope.Flags |= DelayedByOutage
+	}
+	if d.Retain && len(subject) > 0 { // the subject is empty if the message is no longer stored
+		envelope.describeRetained(d.Seq, t.retained.Latest(subject))
+	}
+	return envelope
 }
 
 // Append appends the encoding of the envelope.
 func (e *LinkEnvelope) Append(dst []byte) []byte {
-	dst = append(e.After.Append(e.At.Append(dst)), byte(e.Flags))
-	return e.Version.Append(binary.AppendUvarint(dst, uint64(e.Publisher)))
+	dst = e.At.Append(dst)
+	dst = e.After.Append(dst)
+	dst = append(dst, byte(e.Flags))
+	dst = binary.AppendUvarint(dst, uint64(e.Publisher))
+	return e.Version.Append(dst)
 }
 
 // ReadLinkEnvelope decodes the output of LinkEnvelope.Append.
 func ReadLinkEnvelope(r *fields.Reader) LinkEnvelope {
 	return LinkEnvelope{
-		Offer: marks.Offer{At: marks.ReadPosition(r), After: marks.ReadPosition(r)},
-		Flags: EnvelopeFlags(r.Byte()) & allEnvelopeFlags, Publisher: uint32(r.Uvarint()), Version: ReadVersion(r),
+		Offer:     marks.Offer{At: marks.ReadPosition(r), After: marks.ReadPosition(r)},
+		Flags:     EnvelopeFlags(r.Byte()) & allEnvelopeFlags,
+		Publisher: uint32(r.Uvarint()),
+		Version:   ReadVersion(r),
 	}
 }
 
-// Has reports whether any of some flags is set.
+// Has reports whether at least one of the given flags is set.
 func (f EnvelopeFlags) Has(flags EnvelopeFlags) bool { return f&flags != 0 }
 
 // HasPosition reports whether the message has a position in the sender's queue. A message at QoS 0 that was in no queue

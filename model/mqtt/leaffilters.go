@@ -19,29 +19,39 @@ import (
 //	status       WantedWhileLinked   a clean session        forgotten
 //
 // A message at QoS 1 or 2 that matches one of the first two filters is called durable, because the queue keeps it
-// through an outage.
+// through an outage. There is one exception: the filter of a stream does not count for a message that a hub passes
+// from one site to another.
 //
 // The first list on each link is complete, and later lists may have only the changes. A filter travels as a LinkFilter.
-// The queue stores it as a Subscription of its session, so that the table can match filters like any subscriptions.
+// A leaf queue is implemented as an MQTT session whose client is the far end, so it stores each filter as a
+// Subscription, and messages are matched against filters as against any subscriptions.
 
-// unwanted is the Want of a pattern for which a queue has no filter.
+// unwanted is the Want without any bits, which stands for nobody.
 const unwanted = 0
 
 // Want returns who at the far end wants the messages of a filter. It is zero for the subscription of a client.
 func (sub *Subscription) Want() Want { return sub.want }
 
-// applySetFilters applies the operation SetLeafFilters, by which a gateway passes on a list of filters from the far
-// end. It records the filters, and then sends whatever they have unblocked.
+// applySetFilters applies the operation SetLeafFilters, which brings a list of filters and some news from the far end.
+// It records the filters, and then sends whatever they have unblocked.
 func (q *leafQueue) applySetFilters(args *LeafArgs) {
 	hadSlowStreams := q.slowStreams.any()
 	q.setFilters(args)
-	q.updateMissingStreams(args.Filters) // a stream that was missing may have been restored
-	q.checkMarks(args.ReceivedPositions) // the far end may turn out to have lost retained messages
-	q.overtakeSlowStreams(hadSlowStreams, args.Filters)
+
+	// The queue holds back the messages for a stream that the far end has lost, until the stream's filter returns.
+	q.endWaitForRestoredStreams(args.Filters)
+	// The far end reports what it has received. If it has lost retained messages, they are sent again.
+	q.checkMarks(args.ReceivedPositions)
+
+	// The queue also holds back the messages for a stream that is far behind, and lets the others pass them.
+	if hadSlowStreams {
+		q.advance() // such a stream may have caught up
+	}
+	q.overtakeSlowStreams(args.Filters)
 }
 
-// setFilters records a list of filters from the far end. A complete list (args.IsCompleteList) replaces all former
-// filters.
+// setFilters records a list of filters from the far end, and the names of its slow streams. A complete list
+// (args.IsCompleteList) replaces all former filters.
 func (q *leafQueue) setFilters(args *LeafArgs) {
 	t := q.session.table
 	q.session.markChanged()
@@ -69,24 +79,24 @@ func (q *leafQueue) removeFiltersExcept(list []LinkFilter) {
 	for _, filter := range list {
 		listed[filter.Pattern] = true
 	}
-	for _, filter := range slices.Clone(q.session.subscriptions) {
-		if !listed[filter.Filter.Pattern] {
-			q.setFilter(filter.Filter.Pattern, unwanted)
+	for _, sub := range slices.Clone(q.session.subscriptions) {
+		if !listed[sub.Filter.Pattern] {
+			q.setFilter(sub.Filter.Pattern, unwanted)
 		}
 	}
 }
 
 // setFilter records who wants the messages of a pattern at the far end. With unwanted, it removes the filter.
 func (q *leafQueue) setFilter(pattern string, want Want) {
-	filter := &Subscription{Filter: Filter{Pattern: pattern}, want: want, session: &q.session}
+	sub := &Subscription{Filter: Filter{Pattern: pattern}, want: want, session: &q.session}
 	if want.Has(wantedDurably) {
-		filter.Options.QoS = 1 // only for operators, who see the filter as a subscription
+		sub.Options.QoS = 1 // only for operators, who see the filter as a subscription
 	}
 
-	at, existed := q.session.findSubscription(filter.Filter)
+	at, existed := q.session.findSubscription(sub.Filter)
 	if existed {
 		former := q.session.subscriptions[at]
-		if former.want == want && former.Options == filter.Options {
+		if former.want == want && former.Options == sub.Options {
 			return
 		}
 		former.unindex()
@@ -94,10 +104,10 @@ func (q *leafQueue) setFilter(pattern string, want Want) {
 	}
 
 	// A client's subscription would be refused if the table is over StateBytesMax. A filter is not, because the far end
-	// could not be told. The gateway bounds the number of filters instead.
+	// could not be told. The server with the link bounds the number of filters instead.
 	if want != unwanted {
-		q.session.subscriptions = slices.Insert(q.session.subscriptions, at, filter)
-		filter.index()
+		q.session.subscriptions = slices.Insert(q.session.subscriptions, at, sub)
+		sub.index()
 	}
 }
 
@@ -124,10 +134,11 @@ func (q *leafQueue) hasFilterFor(m *Queued, wants Want) bool {
 	return slices.ContainsFunc(t.leafQueues.routesFor(m.Seq), func(r *route) bool { return q.wantInRoute(r).Has(wants) })
 }
 
-// wantInRoute returns the Want of this queue's filter in a route, or unwanted if it has none there. A route is the
-// table's index entry for one pattern, and lists the filters of all queues with that pattern.
+// wantInRoute returns the Want of this queue's filter for one pattern, or unwanted if it has none. r is the index entry
+// that lists the filters of all queues with that pattern.
 func (q *leafQueue) wantInRoute(r *route) Want {
-	if at := r.find(&q.session); at < len(r.members) && r.members[at].session == &q.session {
+	at := r.find(&q.session) // where the queue's filter is, or would be inserted
+	if at < len(r.members) && r.members[at].session == &q.session {
 		return r.members[at].want
 	}
 	return unwanted
@@ -136,14 +147,13 @@ func (q *leafQueue) wantInRoute(r *route) Want {
 // isDurable reports whether the far end needs a message of the queue even after an outage, by the filters that the
 // queue has now.
 func (q *leafQueue) isDurable(m *Queued) bool {
-	wants := q.durableWantsFor(m)
+	wants := q.wantsThatKeep(m)
 	return wants != unwanted && q.hasFilterFor(m, wants)
 }
 
-// durableWantsFor returns who would have to ask for a queued message to make it durable. Nobody can if the message was
-// published at QoS 0, or if it is a retained value that is only sent again in case the far end lacks it
-// (leafresend.go).
-func (q *leafQueue) durableWantsFor(m *Queued) Want {
+// wantsThatKeep returns the kinds of receivers whose filters make a queued message durable. There are none for a
+// message at QoS 0, or for an old retained message that is sent again in case the far end lacks it.
+func (q *leafQueue) wantsThatKeep(m *Queued) Want {
 	if isResent(m) || m.PublishedAtQoS0 {
 		return unwanted
 	}
@@ -152,4 +162,4 @@ func (q *leafQueue) durableWantsFor(m *Queued) Want {
 
 // isOwedToStreams reports whether a queued message is of a kind that streams at the far end get from the queue. It does
 // not check that any stream has asked for the subject.
-func (q *leafQueue) isOwedToStreams(m *Queued) bool { return q.durableWantsFor(m).Has(WantedByStream) }
+func (q *leafQueue) isOwedToStreams(m *Queued) bool { return q.wantsThatKeep(m).Has(WantedByStream) }

@@ -16,15 +16,18 @@ import (
 //
 //	what has changed    for example              the evidence that is needed
 //	the name            a new container          the JetStream domain is the same, and the queue is not connected
-//	the user            new credentials          the site remembers its last link, and may read the whole queue
+//	the user            new credentials          the site shows that it had the last link, and may read the whole queue
 //	the data directory  a restore on a new disk  its streams come from a backup, and the queue is not connected
 //
 // A server without a configured name makes up a new one at each start. For such a site, the JetStream domain stands in
-// for the name.
+// for the name, and so may change as a name may.
 //
 // For example, the sites north and south are installed from one image and share a user. When south first connects, it
 // looks like north under a new name. But north's queue is connected, so south gets a queue of its own. From then on,
 // each site matches its own queue exactly.
+//
+// Two other kinds of queues have simpler rules (findWithoutIdentity): the queue for a system that we dial, and the
+// queue in which arrived messages wait for room in a local stream.
 
 // find returns the queue for a login, which describes a far end or names a local stream. It returns nil if there is
 // none.
@@ -44,9 +47,11 @@ func (set *leafQueues) find(login *LeafLogin) *leafQueue {
 // findWithoutIdentity finds the queue for a system that we dial, for a site that is known only by its
 // LeafLogin.SystemHash, or for a local stream (whose hash is 0).
 //
-// A system that we dial is named by a remote, an entry in our configuration. The remote's queue goes to whichever
-// system answers there. If an operator has edited the remote's addresses, the queue is still found as long as the
-// account has no other remote.
+// It does not look at LeafLogin.Identity, and takes the first of three matches:
+//
+//  1. The queue has the same SystemHash.
+//  2. We dial by the same remote, an entry in our configuration. Its queue goes to whichever system answers there.
+//  3. The account has only one remote, whose addresses an operator may have edited.
 func findWithoutIdentity(queues []*leafQueue, login *LeafLogin) *leafQueue {
 	sameSystem := func(q *leafQueue) bool { return q.farEnd.SystemHash == login.SystemHash }
 	sameRemote := func(q *leafQueue) bool { return login.weDial() && q.farEnd.RemoteID == login.RemoteID }
@@ -61,8 +66,8 @@ func findSite(queues []*leafQueue, site *LeafLogin) *leafQueue {
 		firstWhere(queues, site.isUnchangedOwnerOf),
 		firstWhere(queues, site.isOwnerBySystemHash),
 		firstWhere(queues, site.isRenamedOwnerOf),
-		findFormerUser(queues, site),
-		findFormerDirectory(queues, site),
+		findAfterUserChange(queues, site),
+		findAfterDirectoryChange(queues, site),
 	)
 }
 
@@ -95,13 +100,13 @@ func (l *LeafLogin) hasUserOf(q *leafQueue) bool {
 	if same := l.agreementWith(&q.farEnd); !same.user {
 		return false
 	}
-	return l.Identity.hasOwnUser() || l.Permissions.mayTakeOver(q)
+	return l.Identity.hasNamedUser() || l.Permissions.mayTakeOver(q)
 }
 
-// findFormerUser returns the queue that a site has had under another user, or nil. Clones of one disk may differ in
+// findAfterUserChange returns the queue that a site has had under another user, or nil. Clones of one disk may differ in
 // nothing but their users, so the site has to show that it is the very system that had the queue last
 // (leafhistory.go).
-func findFormerUser(queues []*leafQueue, site *LeafLogin) *leafQueue {
+func findAfterUserChange(queues []*leafQueue, site *LeafLogin) *leafQueue {
 	var candidates []*leafQueue
 	for _, q := range queues {
 		if site.mayDifferOnlyInUserFrom(&q.farEnd) {
@@ -136,25 +141,34 @@ func (l *LeafLogin) hadLastLinkOf(q *leafQueue, isOnlyCandidate bool) bool {
 	return now.hasCountedLinkOf(former) && !q.session.Connected() && isOnlyCandidate
 }
 
-// findFormerDirectory returns the queue that a site has had with another data directory, or nil.
+// findAfterDirectoryChange returns the queue that a site has had with another data directory, or nil.
 //
 // A site that has been restored from a backup gets its queue back. A site on an empty disk does not, because it has
-// neither sessions nor streams, and would discard the messages. A site that has gone back to a release without queues
-// reports no directory at all. It finds its queue too, but only so that the hub can stop filling it.
-func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
-	id := &login.Identity
-	keepsNoQueues := !id.hasDirectory() && id.HasConfiguredName
-	mayHaveFormerQueue := id.Restored || keepsNoQueues
-	if !mayHaveFormerQueue {
+// neither sessions nor streams, and would discard the messages.
+func findAfterDirectoryChange(queues []*leafQueue, site *LeafLogin) *leafQueue {
+	id := &site.Identity
+	// A site that has gone back to a release without queues reports no directory at all. If it has a lasting name, it
+	// finds its queue too, so that the hub can stop filling that queue.
+	isDowngraded := !id.hasDirectory() && id.HasConfiguredName
+	if !id.Restored && !isDowngraded {
 		return nil
 	}
-	if !id.hasOwnUser() {
+	if !id.hasNamedUser() {
 		return nil // with another directory, only the user could show that this is the same site
 	}
 
-	var newest *leafQueue // the queues of leaf nodes are ordered by age, so the last match is the newest
+	q := newestWithNameAndUser(queues, site)
+	if q != nil && q.session.Connected() {
+		return nil // the original site is still running beside its restored copy
+	}
+	return q
+}
+
+// newestWithNameAndUser returns the newest queue that has recorded the site's name and user, or nil. The queues are
+// ordered by age.
+func newestWithNameAndUser(queues []*leafQueue, site *LeafLogin) (newest *leafQueue) {
 	for _, q := range queues {
-		same := login.agreementWith(&q.farEnd)
+		same := site.agreementWith(&q.farEnd)
 		if !same.nameOrDomain() || !same.user {
 			continue
 		}
@@ -162,9 +176,6 @@ func findFormerDirectory(queues []*leafQueue, login *LeafLogin) *leafQueue {
 			return nil // several unnamed sites match, and any of them may be the one that was restored
 		}
 		newest = q
-	}
-	if newest != nil && newest.session.Connected() {
-		return nil // the original site is still running beside its restored copy
 	}
 	return newest
 }

@@ -7,26 +7,27 @@ import (
 	"weir/model/mqtt/internal/codec"
 )
 
-// This file lets a hub tell a site that has got new credentials from a clone of that site's disk.
+// This file lets a hub distinguish a site that has got new credentials from a clone of that site's disk.
 //
 // A hub keeps a queue of MQTT messages for each site that dials it. When a site arrives with a known name and data
 // directory but another user, there are two explanations. Either an operator has changed the site's credentials, and
 // the site has to keep its queue. Or a second machine was installed from an image of the site's disk, and must not take
 // the first one's messages.
 //
-// To settle this, a site reports its LinkHistory on each link: which server processes it is running, and how many links
-// it has had before. The hub remembers the last report. A process that was running then is proof of the same site.
-// After a restart, the count has to do:
+// To settle this, a site reports its LinkHistory on each link, which is one lifetime of its leaf connection. The
+// history says which server processes the site is running, and how many links it has had before. The hub remembers the
+// last report. If a process from that report is still running, the site is the same.
 //
-//	                                    reports   the hub last heard   verdict
-//	an image is taken after 4 links
-//	the site links again                4         3                    same user, so no doubt
-//	the site restarts with a new user   5         4                    it remembers the last link: same site
-//	or a clone of the image starts      4         4                    it does not: a clone, with its own queue
+// After a restart, only the count is left as evidence: the same site reports more earlier links than the hub last
+// heard. Suppose that an image is taken after 4 links. The site then links again, and reports 4. Later, a system with a
+// new user reports:
+//
+//	5 earlier links  Its disk has counted the last link, so it is the same site.
+//	4 earlier links  Its disk has missed the last link, so it is a clone, and gets a queue of its own.
 //
 // leaffind.go has all the rules for finding a site's queue.
 
-// reportedProcesses is how many of its servers a site names. A larger cluster is recognized by some of them.
+// reportedProcesses is how many of its servers a site names at most. A larger cluster reports only the first eight.
 const reportedProcesses = 8
 
 // noProcess marks an unused element of LinkHistory.Processes.
@@ -35,18 +36,19 @@ const noProcess = 0
 // LinkHistory is what a site reports of its past and its present. It is zero if the site reports nothing, as Weir
 // 0.14.0 does.
 type LinkHistory struct {
-	// EarlierLinks is how often the site has connected its own queue for the hub before this link.
+	// EarlierLinks is how many links to the hub the site has had before this one. The site keeps a queue for the hub
+	// too, and stores the count with that queue.
 	EarlierLinks uint64
 	// Processes are digests of the ids of the site's running servers, followed by zeros. A server has a new id at each
 	// start.
 	Processes [reportedProcesses]uint64
 }
 
-// NewLinkHistory returns the LinkHistory of a site whose running servers have some ids.
+// NewLinkHistory returns the LinkHistory of a site whose running servers have the given ids.
 func NewLinkHistory(earlierLinks uint64, serverIDs []string) LinkHistory {
 	h := LinkHistory{EarlierLinks: earlierLinks}
 	for i, id := range serverIDs[:min(len(serverIDs), reportedProcesses)] {
-		h.Processes[i] = max(codec.HashBytes([]byte(id)), noProcess+1)
+		h.Processes[i] = max(codec.HashBytes([]byte(id)), noProcess+1) // a digest must not look unused
 	}
 	return h
 }
@@ -80,7 +82,8 @@ func ReadLinkHistory(r *fields.Reader) LinkHistory {
 	return h
 }
 
-// LinksSoFar returns how often the queue for a far end has been connected, or 0 if there is no such queue.
+// LinksSoFar returns how often the queue for a far end has been connected, or 0 if there is no such queue. A site
+// reports this number as EarlierLinks.
 func (t *Table) LinksSoFar(login *LeafLogin) uint64 {
 	if q := t.leafQueues.find(login); q != nil {
 		return q.session.connections

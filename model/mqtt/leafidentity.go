@@ -16,37 +16,48 @@ import (
 //	arriving    north   bob     7f3a
 //	agreement   yes     no      yes
 //
-// leaffind.go decides which agreements are enough to give the site its former queue.
+// The facts arrive in a LeafLogin, the description of the far end that a server writes to the log when a connection
+// comes up. leaffind.go decides which agreements are enough to give the site its former queue.
+//
+// The same facts serve a site in two ways: to keep a message from returning to the hub that has sent it (FarSystemID),
+// and to notice that its hub has lost its disk (isRebuildOf).
 
-// LeafIdentity is what a far end is known by, apart from its name (LeafLogin.Name). It is zero while the cluster's
-// version is older than rules.MQTTSitesKeepQueues.
+// LeafIdentity is what a far end is known by, apart from its name (LeafLogin.Name). It is zero until the cluster has
+// been upgraded to version 18.
 type LeafIdentity struct {
 	// Account is a digest of the account at the far end. It is 0 only in the zero LeafIdentity.
 	Account uint64
 	// User is a digest of the user of the connection. It is 0 for all users whom an auth callout has admitted without
 	// naming them.
 	User uint64
-	// Directory is a digest of the far end's data directory, or 0 if the far end keeps no queues.
+	// Directory is a digest of the id of the far end's data directory or cluster. A copy of the disk has the same id.
+	// Directory is 0 if the far end keeps no queues.
 	Directory uint64
 	// Domain is its JetStream domain.
 	Domain string
-	// HasConfiguredName is set if LeafLogin.Name has been configured, and Restored if a stream of the far end comes
-	// from a backup.
-	HasConfiguredName, Restored bool
-	// History tells a site with a new user from a clone of its disk.
+	// HasConfiguredName is set if an operator has chosen LeafLogin.Name. Otherwise the name changes at each start.
+	HasConfiguredName bool
+	// Restored is set if a stream of the far end comes from a backup.
+	Restored bool
+	// History has the far end's running servers and its number of earlier connections. These distinguish a site with a
+	// new user from a clone of its disk.
 	History LinkHistory
 }
 
 // known reports whether there is an identity at all.
 func (id *LeafIdentity) known() bool { return id.Account != 0 }
 
-// hasOwnUser reports whether the user tells this far end from others.
-func (id *LeafIdentity) hasOwnUser() bool   { return id.User != 0 }
+// hasNamedUser reports whether the user has a name, by which it can be distinguished from other users.
+func (id *LeafIdentity) hasNamedUser() bool { return id.User != 0 }
+
 func (id *LeafIdentity) hasDirectory() bool { return id.Directory != 0 }
 
 func (id *LeafIdentity) append(dst []byte) []byte {
-	dst = fields.AppendText(codec.AppendUvarints(dst, id.User, id.Account, id.Directory), id.Domain)
-	return id.History.Append(fields.AppendBool(fields.AppendBool(dst, id.HasConfiguredName), id.Restored))
+	dst = codec.AppendUvarints(dst, id.User, id.Account, id.Directory)
+	dst = fields.AppendText(dst, id.Domain)
+	dst = fields.AppendBool(dst, id.HasConfiguredName)
+	dst = fields.AppendBool(dst, id.Restored)
+	return id.History.Append(dst)
 }
 
 func readLeafIdentity(r *fields.Reader) LeafIdentity {
@@ -61,9 +72,9 @@ func readLeafIdentity(r *fields.Reader) LeafIdentity {
 	}
 }
 
-// FarSystemID returns a number that identifies the far end as a whole, whichever of its accounts and users a link is
-// for. It keeps a message that one account has got from a hub from going back to that hub through another account. The
-// result is 0 if the far end's data directory is not known.
+// FarSystemID returns a number that identifies the far end as a whole, or 0 if its data directory is not known. Suppose
+// that the accounts A and B both have links to one hub, and that B imports messages from A. Both links have the same
+// FarSystemID, so B does not send the hub a message that A has got from there.
 func (l *LeafLogin) FarSystemID() uint64 {
 	id := &l.Identity
 	if !id.hasDirectory() {
@@ -71,8 +82,10 @@ func (l *LeafLogin) FarSystemID() uint64 {
 	}
 
 	const (
-		neverZero = 1 // is set in each result, because 0 stands for an unknown system
-		ofDomain  = 0 // a third input, so that a domain does not hash like a name with the same text
+		// Each result has this bit, because 0 stands for an unknown system.
+		neverZero = 1
+		// This extra input keeps a domain from hashing like a name with the same text.
+		ofDomain = 0
 	)
 	if !id.HasConfiguredName {
 		return codec.Hash(id.Directory, codec.HashBytes([]byte(id.Domain)), ofDomain) | neverZero
@@ -85,7 +98,8 @@ func (l *LeafLogin) FarSystemID() uint64 {
 type agreement struct {
 	// name is set if both logins have the same configured name, and unnamed if neither login has a configured name.
 	name, unnamed bool
-	// Each of these is set if both logins have the same value. An unknown directory equals no other.
+	// Each of these is set if both logins have the same value. Two users without names agree, because a site with such
+	// a user has to match itself. An unknown directory agrees with no other.
 	user, directory, domain bool
 }
 
@@ -114,6 +128,8 @@ func (same agreement) nameOrDomain() bool {
 // isRebuildOf reports whether a far end seems to be the former far end of its queue, set up anew on an empty disk. The
 // queue then holds back messages until an operator has restored the streams there (leafawait.go).
 func (l *LeafLogin) isRebuildOf(former *LeafLogin) bool {
+	// SystemHash covers the user and the account as well as the directory, so a new hash alone does not prove a new
+	// disk.
 	hasOtherData := l.SystemHash != former.SystemHash && !l.agreementWith(former).directory
 	// A system with another configured name is a different one, such as a standby hub, and is not expected to get the
 	// former one's streams.

@@ -1,13 +1,8 @@
 package mqtt
 
-import (
-	"slices"
+import "slices"
 
-	"weir/model/mqtt/internal/retained"
-	"weir/model/rules"
-)
-
-// This file answers questions about the leaf queues of a table, for monitoring and for the servers that have the links.
+// This file answers questions about the leaf queues in a Table, the replicated state of an account's MQTT sessions.
 // Nothing here changes the table.
 //
 // A leaf queue keeps MQTT messages for the system at the far end of a leaf connection (a link), and is stored as a
@@ -17,16 +12,16 @@ import (
 type LeafInfo struct {
 	// Name is that of the far end's cluster or server when the link was last up.
 	Name string
-	// Dialed is set if this system dials the far end. Lasting is set if the far end wants messages while the link is
-	// down.
-	Dialed, Lasting bool
-	// Stream is set instead of those three for a parked queue. Its messages have crossed, and wait for room in that
-	// stream.
+	// Dialed is set if this system dials the far end.
+	Dialed bool
+	// Lasting is set if the far end has asked for messages to be queued while the link is down.
+	Lasting bool
+	// Stream is set only for a parked queue, and names the stream. The three fields above are then zero.
 	Stream string
-	// Bound is the number of waiting messages beyond which the oldest are dropped at present, whatever storage and
-	// memory allow.
+	// Bound is how many messages may wait at present. A lack of storage or memory may drop messages sooner.
 	Bound int
-	// Awaited is a subject of a stream that the far end had before it was rebuilt, if messages wait for such a stream.
+	// Awaited is set if the far end has lost its disk, and the queue holds back messages until a stream there has been
+	// restored. It is one subject pattern of such a stream.
 	Awaited string
 	// SlowStreams lists the streams of the far end that are so far behind that their messages wait here.
 	SlowStreams string
@@ -39,10 +34,10 @@ func (q *leafQueue) leafInfo() *LeafInfo {
 		Dialed:      q.farEnd.weDial(),
 		Lasting:     slices.ContainsFunc(q.session.subscriptions, isDurable),
 		Stream:      q.farEnd.ParkedStream,
-		Bound:       q.kind.currentLengthLimit(),
+		Bound:       q.currentLengthLimit(),
 		SlowStreams: q.slowStreams.names,
 	}
-	if q.missingStreams.any() {
+	if q.missingStreams.isWaiting() {
 		info.Awaited = q.missingStreams.patterns[0]
 	}
 	return info
@@ -59,8 +54,8 @@ func (t *Table) Leafs() (infos []SessionInfo) {
 // HasLeafQueues reports whether the table has any leaf queue.
 func (t *Table) HasLeafQueues() bool { return t.leafQueues.len() > 0 }
 
-// HasLeafQueue reports whether the table has a queue for a far end, and whether that queue goes on taking messages
-// while it is disconnected.
+// HasLeafQueue reports whether the table has a queue for the far end that a login describes. fillsDisconnected is set
+// if that queue is disconnected now, and still takes messages.
 func (t *Table) HasLeafQueue(login *LeafLogin) (exists, fillsDisconnected bool) {
 	q := t.leafQueues.find(login)
 	if q == nil {
@@ -69,35 +64,20 @@ func (t *Table) HasLeafQueue(login *LeafLogin) (exists, fillsDisconnected bool) 
 	return true, !q.session.Connected() && q.takesMessages()
 }
 
-// RelaysBetweenLinks reports whether a message that has come over one link may enter the queue of another.
+// RelaysBetweenLinks reports whether a message that has come over one link may enter the queue of another. If so, this
+// system needs messages from its links even if it has no clients.
 func (t *Table) RelaysBetweenLinks() bool {
 	set := &t.leafQueues
 	if len(set.hubs)+len(set.leafNodes) < 2 {
 		return false
 	}
-	takesFromLeafNodes := func(q *leafQueue) bool { return !q.farEnd.Isolated }
-	return len(set.hubs) > 0 || slices.ContainsFunc(set.leafNodes, takesFromLeafNodes)
-}
-
-// HasClients reports whether the table has a session that is not a leaf queue.
-func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafQueues.len() }
-
-// ServesOnlyLinks reports whether the table has no session of a client, and no retained message but those that have
-// come over links.
-func (t *Table) ServesOnlyLinks() bool {
-	isRetainedLocally := func(v *retained.Value) bool { return isOwnValue(v) && !v.Removal }
-	return !t.HasClients() && !slices.ContainsFunc(t.retained.Slots(), isRetainedLocally)
-}
-
-// IsReplaceableByRestore reports whether a restore may replace the table without losing anything. A site that has lost
-// its disk may link to its hub before it is restored, and then has a new table. That table has only what the links
-// would bring again.
-func (t *Table) IsReplaceableByRestore() bool {
-	hasOnlyLeafQueues := t.has(rules.MQTTLeafQueues) && t.leafQueues.hasLinkQueues() && !t.HasClients()
-	if !hasOnlyLeafQueues {
-		return false
+	if len(set.hubs) > 0 {
+		return true // messages may pass between a hub and the leaf nodes of this system
 	}
-	// Retained values that are only sent again are no backlog, and are not charged to the queue.
-	hasBacklog := func(q *leafQueue) bool { return q.session.charged() > 0 }
-	return !slices.ContainsFunc(t.leafQueues.all(), hasBacklog) && !slices.ContainsFunc(t.retained.Slots(), isOwnValue)
+	// All links lead to leaf nodes. An isolated leaf node gets no messages from the others.
+	takesFromLeafNodes := func(q *leafQueue) bool { return !q.farEnd.Isolated }
+	return slices.ContainsFunc(set.leafNodes, takesFromLeafNodes)
 }
+
+// HasClients reports whether the table has the session of an MQTT client. byClientID has the leaf queues too.
+func (t *Table) HasClients() bool { return len(t.byClientID) > t.leafQueues.len() }

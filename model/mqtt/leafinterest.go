@@ -11,9 +11,14 @@ import (
 // of our own clients, and on behalf of our other links, as far as messages could go on to them. For example, a hub asks
 // the site north for:
 //
-//	pattern    because                                                as
+//	pattern    because                                                the Want, a set of bits that says who is asking
+//	status     a clean session at the hub subscribes                  none: a linked site sends everything anyway
 //	alarms.*   a persistent session at the hub subscribes at QoS 1    WantedBySession
 //	orders.>   a persistent session at the site south has asked       WantedBySession
+//
+// A site asks its hub in the same way, and also for the subjects of its clean sessions, with WantedWhileLinked. What a
+// far end has asked of us is stored in our leaf queue for it. That queue is a Session, and has one Subscription for
+// each pattern.
 //
 // Thousands of clients may subscribe to one pattern, and the far end needs to hear only of the first and the last. So
 // an InterestIndex counts the subscriptions of each pattern, and notes the patterns whose answer may have changed. The
@@ -23,7 +28,8 @@ import (
 func (s *Session) isPersistent() bool { return s.expiry != 0 }
 
 // InterestIndex counts the subscriptions of clients by their patterns, and notes which patterns change. It is not
-// replicated, and exists only while a leader asks for it.
+// replicated. The leader builds it with Table.Interest, and frees it with Close. At other times the table has a nil
+// index, whose updates do nothing.
 type InterestIndex struct {
 	table     *Table
 	byPattern map[string]subscriberCount
@@ -130,32 +136,38 @@ func (x *InterestIndex) Patterns() []string {
 	return slices.Compact(patterns)
 }
 
-// WantToSend returns who wants a pattern from the far end of the leaf queue s.
+// WantToSend returns the Want that this system has to send over one link, in order to get the messages of a pattern
+// from there. s is the session of that link's leaf queue.
 func (x *InterestIndex) WantToSend(s *Session, pattern string) Want {
 	want := x.byPattern[pattern].want()
-	otherLinks := &x.table.leafQueues.routes
-	if r := otherLinks.byFilter[Filter{Pattern: pattern}]; r != nil {
-		for _, filter := range r.members {
-			want |= s.leaf.relayedWant(filter)
+	allLinks := &x.table.leafQueues.routes
+	if entry := allLinks.byFilter[Filter{Pattern: pattern}]; entry != nil {
+		for _, sub := range entry.members {
+			want |= s.leaf.relayedWant(sub)
 		}
 	}
 
 	if toLeafNode := !s.leaf.farEnd.IsHub; toLeafNode {
 		// A leaf node sends its hub everything while the link is up, so it has to learn only what to keep during an
 		// outage.
-		want &= wantedDurably
+		want &= wantedDurably // the bits of persistent sessions and of streams
 	}
 	return want
 }
 
-// relayedWant returns what to ask of this queue's far end for the sake of another link's filter.
-func (q *leafQueue) relayedWant(filter *Subscription) Want {
-	other, origin := filter.session.leaf, q.farEnd.MessageOrigin
+// relayedWant returns what to ask of this queue's far end, given that another link has asked us for sub's pattern.
+func (q *leafQueue) relayedWant(sub *Subscription) Want {
+	other := sub.session.leaf
+	origin := q.farEnd.MessageOrigin // says whether our far end's messages count as coming from a hub or a leaf node
 	if other == q || !other.acceptsOrigin(origin) {
 		return unwanted // no message from our far end could go on to that link
 	}
 	if q.farEnd.Isolated && !other.farEnd.IsHub {
 		return unwanted // an isolated leaf node learns nothing of the other leaf nodes
 	}
-	return filter.want & (durableWants(other.flagsForOrigin(origin)) | WantedWhileLinked)
+	// Only those wants are passed on that would get the message. For example, a stream at south is not owed the
+	// messages of north, so north is not asked to keep them for it.
+	flagsOnOtherLink := other.flagsForOrigin(origin)
+	eligible := durableWants(flagsOnOtherLink) | WantedWhileLinked
+	return sub.want & eligible
 }

@@ -18,35 +18,47 @@ import (
 // For example, a hub's server describes a site as {Name: "north", RemoteID: 0, IsHub: false, MessageOrigin:
 // FromLeafNode}: north has dialed us, it is our leaf node, and its messages count as coming from a leaf node.
 //
-// The encoding is part of the log format, and must stay readable.
+// A second kind of queue has no far end. A parked queue holds the messages that have arrived over links for a local
+// stream, until that stream has room. Its login has only the name of the stream.
+//
+// The encoding is part of the log format, so later releases must still decode it.
 
-// LeafLogin says which leaf queue an operation is for. It describes the system at the far end of a link, or else names
-// the stream of a parked queue.
+// LeafLogin says which leaf queue an operation is for, and what that queue may take. It has no credentials.
 type LeafLogin struct {
+	// The first fields select the queue (leaffind.go). A site that dials us is recognized by its Name and Identity. A
+	// system that we dial is recognized by its SystemHash, or else by RemoteID or IsOnlyRemote.
+
 	// Name is what the far end calls itself.
 	Name string
 	// SystemHash is a hash of the far end's user, data directory and account. It changes if any of the three does.
 	SystemHash uint64
-	// Identity has those parts one by one, so that a site keeps its queue when one of them changes.
+	// Identity has those parts one by one, so that a site keeps its queue when one of them changes. Older releases have
+	// recorded only SystemHash.
 	Identity LeafIdentity
 	// RemoteID identifies the entry of the configuration by which this system dials the far end. It is 0 if the far end
-	// dials. IsOnlyRemote is set if the account has no other such entry.
-	RemoteID     uint64
+	// dials.
+	RemoteID uint64
+	// IsOnlyRemote is set if the account has no other such entry. The queue is then found even after an operator has
+	// edited the entry.
 	IsOnlyRemote bool
+
+	// The next fields decide which messages cross the link.
+
 	// IsHub is set if the far end is the hub of this link, so that this system is its leaf node. Usually the leaf node
 	// dials, but a hub may too.
 	IsHub bool
-	// MessageOrigin is the Origin that the far end's messages get in this system.
+	// MessageOrigin marks the far end's messages as FromHub, FromLeafNode or both. That limits the links on which they
+	// may travel on.
 	MessageOrigin Origin
 	// Isolated is set if the far end must not get messages that have come from leaf nodes.
 	Isolated bool
-	// WantsEverything is set if the far end also wants the messages that none of its filters matches, as long as it is
+	// WantsEverything is set if the far end also wants the subjects for which it has not asked, as long as it is
 	// connected.
 	WantsEverything bool
-	// Permissions are the permissions of the link. They say which subjects may be sent to the far end.
+	// Permissions say which subjects may be sent to the far end.
 	Permissions LeafPermissions
-	// ParkedStream is set, and nothing else, for the queue of the messages that have arrived over links, and wait for
-	// room in the local stream with that name (leafparked.go).
+
+	// ParkedStream names the stream of a parked queue. If it is set, all other fields are zero.
 	ParkedStream string
 }
 
@@ -61,9 +73,11 @@ func (l *LeafLogin) permitsSameAs(other *LeafLogin) bool {
 // isForParkedQueue reports whether the login is that of a parked queue.
 func (l *LeafLogin) isForParkedQueue() bool { return l.ParkedStream != "" }
 
-// MayCreateQueueEarly reports whether a server may create the queue ahead of using it, by the operation PrepareLeaf. A
-// hub that a leaf node has dialed may not. Another link of that leaf node may still be getting the messages directly,
-// and a queue that took them too would send them a second time.
+// MayCreateQueueEarly reports whether a server may create the queue before its link is ready to use it. That is allowed
+// if the far end is our hub, or if we dial it.
+//
+// It is not allowed for a leaf node that has dialed us. Another link of that leaf node may still be getting the
+// messages without a queue, and a queue that took them too would send them a second time.
 func (l *LeafLogin) MayCreateQueueEarly() bool { return l.IsHub || l.weDial() }
 
 // identityFollows is a bit in the encoded MessageOrigin, and says that an Identity comes next. Logins of older releases
@@ -71,24 +85,32 @@ func (l *LeafLogin) MayCreateQueueEarly() bool { return l.IsHub || l.weDial() }
 const identityFollows = 1 << 8
 
 func (l *LeafLogin) append(dst []byte) []byte {
-	dst = fields.AppendText(fields.AppendText(dst, l.Name), l.ParkedStream)
+	dst = fields.AppendText(dst, l.Name)
+	dst = fields.AppendText(dst, l.ParkedStream)
 	dst = codec.AppendUvarints(dst, l.SystemHash, l.RemoteID)
 	if l.Identity.known() {
-		dst = l.Identity.append(binary.AppendUvarint(dst, uint64(l.MessageOrigin)|identityFollows))
+		dst = binary.AppendUvarint(dst, uint64(l.MessageOrigin)|identityFollows)
+		dst = l.Identity.append(dst)
 	} else {
 		dst = binary.AppendUvarint(dst, uint64(l.MessageOrigin))
 	}
 	for _, flag := range [...]bool{l.IsOnlyRemote, l.IsHub, l.Isolated, l.WantsEverything, l.Permissions.HasAllowList} {
 		dst = fields.AppendBool(dst, flag)
 	}
-	return appendPatterns(appendPatterns(dst, l.Permissions.Allow), l.Permissions.Deny)
+	dst = appendPatterns(dst, l.Permissions.Allow)
+	return appendPatterns(dst, l.Permissions.Deny)
 }
 
 func readLeafLogin(r *fields.Reader) *LeafLogin {
-	l := &LeafLogin{Name: string(r.Bytes()), ParkedStream: string(r.Bytes()), SystemHash: r.Uvarint(), RemoteID: r.Uvarint()}
-	sends := r.Uvarint()
-	l.MessageOrigin = Origin(sends) // the conversion to 8 bits drops identityFollows
-	if sends&identityFollows != 0 {
+	l := &LeafLogin{
+		Name:         string(r.Bytes()),
+		ParkedStream: string(r.Bytes()),
+		SystemHash:   r.Uvarint(),
+		RemoteID:     r.Uvarint(),
+	}
+	originAndFlag := r.Uvarint()
+	l.MessageOrigin = Origin(originAndFlag) // the conversion to 8 bits drops identityFollows
+	if originAndFlag&identityFollows != 0 {
 		l.Identity = readLeafIdentity(r)
 	}
 	l.IsOnlyRemote, l.IsHub, l.Isolated, l.WantsEverything = r.Bool(), r.Bool(), r.Bool(), r.Bool()

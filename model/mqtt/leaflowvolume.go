@@ -7,10 +7,11 @@ import (
 
 // This file lets rare messages cross a leaf connection before the backlog of an outage.
 //
-// After a day offline, a site's queue for its hub may hold hours of sending. An alarm that was queued during the outage
-// should not wait for all sensor readings before it. MQTT has no priorities, but urgent messages tend to come from
-// devices that say little. So when the link comes up, the messages of low-volume publishers are sent first. A publisher
-// is low-volume if it has far fewer messages in the queue than the busiest one.
+// A site stores the MQTT messages for its hub in a queue. After a day offline, that backlog may take hours to send. An
+// alarm that was queued during the outage should not wait for all sensor readings before it. MQTT has no priorities,
+// but urgent messages tend to come from devices that say little. So when the connection comes up, the messages of
+// low-volume publishers are sent first. A publisher is low-volume if it has far fewer messages in the queue than the
+// busiest one.
 //
 // A message still never overtakes an earlier message of its own publisher or its own topic. The queue knows both by a
 // hash, called a Key. For example:
@@ -20,6 +21,9 @@ import (
 //	detector   smoke     1         first, because the detector is low-volume
 //	detector   readings  1         in its turn, behind the meter's messages on that topic
 //	detector   smoke     1         in its turn, behind the detector's previous message
+//
+// The same search runs when a stream at the far end reports that it is slow. The backlog may then stand still for a
+// long time, so the messages of all publishers may pass, except those for that stream.
 
 const (
 	// A publisher is low-volume if it has at most lowVolumeMessagesMax in the queue, and the busiest publisher has at
@@ -28,17 +32,22 @@ const (
 	lowVolumeRatio       = 16
 )
 
-// sendLowVolumeFirst moves the messages of low-volume publishers from the queue into the window, as far as there is
-// room to overtake.
-func (q *leafQueue) sendLowVolumeFirst() {
-	publishers := q.lowVolumePublishers()
-	if len(publishers) == 0 || !q.kind.allowsOvertaking() || q.hasUnknownPublisher() {
+// sendAheadOfBacklog moves the waiting messages that may overtake into the window, which has the messages that are
+// being sent.
+func (q *leafQueue) sendAheadOfBacklog() {
+	publishers := q.publishersThatMayOvertake()
+	if len(publishers) == 0 || !q.allowsOvertaking() {
 		return
 	}
+	if q.hasUnknownPublisher() {
+		return // a waiting message without a recorded publisher might be from any of them
+	}
 
-	// A key stays unblocked until a message with that key has to stay in the queue.
+	// The search visits the messages in their order. A key is in unblocked only while all earlier messages with that
+	// key have been sent. In the example above, the meter's first message stays, and so blocks "readings". The
+	// detector's reading then stays too, and so blocks the detector.
 	unblocked := q.orderKeysOfMessagesFrom(publishers)
-	q.session.removeWaitingIf(func(m Queued) (sent bool) { // visits the messages in their order
+	sendOrBlock := func(m Queued) (sent bool) {
 		topic, publisher := q.orderKeys(m.Seq)
 		if unblocked[topic] && unblocked[publisher] && q.trySendAhead(m) {
 			return true
@@ -46,11 +55,12 @@ func (q *leafQueue) sendLowVolumeFirst() {
 		delete(unblocked, topic)
 		delete(unblocked, publisher)
 		return false
-	})
+	}
+	q.session.removeWaitingIf(sendOrBlock)
 }
 
-// orderKeysOfMessagesFrom returns the keys of the topics and the publishers of all waiting messages from some
-// publishers.
+// orderKeysOfMessagesFrom returns the keys of the given publishers, and of all topics on which they have waiting
+// messages.
 func (q *leafQueue) orderKeysOfMessagesFrom(publishers map[Key]bool) map[Key]bool {
 	t, waiting := q.session.table, &q.session.queue
 	t.meter.Work += cost.Of(waiting.Len(), cost.Examine)
@@ -64,33 +74,39 @@ func (q *leafQueue) orderKeysOfMessagesFrom(publishers map[Key]bool) map[Key]boo
 	return keys
 }
 
-// trySendAhead sends a waiting message before its turn, unless it has expired or there is no room to overtake.
+// trySendAhead sends a waiting message before its turn, unless it has expired or too many bytes have overtaken already.
+// The usual bound is the size with which the window of a new connection begins.
 func (q *leafQueue) trySendAhead(m Queued) (sent bool) {
 	t := q.session.table
 	if !q.hasRoomToOvertake(LeafWindowBytesMin) || m.Expired(t.stream.Now()) {
 		return false
 	}
-	return q.trySend(m, overtaking)
+	return q.tryAddToWindow(m, overtaking)
 }
 
-// lowVolumePublishers returns the keys of the low-volume publishers. While a stream at the far end is slow
-// (leafoverflow.go), all publishers count as low-volume, because the queue may not move for a long time.
-func (q *leafQueue) lowVolumePublishers() map[Key]bool {
-	isPublisher := func(key Key) bool { return key&held.TopicBit == 0 }
-	var busiest int32
-	for key, count := range q.session.queue.KeyCounts() { // order-free: a maximum
-		if isPublisher(key) {
+// publishersThatMayOvertake returns the keys of the low-volume publishers, or of all publishers while a stream at the
+// far end is slow.
+func (q *leafQueue) publishersThatMayOvertake() map[Key]bool {
+	countMax := min(lowVolumeMessagesMax, q.busiestPublisherCount()/lowVolumeRatio)
+	publishers := map[Key]bool{}
+	for key, count := range q.session.queue.KeyCounts() { // order-free: the result is a set
+		isLowVolume := count <= countMax
+		if isPublisherKey(key) && (isLowVolume || q.slowStreams.any()) {
+			publishers[key] = true
+		}
+	}
+	return publishers
+}
+
+// busiestPublisherCount returns the highest number of waiting messages that any one publisher has.
+func (q *leafQueue) busiestPublisherCount() (busiest int32) {
+	for key, count := range q.session.queue.KeyCounts() { // order-free: the result is a maximum
+		if isPublisherKey(key) {
 			busiest = max(busiest, count)
 		}
 	}
-
-	countMax := min(lowVolumeMessagesMax, busiest/lowVolumeRatio)
-	isLowVolume := map[Key]bool{}
-	for key, count := range q.session.queue.KeyCounts() { // order-free: a set
-		qualifies := count <= countMax || q.slowStreams.any()
-		if isPublisher(key) && qualifies {
-			isLowVolume[key] = true
-		}
-	}
-	return isLowVolume
+	return busiest
 }
+
+// isPublisherKey reports whether a key is the hash of a publisher, and not of a topic.
+func isPublisherKey(key Key) bool { return key&held.TopicBit == 0 }

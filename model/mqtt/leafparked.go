@@ -16,6 +16,10 @@ import (
 // instead: it commits the message to a queue for that stream, and acknowledges it. Later messages for the stream are
 // parked behind it. When the stream has room, a server reads the parked queue and gives the messages to the stream.
 //
+// A parked queue reuses the type leafQueue, which otherwise keeps messages for another system. The stream takes the
+// place of that system. When a parked queue grows, the senders are asked to keep the stream's messages, and when it is
+// full, it refuses further ones.
+//
 // The stream must still store each message exactly once. Each message has a position, its number in the sender's queue,
 // and a stream skips any position up to the highest that it has stored. Two things follow:
 //
@@ -23,39 +27,25 @@ import (
 //   - No message may be parked without the one before it, which its header names too. Suppose that there is no room to
 //     park 7, and then room for 9. If 9 were parked, it would reach the stream first, and the stream would later skip 7.
 //     So the queue refuses 9 as well, and both are offered again.
+//
+// Older releases had neither that check nor the push-back. Their log entries still have to replay with the same result,
+// so the code asks whether an entry has the rule MQTTSendersKeepOverflow.
 
 // parkedPrefix precedes the name of a stream in the id of its parked queue.
 const parkedPrefix = LeafPrefix + "stream/"
 
-// parkedQueue is the leaf queue for a stream of this system. Its login has only LeafLogin.ParkedStream.
-type parkedQueue struct{ leafQueue }
-
-// The next four methods implement leafKind, and are what makes a parked queue differ from the queue of a link.
-func (q *parkedQueue) listIn(set *leafQueues) *[]*leafQueue { return &set.parked }
-
-// A stream gets its messages in the order in which they have crossed.
-func (q *parkedQueue) allowsOvertaking() bool { return false }
-
-// The messages have been acknowledged to the far end, so max_queued does not apply to them.
-func (q *parkedQueue) currentLengthLimit() int { return q.session.table.leafQueues.hardLengthLimit() }
-
-// An empty parked queue is removed at once. The next message creates a new one, which at worst parks a repetition that
-// the stream then skips.
-func (q *parkedQueue) idleExpiry() uint32 { return 0 }
-
-// ImporterSeparator is part of the LeafLogin.ParkedStream for a stream of another account, which imports the messages
-// from this one, as in "ORDERS of account SHOP". The name of a stream has no spaces, so it cannot contain this text.
+// ImporterSeparator joins the names of a stream and of its account, as in "ORDERS of account SHOP". A parked queue has
+// such a name if its stream is in another account, which imports the messages from the account of the link. The name of
+// a stream has no spaces, so it cannot contain this text.
 const ImporterSeparator = " of account "
 
-// IsImporterStream reports whether a LeafLogin.ParkedStream names a stream of an importing account.
+// IsImporterStream reports whether the name of a parked queue is that of a stream in an importing account.
 func IsImporterStream(stream string) bool { return strings.Contains(stream, ImporterSeparator) }
 
-// InboxPrefix begins the reply subjects under which a gateway awaits the answers of streams.
-const InboxPrefix = "$MQTT.inbox."
-
-// isBoundedBySenders reports whether a mailbox is a parked queue that makes its senders wait when it grows. Such a
-// queue stays well within its share of storage and memory, so evictions spare it. The queue for a stream of an
-// importing account does not qualify, because another account must not be able to stop the link.
+// isBoundedBySenders reports whether a mailbox, the message store of any session or queue, is that of a parked queue
+// whose senders are asked to wait. Such a queue stays small, so its messages are never evicted to free storage or
+// memory. The senders do not wait for a stream of an importing account, because another account must not be able to
+// stop the link.
 func (box *mailbox) isBoundedBySenders() bool {
 	if box.session == nil || !box.session.IsLeafQueue() {
 		return false
@@ -71,7 +61,7 @@ func (q *leafQueue) unackedBytes() int64 {
 }
 
 // UnevictableBytes returns the size of the messages in the queues that are bounded by their senders. Replicas may
-// differ in it.
+// differ in the result, so no replicated decision may depend on it.
 func (t *Table) UnevictableBytes() (bytes int64) {
 	for _, q := range t.leafQueues.parked {
 		if q.session.isBoundedBySenders() {
@@ -81,17 +71,19 @@ func (t *Table) UnevictableBytes() (bytes int64) {
 	return bytes
 }
 
-// park applies the operation Park, which adds a message to the parked queue of a stream.
+// park applies the operation Park, which adds a message to the parked queue of a stream. The outcome is Done, or
+// NotParked if nothing was stored and the message has to be offered again.
 func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	if !set.table.has(rules.MQTTSendersKeepOverflow) {
 		return set.parkWithoutOrderCheck(g, op)
 	}
 
+	// A message without that header has zero positions, and is parked without a check of its order.
 	offer, _, _ := marks.CutHeader(op.Message.Header)
 	if !set.hasParked(op.Leaf.Stream, offer.After) {
 		return NotParked // the message before this one was refused
 	}
-	q := set.queueWithRoomFor(g, op)
+	q := set.queueThatAccepts(g, op)
 	if q == nil {
 		return NotParked
 	}
@@ -102,11 +94,12 @@ func (set *leafQueues) park(g *Gateway, op *Op) Outcome {
 	return Done
 }
 
-// parkWithoutOrderCheck is park for the log entries of older releases, whose queues did not remember positions.
+// parkWithoutOrderCheck is park for the log entries of older releases. Its outcome is Done, or Refused together with
+// the end of the connection.
 func (set *leafQueues) parkWithoutOrderCheck(g *Gateway, op *Op) Outcome {
-	q := set.queueWithRoomFor(g, op)
+	q := set.queueThatAccepts(g, op)
 	if q == nil {
-		// Only the end of the connection can keep its later messages from being parked ahead of this one.
+		// Only closing the connection can keep later messages from being parked ahead of this one.
 		g.sessions[op.Conn].disconnect()
 		return Refused
 	}
@@ -122,8 +115,8 @@ func (q *leafQueue) storeAndEnqueue(m *Message) {
 	t.held.Release(stored.Seq) // stored messages count their references, and the queue has taken its own
 }
 
-// hasParked reports whether the queue of a stream has been given the message with a position. That is true of the zero
-// position.
+// hasParked reports whether the queue of a stream has been given the message with a position. The zero position means
+// that there is no message to wait for, so the result is then true.
 func (set *leafQueues) hasParked(stream string, at marks.Position) bool {
 	if at.Number == 0 {
 		return true
@@ -133,9 +126,9 @@ func (set *leafQueues) hasParked(stream string, at marks.Position) bool {
 	})
 }
 
-// queueWithRoomFor returns the parked queue for the message of a Park, which it creates if necessary. It returns nil if
-// the Park has to be refused.
-func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
+// queueThatAccepts returns the parked queue that takes the message of a Park, and creates the queue if necessary. It
+// returns nil if the Park has to be refused.
+func (set *leafQueues) queueThatAccepts(g *Gateway, op *Op) *leafQueue {
 	t, stream := set.table, op.Leaf.Stream
 	hasStorage := !set.storageFull && t.stream.Writable() && t.stream.HasRoom(&op.Message)
 	if !hasStorage || stream == "" {
@@ -147,10 +140,10 @@ func (set *leafQueues) queueWithRoomFor(g *Gateway, op *Op) *leafQueue {
 		return nil
 	}
 
-	// A full queue normally refuses the message, which then stays at the far end. It takes the message and drops its
-	// oldest one in two cases: the stream of another account must not hold up this account's link, and before
-	// rules.MQTTSendersKeepOverflow no queue refused.
-	isFull := q.session.queue.Len() >= q.kind.currentLengthLimit()
+	// A full queue normally refuses the message, which then stays at the sender. In two cases it takes the message and
+	// drops its oldest one: for the stream of another account, which must not hold up this account's link, and in the
+	// log entries of older releases.
+	isFull := q.session.queue.Len() >= q.currentLengthLimit()
 	dropsOldest := IsImporterStream(stream) || !t.has(rules.MQTTSendersKeepOverflow)
 	if isFull && !dropsOldest {
 		return nil
@@ -174,7 +167,7 @@ func (t *Table) ParkedQueues() iter.Seq[ParkedQueue] {
 			info := ParkedQueue{
 				Stream:      q.farEnd.ParkedStream,
 				Messages:    q.session.messageCount(),
-				MessagesMax: q.kind.currentLengthLimit(),
+				MessagesMax: q.currentLengthLimit(),
 				Bytes:       q.unackedBytes(),
 			}
 			if info.Messages > 0 && !yield(info) {

@@ -16,7 +16,8 @@ import (
 // parked queue for each local stream that has had no room for messages from links. So a regional hub might have one
 // queue for the central hub above it, 500 for the sites below it, and one for a full stream.
 //
-// leafapply.go hands the operations from the log to these queues, and leaffind.go finds the queue for a far end.
+// Each queue is stored as a Session with a reserved client id. A queue is requested by a login (LeafLogin), which
+// describes the far end or names the stream.
 
 // leafQueues is the set of all leaf queues of a table. It is not saved in checkpoints: its lists and its index are
 // rebuilt from the table's sessions, and the other fields matter only while one command is applied.
@@ -25,20 +26,22 @@ type leafQueues struct {
 	// Each queue that has not ended is in exactly one of these lists, which are ordered by age. hubs and leafNodes have
 	// the queues of links, by what their far end is to this system. parked has the queues for streams.
 	hubs, leafNodes, parked []*leafQueue
-	// awaitingFilters has those leafNodes that have never sent a complete list of filters, in any order.
-	awaitingFilters []*leafQueue
-	// routes indexes the filters of all leaf queues. A filter is a subject pattern for which a far end has asked. The
-	// subscriptions of clients are in Table.routes.
+	// withoutFilters has those leafNodes that have never sent a complete list of filters, in any order. A filter is a
+	// subject pattern for which a far end has asked.
+	withoutFilters []*leafQueue
+	// routes indexes the filters of all leaf queues by their patterns. It has nothing to do with the routes of a
+	// cluster.
 	routes routes
 
-	// storageFull is Batch.Full of the batch that is being applied.
+	// storageFull is set while the table applies a batch of operations whose proposer has found the storage full.
 	storageFull bool
-	// missedMessage says that a queue has wanted the current message, and has not got it for lack of storage. The
-	// publisher's gateway is then told so, by the outcome Unqueued.
+	// missedMessage is set if a queue has wanted the latest published message, and has not got it for lack of storage.
+	// Table.distribute clears it for each message.
 	missedMessage bool
 
-	// These buffers are reused to avoid allocations. recipients is the result of findRecipients, and scratchSubject
+	// These buffers are reused to avoid allocations. findRecipients fills matched and recipients, and scratchSubject
 	// holds one subject.
+	matched        []*leafQueue
 	recipients     []recipient
 	scratchSubject []byte
 }
@@ -57,14 +60,23 @@ func (set *leafQueues) findOrCreate(login *LeafLogin, g *Gateway) *leafQueue {
 	}
 
 	q := set.create(id, &leafState{farEnd: *login})
-	// The salt goes into the positions of the queue's messages, so that a far end never confuses them with those of an
-	// earlier queue.
-	q.positionSalt = codec.Hash(g.Epoch, q.session.serial)
-	q.resend.planResendFrom(firstSeq) // a new far end may lack any retained value
-	q.session.expiry, q.session.leftAt, q.session.queueMax = NeverExpires, t.stream.Now(), LeafQueueMax
-	q.session.window.Resize(leafWindowDeliveries, 0) // the bound on bytes is set by linkUp
-	q.session.register()                             // registers the id, and calls set.add
+	q.initNew(g)
+	q.session.register() // makes the id known, and calls set.add
 	return q
+}
+
+// initNew sets up a queue that the server g has just created.
+func (q *leafQueue) initNew(g *Gateway) {
+	s := &q.session
+	// The far end recognizes repeated messages by their numbers. The salt keeps it from confusing this queue's numbers
+	// with those of an earlier queue. g.Epoch differs after a restore, and s.serial differs between queues.
+	q.positionSalt = codec.Hash(g.Epoch, s.serial)
+	q.resend.planResendFrom(firstSeq) // a new far end may lack any retained message
+
+	s.expiry = NeverExpires
+	s.leftAt = s.table.stream.Now() // the queue counts as disconnected from now on
+	s.queueMax = LeafQueueMax
+	s.window.Resize(leafWindowDeliveries, 0) // no bytes may be in flight until the link is up
 }
 
 // unusedID returns the session id for a new queue.
@@ -80,28 +92,39 @@ func (set *leafQueues) unusedID(login *LeafLogin) string {
 	return id
 }
 
-// create adds a disconnected queue to the table's mailboxes. The caller has to call Session.register, which adds the
-// queue to the set.
+// create gives a disconnected queue its place in the table. The caller completes the queue, as a new one or from a
+// backup, and then calls Session.register, which adds the queue to the set.
 func (set *leafQueues) create(id string, state *leafState) *leafQueue {
 	q := newLeafQueue(state)
 	set.table.addMailbox(&q.session.mailbox, q, id)
 	return q
 }
 
+// listOf returns the list to which a queue belongs.
+func (set *leafQueues) listOf(q *leafQueue) *[]*leafQueue {
+	switch {
+	case q.isParked():
+		return &set.parked
+	case q.farEnd.IsHub:
+		return &set.hubs
+	}
+	return &set.leafNodes
+}
+
 // add puts a queue into the list of its kind.
 func (set *leafQueues) add(q *leafQueue) {
-	list := q.kind.listIn(set)
+	list := set.listOf(q)
 	at, found := slices.BinarySearchFunc(*list, q, leafQueuesByAge)
 	assert.True(!found, "a leaf queue is listed once", q.session.serial)
 	*list = slices.Insert(*list, at, q)
 	if list == &set.leafNodes && !q.hasFilters {
-		set.awaitingFilters = append(set.awaitingFilters, q)
+		set.withoutFilters = append(set.withoutFilters, q)
 	}
 }
 
 // remove undoes add.
 func (set *leafQueues) remove(q *leafQueue) {
-	list := q.kind.listIn(set)
+	list := set.listOf(q)
 	at, found := slices.BinarySearchFunc(*list, q, leafQueuesByAge)
 	assert.True(found, "a leaf queue is in the list of its kind", q.session.serial)
 	*list = slices.Delete(*list, at, at+1)
@@ -111,12 +134,12 @@ func (set *leafQueues) remove(q *leafQueue) {
 func leafQueuesByAge(a, b *leafQueue) int { return byAge(&a.session.mailbox, &b.session.mailbox) }
 
 func (set *leafQueues) stopAwaitingFilters(q *leafQueue) {
-	set.awaitingFilters = slices.DeleteFunc(set.awaitingFilters, func(other *leafQueue) bool { return other == q })
+	set.withoutFilters = slices.DeleteFunc(set.withoutFilters, func(other *leafQueue) bool { return other == q })
 }
 
-// anyAwaitsFilters reports whether a leaf node is connected for the first time, and has yet to send its filters.
-func (set *leafQueues) anyAwaitsFilters() bool {
-	return slices.ContainsFunc(set.awaitingFilters, func(q *leafQueue) bool { return q.session.Connected() })
+// anyConnectedWithoutFilters reports whether a connected leaf node has yet to send its first list of filters.
+func (set *leafQueues) anyConnectedWithoutFilters() bool {
+	return slices.ContainsFunc(set.withoutFilters, func(q *leafQueue) bool { return q.session.Connected() })
 }
 
 // hasLinkQueues reports whether there is a queue for another system, connected or not.
@@ -134,8 +157,8 @@ func (set *leafQueues) subjectOf(seq uint64) []byte {
 	return set.scratchSubject
 }
 
-// routesFor returns the routes that match a stored message. A route has the filters of all leaf queues with one
-// pattern. The slice is valid until the next routes.match.
+// routesFor returns the index entries that match a stored message. An entry has the filters of all leaf queues with
+// one pattern. The slice is valid until the next routes.match.
 func (set *leafQueues) routesFor(seq uint64) []*route {
 	if subject := set.subjectOf(seq); len(subject) > 0 {
 		return set.routes.match(subject)

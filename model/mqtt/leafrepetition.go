@@ -13,15 +13,17 @@ import "weir/model/rules"
 //  3. The far end sends 7 to another server. FLEET skips it, but ANALYTICS still needs it.
 //
 // So the receiving server offers a repeated message to the importing accounts again, and they skip it if they have it.
-// The topic may have got a newer retained message meanwhile, which the repeated one must not replace there.
+//
+// Suppose that 7 had the retain flag, and that a newer message has since been retained on its topic. ANALYTICS must
+// then keep the newer message, so 7 is offered without the flag.
 
-// Repetition says how a repeated message is offered to importing accounts. It is the Notice.Token of the outcome
-// Repeated of a PublishFromLink, so its values are part of the checkpoint format.
+// Repetition tells the receiving server how to offer a repeated message to importing accounts. The values are stored in
+// checkpoints, so they must not be renumbered.
 type Repetition uint64
 
 // The kinds of repetitions.
 const (
-	// RepeatedInVain says that no importing account needs the message.
+	// RepeatedInVain says that the message is not offered.
 	RepeatedInVain Repetition = iota
 	// RepeatedRetained says that the message is still the retained message of its topic, and is offered as such.
 	RepeatedRetained
@@ -34,21 +36,29 @@ func (q *leafQueue) classifyRepetition(op *Op) Repetition {
 	t := q.session.table
 	switch {
 	case !t.has(rules.MQTTImportsCrossOn):
-		return RepeatedInVain // importers of an older release could not recognize a repetition
+		// The log entry is from an older cluster version, whose importers could not recognize a repetition.
+		return RepeatedInVain
 	case q.isStillRetained(&op.Message, &op.Envelope):
 		return RepeatedRetained
 	case op.Envelope.Flags.Has(ResentRetained):
-		return RepeatedInVain // it was sent only to be retained, and is outdated now
+		// Nobody has just published the message. The far end has sent it only to be retained here, and it is outdated
+		// now.
+		return RepeatedInVain
 	}
 	return RepeatedUnretained
 }
 
 // isStillRetained reports whether a message from the far end is the retained message of its topic here.
+// The envelope is what the far end has sent along with the message.
 func (q *leafQueue) isStillRetained(m *Message, envelope *LinkEnvelope) bool {
-	if !m.Retain || envelope.Flags.Has(ReplacedRetained) {
+	if !m.Retain {
 		return false
+	}
+	if envelope.Flags.Has(ReplacedRetained) {
+		return false // the far end already had a newer retained message when it sent this one
 	}
 	t := q.session.table
 	local := t.retained.Latest(m.Subject)
+	// A version is the time and the checksum of a retained message, and is the same in all systems.
 	return local != nil && local.Version == envelope.Version
 }

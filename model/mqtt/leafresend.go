@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/model/cost"
-	"weir/model/header"
 	"weir/model/marks"
 	"weir/model/mqtt/internal/retained"
 )
@@ -13,8 +12,8 @@ import (
 //
 // The retained message of a topic is called its value, and linked systems should have the same values. A hub could
 // queue every change for every site that is offline, but only the last value of each topic matters. So a disconnected
-// queue just remembers one number: the sequence in the table's stream from which on the far end may lack values. When
-// the link returns, the queue resends the present values that were stored since then.
+// queue just remembers one number: the sequence, in this system's store of MQTT messages, from which on the far end
+// may lack values. When the link returns, the queue resends the present values that were stored since then.
 //
 //	sequence 100   the link fails, and the queue remembers 101
 //	101 to 600     a thermostat retains 500 readings, none of which is queued
@@ -22,10 +21,11 @@ import (
 //
 // (A retained message that a stream or a persistent session at the far end has asked for is queued in any case.)
 //
-// The far end may also lose values that it has acknowledged, by going back to a backup. So on each new link it reports
-// its marks, which are the highest positions that it has taken from this queue. If they are behind what it has
-// acknowledged, all values are resent. Resending too much is harmless, because the far end keeps whichever value is
-// newer (leafversions.go).
+// The far end may also lose values that it has acknowledged, by going back to a backup. To detect that, the queue uses
+// positions, the numbers under which messages cross the link. The numbers come in several series, because a restart may
+// begin a new one. On each new link, the far end reports its marks: the highest position that it has taken in each
+// series. If the marks are behind what it has acknowledged, all values are resent. Resending too much is harmless,
+// because the far end keeps whichever value is newer.
 
 // firstSeq is the lowest sequence of a stream, so resending from it resends all values.
 const firstSeq = 1
@@ -35,9 +35,10 @@ const noResend = 0
 
 // resendState says which retained values the far end of a leaf queue may lack.
 type resendState struct {
-	// fromSeq is the sequence from which on values have to be resent, or noResend.
+	// fromSeq is the sequence from which on values have to be resent, or noResend. leafQueue.linkDown sets it.
 	fromSeq uint64
 	// lastAcked is the position of the last retained message that the far end has acknowledged, or zero.
+	// leafQueue.acknowledgeThrough sets it.
 	lastAcked marks.Position
 	// awaitsMarks is set from the start of a link until the far end has reported its marks.
 	awaitsMarks bool
@@ -72,18 +73,22 @@ func (s *resendState) expectMarks() {
 	s.awaitsMarks = true
 }
 
-// checkMarks resends all values if the far end's marks show that it has lost one that it had acknowledged. farMarks is
-// nil if this link has reported the marks before.
+// checkMarks resends all values if the far end's marks show that it has lost one that it had acknowledged. It is called
+// for each list of filters from the far end. The first list on a link comes with marks. Later lists need not, and
+// farMarks is then nil.
 func (q *leafQueue) checkMarks(farMarks *marks.List) {
 	q.resend.awaitsMarks = false
-	if farMarks != nil && !farMarks.Passed(q.resend.lastAcked) {
+	if farMarks == nil {
+		return
+	}
+	if hasLastAcked := farMarks.Passed(q.resend.lastAcked); !hasLastAcked {
 		q.resend.distrustAcks()
 		q.resendRetained()
 	}
 }
 
-// valuesPerResend bounds the values that one command queues for a far end. The next ones follow when the queue is
-// empty.
+// valuesPerResend (65,536) bounds the values that one log entry queues for a far end. The next portion follows when an
+// acknowledgement finds no message waiting.
 const valuesPerResend = 8 * stepsPerCommand
 
 // resendRetained queues the next portion of the values that the far end may lack. The queue must be connected.
@@ -101,7 +106,7 @@ func (q *leafQueue) resendRetained() {
 		q.resend.fromSeq, due = due[valuesPerResend].Seq, due[:valuesPerResend]
 	}
 	for _, v := range due {
-		// A value from an old release lacks the hashes by which the queue keeps each topic in order.
+		// The queue orders messages by hashes of their topics and publishers, which old releases did not store.
 		q.session.table.ensureKeys(v.Seq, []byte(v.Subject))
 		q.enqueueResent(v.Seq, Origin(v.Origin))
 	}
@@ -157,28 +162,6 @@ func (q *leafQueue) enqueueResent(seq uint64, origin Origin) {
 	q.enqueue(Queued{Seq: seq, Retain: true, Initial: true, EnvelopeFlags: uint8(flags)})
 }
 
-// isResent reports whether enqueueResent has queued a message. In the queue of a client, Queued.Initial likewise marks
-// a retained message that nobody has just published.
+// isResent reports whether enqueueResent has queued a message. Queued.Initial marks a retained message that nobody has
+// just published. It has its name from the initial messages of a new subscription.
 func isResent(m *Queued) bool { return m.Initial }
-
-// removeEverywhere removes a value for an operator, in this system and in all that links reach. Connected queues get
-// the removal at once, and the others when their link is up again. It crosses as a resent value, because nobody has
-// published a message that a stream should store.
-func (set *leafQueues) removeEverywhere(v *retained.Value) {
-	t := set.table
-	const headerOfQoS0 = header.MQTTStart + "0\r\n\r\n"
-	// In MQTT, a retained message with an empty payload removes the value of its topic.
-	empty := &Message{Subject: []byte(v.Subject), Header: []byte(headerOfQoS0), Retain: true}
-	removal := t.retainedVersions.next(empty, &source{})
-	t.retained.Drop(v)
-
-	stored := t.store(empty, ForeignPublisher)
-	t.retained.Put(v.Subject, stored.Seq, stored.QoS, stored.Expires, removal)
-	for _, q := range slices.Concat(set.hubs, set.leafNodes) {
-		_, mayRetain := q.farEnd.Permissions.Permit(empty.Subject, &set.scratchSubject)
-		if mayRetain && q.session.Connected() {
-			q.enqueueResent(stored.Seq, Origin(removal.Origin))
-		}
-	}
-	t.held.Release(stored.Seq) // the reference from store; the retained store and the queues have their own
-}

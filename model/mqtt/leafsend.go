@@ -1,12 +1,9 @@
 package mqtt
 
 import (
-	"slices"
-
 	"weir/model/cost"
 	"weir/model/marks"
 	"weir/model/mqtt/internal/codec"
-	"weir/model/mqtt/internal/held"
 	"weir/model/mqtt/internal/window"
 	"weir/spec/assert"
 )
@@ -20,36 +17,42 @@ import (
 //
 //	waiting    It is in session.queue, and has no position yet.
 //	in flight  It is a Delivery in session.window, and has its position for good.
-//	settled    The far end has committed it and has acknowledged its position, so it is deleted.
+//	settled    The far end has committed it and has acknowledged its position, so it is deleted (leafack.go).
 //
 // For example, a queue has the messages a to e, and its window has room for three. advance makes a, b and c the
 // deliveries 1, 2 and 3. The far end acknowledges 2, which deletes a and b, and makes d and e the deliveries 4 and 5.
 // If the link now fails, the next link begins with 3, 4 and 5, under the same numbers.
 //
-// The table does no I/O. It only marks a delivery as offered, and the server with the link (the gateway) sends whatever
-// is offered.
+// Messages normally enter the window in order. There are two exceptions:
+//
+//   - A message is held back while the stream for it at the far end is missing or slow.
+//   - A message may overtake the waiting messages if none of them has its topic or its publisher.
+//
+// This code does no I/O. It only marks a delivery as offered, and the server with the link (the gateway) sends whatever
+// is offered. A delivery that was made for an earlier link, or that has overtaken a full window, is not offered until
+// there is room.
 
 const (
-	// LeafWindowBytesMin is the size with which the window of each connection begins. It takes half a second at 256
-	// kbit/s.
+	// LeafWindowBytesMin is the size with which the window of each connection begins. A link of 256 kbit/s carries that
+	// much in half a second.
 	LeafWindowBytesMin = 16 << 10
 	// LeafWindowBytesMax is the size to which a gateway may raise a window.
 	LeafWindowBytesMax = 1 << 20
-	// LeafDeliveryOverhead stands for the subject and the framing of a message in the window.
+	// LeafDeliveryOverhead is added to the size of each delivery, to allow for its subject and its framing.
 	LeafDeliveryOverhead = 64
 	// leafWindowDeliveries is the number of deliveries that fill the largest window, however small they are.
 	leafWindowDeliveries = LeafWindowBytesMax / LeafDeliveryOverhead
 )
 
-// position returns the position under which a delivery crosses, each time that it is sent. A position is the delivery's
-// number, and a run that says which sequence of numbers is meant.
+// position returns the position under which a delivery crosses, each time that it is sent. A position has two parts:
+// the number of the delivery, and a run, which identifies one series of such numbers.
 //
 // Numbers alone would not do. Suppose that this system has sent 1 to 90, and is then restored from a backup that ends
 // at 50. Its next new message gets the number 51 again, and the far end would skip that as a repetition.
 //
-// So the run is derived from the gateway's epoch (Batch.Epoch), and after a restore every gateway has a new epoch. The
-// new 51 is then in a run of which the far end has seen nothing. A delivery that was in the backup keeps its old run,
-// so the far end still recognizes it.
+// So the run is derived from the gateway's epoch, a number that is new for every gateway after a restore. The new 51 is
+// then in a run of which the far end has seen nothing. A delivery that was in the backup keeps its old run, so the far
+// end still recognizes it. positionSalt keeps the runs of different queues apart.
 func (q *leafQueue) position(d *Delivery) marks.Position {
 	return marks.Position{Run: codec.Hash(q.positionSalt, uint64(d.Run)), Number: d.Number}
 }
@@ -61,68 +64,44 @@ func runOf(g *Gateway) uint32 { return uint32(codec.Hash(g.Epoch)) >> (32 - wind
 // enqueue adds a stored message to the queue. If the message need not wait, it goes into the window at once.
 func (q *leafQueue) enqueue(m Queued) {
 	t := q.session.table
-	// The meter counts the work of a log entry.
-	t.meter.Work += cost.Examine
+	t.meter.Work += cost.Examine // the meter limits how much one log entry may do
 	t.meter.Steps++
 	q.session.markChanged()
-	m.QoS = 1 // each delivery waits for an acknowledgement; the far end finds the publisher's QoS in the header
 
-	// A message goes into the window if nothing is before it and there is room, or else if it may overtake what waits.
-	if q.hasItsTurn(&m) && q.trySend(m, inOrder) {
+	// The window is that of an MQTT session, which keeps a delivery until its acknowledgement only from QoS 1 on. The
+	// far end finds the publisher's own QoS in the message's header.
+	m.QoS = 1
+
+	if q.hasItsTurn(&m) && q.tryAddToWindow(m, inOrder) {
 		return
 	}
-	if q.mayOvertake(&m) && q.trySend(m, overtaking) {
+	if q.mayOvertake(&m) && q.tryAddToWindow(m, overtaking) {
 		return
 	}
 	q.session.push(m)
 	q.enforceLength()
 }
 
-// hasItsTurn reports whether a new message can be sent at once, because none waits before it and the window has room.
+// hasItsTurn reports whether a new message can enter the window at once, because no message is waiting, all deliveries
+// have been offered, and the window has room.
 func (q *leafQueue) hasItsTurn(m *Queued) bool {
 	s := &q.session
 	return s.Connected() && !s.Behind() && s.window.Admits(m.QoS)
 }
 
-// mayOvertake reports whether a new message may go before the messages that wait. MQTT promises an order only for one
-// publisher and for one topic, so an alarm need not wait for a day's readings of other devices.
-func (q *leafQueue) mayOvertake(m *Queued) bool {
-	if !q.session.Connected() || q.session.queue.Len() == 0 || !q.kind.allowsOvertaking() {
-		return false
-	}
-	// Overtaking messages get half a window of their own. So they neither wait for room, nor starve the queue.
-	if load := q.session.window.Load(); !q.hasRoomToOvertake(load.BytesMax / 2) {
-		return false
-	}
-	if isResent(m) {
-		return false // a value that is only sent again is not urgent
-	}
-
-	waiting := q.session.queue.KeyCounts()
-	topic, publisher := q.orderKeys(m.Seq)
-	return waiting[topic] == 0 && waiting[publisher] == 0 && !q.hasUnknownPublisher()
-}
-
-// hasUnknownPublisher reports whether a message waits whose publisher is not known any more. It might be from any
-// publisher, so no message may overtake it.
-func (q *leafQueue) hasUnknownPublisher() bool {
-	return q.session.queue.KeyCounts()[held.FormerPublisher] > 0
-}
-
-// noNumber is what window.NextNumber returns if no new delivery can be made yet. A number implies an MQTT packet id,
-// and an older delivery may still be using that id.
+// noNumber is what window.NextNumber returns if no new delivery can be made yet. As in any MQTT session, each number
+// maps to a 16-bit packet id, and an older delivery may still be using that id.
 const noNumber = 0
 
-// The values for the second argument of trySend.
+// The values for the second argument of tryAddToWindow.
 const (
 	inOrder    = false
 	overtaking = true
 )
 
-// trySend makes a message a delivery without taking it from the front of the queue. It reports false, and changes
-// nothing, if the message has to wait or is gone. The caller has checked that the window has room. After a success, the
-// caller must not leave the message in the queue as well.
-func (q *leafQueue) trySend(m Queued, overtakes bool) bool {
+// tryAddToWindow makes a message a delivery, and reports whether it has. It changes nothing if the message has to wait
+// or is no longer stored. The caller checks for room beforehand, and must not leave an added message in the queue.
+func (q *leafQueue) tryAddToWindow(m Queued, overtakes bool) bool {
 	t := q.session.table
 	size, stored := t.stream.Size(m.Seq)
 	number := q.session.window.NextNumber()
@@ -130,7 +109,8 @@ func (q *leafQueue) trySend(m Queued, overtakes bool) bool {
 		return false
 	}
 
-	m.Expires = t.held.Hold(m.Seq).Expires()
+	held := t.held.Hold(m.Seq) // the delivery takes a reference, which keeps the message stored
+	m.Expires = held.Expires()
 	q.addDelivery(&Delivery{Queued: m, Number: number, Overtakes: overtakes, Size: uint32(size)})
 	return true
 }
@@ -153,7 +133,8 @@ func (q *leafQueue) offerEarlierDeliveries() (allOffered bool) {
 	w := &q.session.window
 	for earlier := w.Unoffered(); len(earlier) > 0; earlier = earlier[1:] {
 		d := &earlier[0]
-		lacksRoom := !d.Received && !w.Admits(d.QoS)
+		hasPayload := !d.Received // after an MQTT PUBREC, a window keeps only the packet id
+		lacksRoom := hasPayload && !w.Admits(d.QoS)
 		if lacksRoom || q.isForMissingStream(&d.Queued) {
 			return false
 		}
@@ -176,12 +157,12 @@ func (q *leafQueue) deliverWaiting() {
 		}
 
 		d.Expires = s.pop().Expires
-		if deliverable := s.measure(&d); deliverable {
+		if deliverable := s.measure(&d); deliverable { // measure also sets d.Size
 			q.addDelivery(&d)
 			continue
 		}
-		// The message has expired or is gone. One command may skip only so many of those, and a timer continues with
-		// the rest.
+		// The message has expired or is gone. One log entry may skip only a limited number of such messages, and
+		// a timer continues with the rest.
 		if mayGoOn := s.skip(d.Seq); !mayGoOn {
 			return
 		}
@@ -189,7 +170,7 @@ func (q *leafQueue) deliverWaiting() {
 }
 
 // waitsForStream reports whether a message must not get a position yet, because the stream for it at the far end is
-// missing or far behind.
+// missing or slow.
 func (q *leafQueue) waitsForStream(m *Queued) bool {
 	return q.isForMissingStream(m) || q.isForSlowStream(m)
 }
@@ -198,65 +179,11 @@ func (q *leafQueue) waitsForStream(m *Queued) bool {
 func (q *leafQueue) addDelivery(d *Delivery) {
 	assert.True(q.session.Connected(), "only a connected leaf queue gives a message its position", q.session.serial)
 	d.Run = q.currentRun
-	d.Identifier = 0 // the encoding of a delivery has the run in the place of a subscription identifier
+	d.Identifier = 0 // a link has no MQTT subscription identifiers, and checkpoints store Run in their place
 	d.Size += LeafDeliveryOverhead
 
-	// While a stream is slow (leafoverflow.go), far more than a window may overtake the queue. advance offers the
-	// excess when there is room.
-	offerNow := !q.slowStreams.any() || q.session.window.Admits(d.QoS)
-	q.session.window.Add(d, offerNow)
-}
-
-// acknowledgeThrough applies an AckLeaf. The far end has committed all deliveries up to a number, so they are never
-// sent again.
-func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
-	q.session.markChanged()
-	settled := q.session.window.EndThrough(ack.AckedThrough)
-	for i := range settled {
-		if d := &settled[i]; d.Retain {
-			q.resend.lastAcked = q.position(d)
-		}
-	}
-	// A message that the permissions of the link forbid is settled too, or it would stop the link for ever. That is a
-	// loss.
-	for range min(ack.ForbiddenCount, uint64(len(settled))) {
-		q.session.noteDrop(NotPermitted)
-	}
-
-	windowBytes := min(max(ack.WindowBytes, LeafWindowBytesMin), LeafWindowBytesMax)
-	q.session.window.Resize(leafWindowDeliveries, windowBytes)
-	q.advance()
-	if q.session.queue.Len() == 0 {
-		q.handleNothingWaiting()
-	}
-}
-
-// handleNothingWaiting is called when an ack leaves no message waiting for the window.
-func (q *leafQueue) handleNothingWaiting() {
-	q.session.queue.Shrink()
-	// Only the deliveries are left, so no more messages than those can be best-effort.
-	q.bestEffortCount = min(q.bestEffortCount, uint64(len(q.session.window.Deliveries())))
-	q.resendRetained() // values are queued in portions, each when the queue has run empty
-}
-
-// EnvelopeOf returns what accompanies a delivery of the leaf queue s over the link. subject is that of the delivery's
-// message.
-func (t *Table) EnvelopeOf(s *Session, d *Delivery, subject []byte) LinkEnvelope {
-	_, publisher := s.leaf.orderKeys(d.Seq)
-	envelope := LinkEnvelope{Publisher: uint32(publisher), Flags: EnvelopeFlags(d.EnvelopeFlags)}
-	envelope.At = s.leaf.position(d)
-	if d.Seq <= s.leaf.delayedThroughSeq {
-		envelope.Flags |= DelayedByOutage
-	}
-	if d.Retain && len(subject) > 0 {
-		envelope.addVersion(d.Seq, t.retained.Latest(subject))
-	}
-	return envelope
-}
-
-// HasUnackedThrough reports whether a leaf queue still has a message that was stored at or before seq, and that the far
-// end has not acknowledged. Of the messages that wait, it looks only at the first.
-func (s *Session) HasUnackedThrough(seq uint64) bool {
-	firstWaits := s.queue.Len() > 0 && s.queue.Front().Seq <= seq
-	return firstWaits || slices.ContainsFunc(s.window.Deliveries(), func(d Delivery) bool { return d.Seq <= seq })
+	// While a stream at the far end is slow, many windows' worth of messages may overtake the queue. They all get their
+	// positions now, and advance offers the excess when there is room.
+	isExcess := q.slowStreams.any() && !q.session.window.Admits(d.QoS)
+	q.session.window.Add(d, !isExcess)
 }

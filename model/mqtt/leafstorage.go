@@ -14,41 +14,64 @@ import "weir/model/rules"
 // For example, a site with 30 GB of storage is offline for a month. Once its queue holds 10 GB, the oldest readings
 // give way to new ones, and the loss is reported. If another stream then fills the storage faster than evictions free
 // it, the devices' publishes are refused until there is room again.
+//
+// Older releases did not refuse such a publish. Their log entries still have to replay with the same result, so the
+// code asks whether an entry has the rule MQTTStoresOrRefuses.
 
-// PlanLeafEviction chooses the oldest messages of leaf queues whose removal frees a number of bytes: bytes of storage,
-// or of QueueMemory if ofMemory is set. spared is as in PlanEviction, which does the same for clients. The table does
-// not change.
+// PlanLeafEviction chooses the oldest messages of leaf queues whose removal frees a number of bytes. Those are bytes of
+// memory if ofMemory is set, and otherwise of storage. The plan stops once the queues together hold no more than spared
+// bytes. The table does not change.
 func (t *Table) PlanLeafEviction(bytes, spared int64, ofMemory bool) Eviction {
-	p := &planner{table: t, control: controlEvict}
+	p, candidateOf := &planner{table: t, control: controlEvict}, (*leafQueue).storageCandidate
+	if ofMemory {
+		p.control, candidateOf = controlShorten, (*leafQueue).memoryCandidate
+	}
 	for _, q := range t.leafQueues.all() {
-		c := &candidate{box: &q.session.mailbox, cursor: q.session.queue.Cursor(), queuedBytes: q.session.queue.Bytes()}
-		if ofMemory {
-			// Each waiting message takes the same memory, so the planner need not weigh the messages.
-			p.control = controlShorten
-			c.queuedBytes = int64(q.session.queue.Len()) * BytesPerMessage
-			c.weighed = true
-		} else if !q.session.Connected() {
-			// As in dropBestEffort, messages in flight may be dropped only while the link is down.
-			c.flight, c.flightBytes = q.session.window.Deliveries(), q.session.window.Usage().Bytes
-		}
-		p.add(c)
+		p.add(candidateOf(q))
 	}
 	return p.plan(bytes, spared)
 }
 
-// escapesEviction implements owner. It is called just before a planned eviction, and gives the queue a chance to drop
-// messages that nobody needs after an outage instead. If the queue has searched for such messages, the eviction is
-// cancelled, and the leader plans another if too little was freed.
+// storageCandidate tells the planner how much storage the queue could free.
+func (q *leafQueue) storageCandidate() *candidate {
+	s := &q.session
+	c := &candidate{box: &s.mailbox, cursor: s.queue.Cursor(), queuedBytes: s.queue.Bytes()}
+	// Messages that have been sent count only while the connection is down. Otherwise they are about to be acknowledged.
+	if !s.Connected() {
+		c.flight, c.flightBytes = s.window.Deliveries(), s.window.Usage().Bytes
+	}
+	return c
+}
+
+// memoryCandidate tells the planner how much memory the queue could free. Each waiting message takes the same amount.
+func (q *leafQueue) memoryCandidate() *candidate {
+	s := &q.session
+	return &candidate{
+		box:         &s.mailbox,
+		cursor:      s.queue.Cursor(),
+		queuedBytes: int64(s.queue.Len()) * BytesPerMessage,
+		weighed:     true, // queuedBytes is final, so the planner need not visit the messages
+	}
+}
+
+// escapesEviction is called just before a planned eviction, and reports whether to cancel it. It first tries to drop
+// the best-effort messages, which nobody at the far end needs after an outage.
+//
+// A search for those may have changed the queue, so the plan is cancelled, and the leader makes another if too little
+// was freed. That plan is carried out unless many new best-effort messages have made another search due.
 //
 // Unlike the session of a client, a queue is not spared for being connected, because its link may be too slow ever to
 // empty it.
 func (q *leafQueue) escapesEviction(DropReason) bool {
-	searched := q.dropBestEffort()
+	searched := q.dropBestEffortIfDue()
 	if searched {
-		q.advance()
+		q.advance() // sends what now fits the window
 	}
 	return searched
 }
+
+// The next three predicates build on each other: there is no storage, a queue wants the message all the same, and so
+// the publish is refused.
 
 // lacksStorage reports whether the storage limits forbid storing a message. A last will is exempt, because nobody could
 // publish it again.
@@ -59,25 +82,25 @@ func (set *leafQueues) lacksStorage(m *Message, src *source) bool {
 	return set.storageFull || !set.table.stream.HasRoom(m)
 }
 
-// cannotStore reports whether a leaf queue wants a message for which there is no storage. A message that clears a
-// retained value is stored in any case, because it frees more than it takes.
-func (set *leafQueues) cannotStore(m *Message, src *source) bool {
+// isWantedButUnstorable reports whether a leaf queue wants a message for which there is no storage. A message that
+// clears a retained value is stored in any case, because it frees more than it takes.
+func (set *leafQueues) isWantedButUnstorable(m *Message, src *source) bool {
 	if !set.hasLinkQueues() || !set.lacksStorage(m, src) {
 		return false
 	}
 	return !set.table.makesRoom(m) && set.hasRecipients(m, src)
 }
 
-// refusesForStorage reports whether a publish has to be refused because of cannotStore. Before
-// rules.MQTTStoresOrRefuses, the publish succeeded, and the queues missed the message (countMissedMessage).
-func (set *leafQueues) refusesForStorage(m *Message, src *source) bool {
-	return set.cannotStore(m, src) && set.table.has(rules.MQTTStoresOrRefuses)
+// mustRefuseForStorage reports whether a publish has to be refused. That is the case if isWantedButUnstorable holds,
+// except in the log entries of older releases.
+func (set *leafQueues) mustRefuseForStorage(m *Message, src *source) bool {
+	return set.isWantedButUnstorable(m, src) && set.table.has(rules.MQTTStoresOrRefuses)
 }
 
 // countMissedMessage counts the losses when leaf queues do not get a message for lack of storage, and nobody will
 // publish it again.
 func (set *leafQueues) countMissedMessage(recipients []recipient, src *source) {
-	set.missedMessage = true
+	set.missedMessage = true // the outcome of the operation then says that the message was not queued
 	for _, r := range recipients {
 		if r.durable && !r.queue.isBypassedByOlderRelease(src) {
 			r.queue.session.noteDrop(StorageShort)
@@ -85,13 +108,14 @@ func (set *leafQueues) countMissedMessage(recipients []recipient, src *source) {
 	}
 }
 
-// isBypassedByOlderRelease reports whether a message that has missed the queue still crosses the link. Before
-// rules.MQTTStoresOrRefuses, the publisher's server sent such a message itself, if that could not overtake the queue.
+// isBypassedByOlderRelease reports whether a message that has missed the queue is not lost after all. In older
+// releases, the publisher's server sent such a message over the connection itself. It did so only if the queue was
+// empty, so that the order was kept.
 func (q *leafQueue) isBypassedByOlderRelease(src *source) bool {
 	s := &q.session
 	if s.table.has(rules.MQTTStoresOrRefuses) {
 		return false
 	}
-	hasServerToSendIt := src.from != nil || src.isImport
+	hasServerToSendIt := src.from != nil || src.isImport // the message is from a session or from another account
 	return hasServerToSendIt && s.Connected() && s.messageCount() == 0
 }

@@ -19,41 +19,50 @@ import (
 //	its will retains "Offline" at QoS 1             queued, because it is durable
 //	it reconnects, and retains "Online" at QoS 0    not queued
 //
-// The other system would get "Offline" last, and believe that the device is gone. The usual repair of retained values
-// (leafresend.go) is not enough here, because streams never get a resent value. So when the link comes up, the
-// successor is queued as an ordinary message, behind the one that it has replaced.
+// The other system would get "Offline" last, and believe that the device is gone. After an outage the queue does resend
+// the latest retained message of each topic, but streams ignore resent messages, because nobody has just published
+// them. So when the link comes up, the successor is queued as an ordinary message, behind the one that it has replaced.
 
-// enqueueRetainedSuccessors queues the present value of each topic whose last retained message in the queue has been
-// replaced. It is called when the link comes up.
+// enqueueRetainedSuccessors queues the latest retained message of each topic whose last retained message in the queue
+// has been replaced. It is called when the link comes up.
 func (q *leafQueue) enqueueRetainedSuccessors() {
-	t := q.session.table
-	if !t.has(rules.MQTTSuccessorsFollow) {
-		return
+	if !q.session.table.has(rules.MQTTSuccessorsFollow) {
+		return // the log entries of older releases have to replay as they did then
 	}
 
-	// isMissing has an entry for the present value of each topic with a retained message in the queue. The loop visits
-	// the messages in order, so the topic's last message decides: the value is missing unless it is that message.
-	isMissing := map[*retained.Value]bool{}
-	t.meter.Work += cost.Of(q.session.messageCount(), cost.Examine)
-	for m := range q.allMessages {
-		if !isPublishedRetained(&m) {
-			continue
-		}
-		v := t.retained.Latest(t.leafQueues.subjectOf(m.Seq))
-		if v != nil && v.Seq >= m.Seq && q.acceptsOrigin(Origin(v.Origin)) {
-			isMissing[v] = v.Seq != m.Seq
-		}
-	}
-
-	for _, v := range slices.SortedFunc(maps.Keys(isMissing), retained.BySequence) {
-		if isMissing[v] {
-			q.enqueue(Queued{Seq: v.Seq, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(Origin(v.Origin)))})
+	lastQueuedSeq := q.lastQueuedRetained()
+	for _, latest := range slices.SortedFunc(maps.Keys(lastQueuedSeq), retained.BySequence) {
+		origin := Origin(latest.Origin)
+		// Where a message has come from may forbid this link. For example, no message goes from one hub to another.
+		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) {
+			q.enqueue(Queued{Seq: latest.Seq, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(origin))})
 		}
 	}
 }
 
-// retainedSuccessorsInFlight returns the numbers of the sent and unacknowledged messages that are successors of a
-// durable one.
+// lastQueuedRetained returns, for each topic, the sequence of its last retained message in the queue. A topic is
+// represented by its latest retained message in this system.
+func (q *leafQueue) lastQueuedRetained() map[*retained.Value]uint64 {
+	t := q.session.table
+	t.meter.Work += cost.Of(q.session.messageCount(), cost.Examine) // the meter limits how much one log entry may do
+
+	lastSeq := map[*retained.Value]uint64{}
+	for m := range q.allMessages {
+		if !isPublishedRetained(&m) {
+			continue
+		}
+		latest := t.retained.Latest(t.leafQueues.subjectOf(m.Seq))
+		if latest == nil || latest.Seq < m.Seq {
+			continue // nothing here has replaced m, which may have been passed on without being retained
+		}
+		lastSeq[latest] = m.Seq
+	}
+	return lastSeq
+}
+
+// retainedSuccessorsInFlight returns the successors among the messages that are sent and not acknowledged: each
+// retained message behind the first durable one of its topic. It identifies them by Delivery.Number, the number under
+// which a message crosses the link, and by which the far end recognizes a repetition.
 //
 // When the link fails, the queue must keep these although they may not be durable themselves. The far end may have got
 // them already. If they were dropped, enqueueRetainedSuccessors would queue them again under new numbers, and the far
@@ -63,15 +72,17 @@ func (q *leafQueue) retainedSuccessorsInFlight() map[uint64]bool {
 		return nil
 	}
 
-	successors, hasDurableValue := map[uint64]bool{}, map[Key]bool{}
+	successors, hasDurable := map[uint64]bool{}, map[Key]bool{}
 	for _, d := range q.session.window.Deliveries() {
 		if !isPublishedRetained(&d.Queued) {
 			continue
 		}
-		if topic, _ := q.orderKeys(d.Seq); hasDurableValue[topic] {
+		topic, _ := q.orderKeys(d.Seq) // a hash of the topic
+		switch {
+		case hasDurable[topic]:
 			successors[d.Number] = true
-		} else {
-			hasDurableValue[topic] = q.isDurable(&d.Queued)
+		case q.isDurable(&d.Queued):
+			hasDurable[topic] = true
 		}
 	}
 	return successors

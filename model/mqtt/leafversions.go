@@ -17,14 +17,18 @@ import (
 // removal of a value has a version too.
 //
 // A message that loses was still acknowledged to its publisher, so subscribers get it. They then get the winning value
-// once more, so that the last message they see is the retained one. That extra delivery is called a redelivery.
+// once more, so that the last message they see is the retained one. That extra delivery is called a correction.
 //
 //	       site                              hub
 //	10:00  retains "open"                                       (the link is down)
 //	10:05                                    retains "closed"
 //	10:30  gets "closed", and retains it     gets "open", keeps "closed", and delivers "open", then "closed"
+//
+// A system stores only the version of its present value. So a message crosses with the version of the sender's present
+// value, which is not always its own. If the site has retained "ajar" at 10:10, then "open" crosses with the version
+// 10:10, and with the flag ReplacedRetained.
 
-// Version orders the values of a topic. It is zero for a value from before rules.MQTTLeafQueues.
+// Version orders the values of a topic. It is zero for a value that a release without leaf queues has stored.
 type Version = retained.Version
 
 // VersionAt returns the version of a payload that is published at a time. Unlike retainedVersions.next, it ignores the
@@ -39,13 +43,13 @@ func ReadVersion(r *fields.Reader) Version { return retained.ReadVersion(r) }
 // retainedVersions gives new values their versions, and decides between two values of a topic.
 type retainedVersions struct {
 	table *Table
-	// redeliveries are due at the end of the current command. The list is empty between two commands, and has no
+	// corrections are due at the end of the current log entry. The list is empty between two entries, and has no
 	// element twice.
-	redeliveries []redelivery
+	corrections []correction
 }
 
-// redelivery is a value that subscribers get again, because they have just been sent an older value of its topic.
-type redelivery struct {
+// correction is a value that subscribers get again, because they have just been sent an older value of its topic.
+type correction struct {
 	value *retained.Value
 	// onlyPersistent is set if the older value has crossed as DelayedByOutage, so that only persistent sessions have
 	// got it.
@@ -59,9 +63,9 @@ const (
 	// newestValue: the message is delivered, and becomes the value of its topic. As the zero value, it also holds for
 	// all local messages.
 	newestValue retainDecision = ""
-	// onlyNewVersion: the topic has the same payload already. The message becomes its value, but only further leaf
-	// queues get it.
-	onlyNewVersion retainDecision = "only a new version"
+	// samePayloadNewerVersion: the topic has the same payload already. The message becomes its value, and goes on to
+	// further links, but subscribers do not get it.
+	samePayloadNewerVersion retainDecision = "only a new version"
 	// localValueStays: the message is delivered but not retained, because the value here is at least as new.
 	localValueStays retainDecision = "the local value stays"
 	// newerValueAtFarEnd: the message is delivered but not retained, because the far end has replaced it by a value
@@ -72,7 +76,35 @@ const (
 	needlessResend retainDecision = "a needless resend"
 )
 
-// next returns the version and the origin for a message that is about to become the value of its topic.
+// describeRetained completes the envelope with which the retained message at seq is sent. latest is the topic's present
+// value or its removal, or nil.
+func (e *LinkEnvelope) describeRetained(seq uint64, latest *retained.Value) {
+	e.Version = versionToSend(seq, e.Flags, latest)
+	if isLatest := latest != nil && latest.Seq == seq; isLatest {
+		e.Flags &^= DelayedByOutage // a clean session gets no messages from an outage, but it has to get the present value
+	} else {
+		e.Flags |= ReplacedRetained
+	}
+}
+
+// versionToSend returns the version with which the retained message at seq crosses. flags are those with which the
+// message was queued.
+func versionToSend(seq uint64, flags EnvelopeFlags, latest *retained.Value) Version {
+	// Suppose that a site retains A and then B, and that its hub passes A on to a second site before B has arrived. The
+	// hub's value is then older than A. With that old version, the second site would find its own value newer, and
+	// deliver it as a correction after A. The highest version prevents that.
+	replacementIsOnItsWay := flags.Has(ReplacedRetained) && (latest == nil || latest.Seq < seq)
+	switch {
+	case replacementIsOnItsWay:
+		return Version{Stamp: retained.StampMax}
+	case latest == nil:
+		return Version{}
+	}
+	return latest.Version
+}
+
+// next returns the version and the origin for a message that is about to become the value of its topic. src says
+// where the message has come from.
 func (v *retainedVersions) next(m *Message, src *source) retained.Provenance {
 	t := v.table
 	if !t.has(rules.MQTTLeafQueues) {
@@ -81,10 +113,12 @@ func (v *retainedVersions) next(m *Message, src *source) retained.Provenance {
 
 	p := retained.Provenance{Origin: uint8(src.origin), Removal: len(m.Payload) == 0}
 	if src.sendingHub != 0 {
-		p.Origin = uint8(FromHub | onlyCopy) // a value does not record its hub, so it is resent to no hub, or it could return there
+		// Another account has got the message from a hub. The value does not record which hub that was, so FromHub
+		// keeps it from going to any. onlyCopy says that this account's own links would not bring it again.
+		p.Origin = uint8(FromHub | onlyCopy)
 	}
 	if src.envelope != nil {
-		p.Version = src.envelope.Version // a value keeps its version in all systems
+		p.Version = src.envelope.Version // the message is the far end's present value, and keeps its version
 		return p
 	}
 
@@ -98,17 +132,21 @@ func (v *retainedVersions) next(m *Message, src *source) retained.Provenance {
 }
 
 // publishReceivedRetained publishes a retained message from the far end, which competes with the value that its topic
-// has here. The outcomes are those of leafQueue.receive.
+// has here. The outcome is Done, or one of these:
+//
+//	Repeated  Subscribers do not get the message, because it has nothing new for them.
+//	Outdated  Subscribers get the message, but the value here stays.
+//	Refused   There is no storage for the message.
 func (q *leafQueue) publishReceivedRetained(op *Op, src *source) Outcome {
 	t, m := q.session.table, &op.Message
 	local := t.retained.Latest(m.Subject)
-	src.retainDecision = decideRetention(&op.Envelope, local)
+	src.retainDecision = decideRetention(&op.Envelope, local) // tells publishOrRefuse whether to retain the message
 	if src.retainDecision == needlessResend {
 		return Repeated
 	}
 
 	matches := q.localRoutesFor(op)
-	if src.retainDecision == onlyNewVersion {
+	if src.retainDecision == samePayloadNewerVersion {
 		matches = nil // the subscribers have had this payload
 	}
 	if q.publishOrRefuse(m, matches, src) == Refused {
@@ -116,10 +154,10 @@ func (q *leafQueue) publishReceivedRetained(op *Op, src *source) Outcome {
 	}
 
 	switch src.retainDecision {
-	case onlyNewVersion:
+	case samePayloadNewerVersion:
 		return Repeated
 	case localValueStays:
-		t.retainedVersions.planRedelivery(local, &op.Envelope)
+		t.retainedVersions.planCorrection(local, &op.Envelope)
 		if t.has(rules.MQTTImportsCrossOn) { // older releases do not know the outcome Outdated
 			return Outdated
 		}
@@ -140,9 +178,9 @@ func decideRetention(envelope *LinkEnvelope, local *retained.Value) retainDecisi
 			return needlessResend
 		}
 		// Subscribers here have no use for the same payload again. But a third system may have a value from between the
-		// two versions.
+		// two versions, so the newer version still has to be passed on.
 		if local != nil && envelope.Version.Checksum == local.Version.Checksum {
-			return onlyNewVersion
+			return samePayloadNewerVersion
 		}
 	}
 
@@ -155,25 +193,24 @@ func decideRetention(envelope *LinkEnvelope, local *retained.Value) retainDecisi
 	return newestValue
 }
 
-// planRedelivery has the local value of a topic delivered again, after subscribers have got a message that has lost
-// against it.
-func (v *retainedVersions) planRedelivery(local *retained.Value, loser *LinkEnvelope) {
+// planCorrection schedules a correction, after subscribers have got a message that has lost against the local value.
+func (v *retainedVersions) planCorrection(local *retained.Value, loser *LinkEnvelope) {
 	if loser.Version == local.Version && !loser.Flags.Has(ReplacedRetained) {
 		return // the message is the local value itself
 	}
-	r := redelivery{value: local, onlyPersistent: loser.Flags.Has(DelayedByOutage)}
-	if !slices.Contains(v.redeliveries, r) {
-		v.redeliveries = append(v.redeliveries, r)
+	r := correction{value: local, onlyPersistent: loser.Flags.Has(DelayedByOutage)}
+	if !slices.Contains(v.corrections, r) {
+		v.corrections = append(v.corrections, r)
 	}
 }
 
-// redeliver delivers the redeliveries at the end of a command.
-func (v *retainedVersions) redeliver() {
+// deliverCorrections delivers the corrections at the end of a log entry.
+func (v *retainedVersions) deliverCorrections() {
 	t := v.table
-	for _, r := range v.redeliveries {
+	for _, r := range v.corrections {
 		subject := []byte(r.value.Subject)
 		if t.retained.Latest(subject) != r.value {
-			continue // a later message of the command has replaced the value, and the subscribers have got that message
+			continue // a later message of the entry has replaced the value, and the subscribers have got that message
 		}
 		for _, route := range t.routes.match(subject) {
 			if route.isShared() {
@@ -186,27 +223,5 @@ func (v *retainedVersions) redeliver() {
 			}
 		}
 	}
-	v.redeliveries = nil
-}
-
-// addVersion is the sender's part. It gives the envelope of the retained message at seq the version of the topic's
-// present value, and marks the message as ReplacedRetained unless it is that value. latest is the present value or
-// removal, or nil.
-func (e *LinkEnvelope) addVersion(seq uint64, latest *retained.Value) {
-	localIsOlder := latest == nil || latest.Seq < seq
-	switch {
-	case e.Flags.Has(ReplacedRetained) && localIsOlder:
-		// The value that has replaced this message at an earlier system has not arrived yet, so the value here is older
-		// than the message. With that old version, the far end would find its own value newer, and deliver it again
-		// after the message. The highest version prevents that.
-		e.Version = Version{Stamp: retained.StampMax}
-	case latest != nil:
-		e.Version = latest.Version
-	}
-
-	if isLatest := latest != nil && latest.Seq == seq; isLatest {
-		e.Flags &^= DelayedByOutage // a clean session gets no messages from an outage, but it has to get the present value
-	} else {
-		e.Flags |= ReplacedRetained
-	}
+	v.corrections = nil
 }

@@ -36,7 +36,7 @@ type source struct {
 
 // becomesRetained reports whether a message from this source becomes the retained value of its topic.
 func (src *source) becomesRetained(m *Message) bool {
-	return m.Retain && (src.retainDecision == newestValue || src.retainDecision == onlyNewVersion)
+	return m.Retain && (src.retainDecision == newestValue || src.retainDecision == samePayloadNewerVersion)
 }
 
 // envelopeFlags returns the flags with which the message has just crossed a link. There are none if it has not come over a
