@@ -11,9 +11,10 @@ import (
 
 // This file has the state that all leaf connections (links) of one account share on one server.
 //
-// The queues of an account's links are stored in its session table, a state machine that Raft replicates and whose
-// leader may be on another server. A server talks to that leader through one gateway for each account. The gateway
-// submits operations in order, and reports each outcome once it is committed.
+// Each link has a queue of MQTT messages for its far end. The queues are stored in the account's session table, a state
+// machine that Raft replicates and whose leader may be on another server. A server talks to that leader through one
+// client for each account, called a gateway (unrelated to NATS gateways). The gateway submits operations in order, and
+// reports each outcome once it is committed.
 //
 // So if a hub's server has 300 links of the account FLEET, it has one Account and one gateway for them all:
 //
@@ -21,10 +22,12 @@ import (
 //	link south --+--> Account FLEET --> gateway --> leader of FLEET's session table
 //	link ...   --+
 //
-// Each link uses its queue through a handle (handle.go). The Account counts the handles and their operations, so that
-// it is not forgotten while any of them refers to it. This file has that lifecycle:
+// A link claims its queue with a handle (handle.go). The Account counts the handles and their operations, so that it is
+// not forgotten while any of them refers to it. An Account is created when it is first needed, usually by a link:
 //
-//	created by the first link --Bind--> has a gateway --Unbind--> forgotten
+//	no gateway     --Bind-->                          has a gateway
+//	no gateway     --its last link has closed-->      forgotten (Server.forgetUnlinked)
+//	has a gateway  --Unbind, once nothing uses it-->  forgotten
 //
 // accountevents.go has what the gateway reports to an Account.
 
@@ -38,9 +41,10 @@ type Account struct {
 	assessment
 
 	// gateway and imports are nil until Bind, so that a link which carries no MQTT messages costs no gateway. They are
-	// never nil for an account that has a handle. imports is the way to the account's MQTT sessions for messages that
-	// are in no link's queue, such as those at QoS 0.
+	// never nil for an account that has a handle.
 	gateway *gateway.Gateway
+	// imports gives the account's MQTT sessions the messages that come neither from its own MQTT clients nor from a
+	// link's queue. Examples are the messages of other accounts, and those that cross a link at QoS 0.
 	imports *imports.Queue
 
 	// activeHandles counts the handles that have a queue or have asked for one. pendingOps counts the unconfirmed
@@ -51,17 +55,17 @@ type Account struct {
 	// A queueHandle changes these counts when it takes or releases its queue, and with each operation.
 	activeHandles                int
 	pendingOps, pendingFilterOps int
-	// parkedStreams names the streams that could not take messages from links, so that those now wait in the table
-	// (parking.go). The leader reports a change before it confirms the operation that has caused it, so the list is
-	// never older than the last confirmed operation.
+	// parkedStreams names the streams that have parked messages, which wait in the table until their stream has room.
+	// The leader updates this list before it confirms the operation that has changed it. A link relies on that order,
+	// so that no message bypasses one that the link has just parked (parking.go).
 	parkedStreams gatewaywire.ParkedStreams
 	// blockedLinks are the links that wait for this account's gateway to have room, or to confirm messages. A link of
 	// another account can be among them, if this account imports its messages.
 	blockedLinks []*link
 }
 
-// account returns the state of an account, which it creates if necessary.
-func (srv *Server) account(name string) *Account {
+// ensureAccount returns the state of an account, which it creates if necessary.
+func (srv *Server) ensureAccount(name string) *Account {
 	a := srv.accounts[name]
 	if a == nil {
 		a = &Account{server: srv, name: name}
@@ -74,19 +78,19 @@ func (srv *Server) account(name string) *Account {
 // on, the service reports the gateway's events to the returned Account, by Attached, SetParkedStreams, Unblocked and
 // Abandon.
 func (srv *Server) Bind(g *gateway.Gateway, q *imports.Queue) *Account {
-	a := srv.account(g.Account.Name())
+	a := srv.ensureAccount(g.Account.Name())
 	assert.True(a.gateway == nil, "an account gets one gateway")
 	a.gateway, a.imports = g, q
 	return a
 }
 
-// Unbind forgets an account that has a gateway. It returns false, and changes nothing, while a link or a handle may
-// still refer to it.
+// Unbind tries to forget an account, for which Bind must have been called. It returns false, and changes nothing, while
+// anything in this package still refers to the Account.
 func (srv *Server) Unbind(name string) bool {
 	a := srv.accounts[name]
 	hasLinks := len(a.links) > 0 || len(a.blockedLinks) > 0
 	hasHandles := a.activeHandles > 0 || a.pendingOps > 0
-	awaitsCleanup := slices.Contains(srv.unlinkedAccounts, a)
+	awaitsCleanup := slices.Contains(srv.unlinkedAccounts, a) // Server.forgetUnlinked has yet to visit the account
 	if hasLinks || hasHandles || awaitsCleanup {
 		return false
 	}

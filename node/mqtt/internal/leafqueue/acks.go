@@ -21,7 +21,8 @@ import (
 //
 // If we acknowledged after step 1 and crashed before step 3, ANALYTICS would never get the message. So the ack waits
 // for step 3. One account must not be able to stop the link of another, however, so the ack waits for two seconds at
-// most.
+// most (imports.Fence). The price is that ANALYTICS can miss a message if it cannot commit for longer, and this server
+// then crashes.
 
 // pendingAcks holds the acks of a receiver, the incoming half of a leaf connection, until the importers have their
 // messages. Without importers, an ack leaves at once.
@@ -32,17 +33,20 @@ type pendingAcks struct {
 	waiting []pendingAck
 }
 
-// pendingAck is an acknowledgement that has not been sent yet. It covers all messages through a position in the far
-// end's queue, of which the link's permissions have kept out the number forbidden.
+// pendingAck is an acknowledgement that has not been sent yet.
 type pendingAck struct {
-	through        marks.Position
+	// through is the position, in the far end's queue, of the last message that the ack covers.
+	through marks.Position
+	// forbiddenCount is how many messages since the previous ack the far end has to count as dropped, because the
+	// link's permissions have denied them.
 	forbiddenCount uint64
-	awaited        []awaitedImports
+	// fences has one element for each importer that has been given any of the messages.
+	fences []importFence
 }
 
-// awaitedImports stands for the messages that an importing account had been given when an ack was added. The fence
-// holds until the account has committed them, or the two seconds are over.
-type awaitedImports struct {
+// importFence stands for the messages that an importing account had been given when an ack was added. The fence is
+// pending until the account has committed those messages, or the two seconds are over.
+type importFence struct {
 	importer *Account
 	fence    imports.Fence
 }
@@ -54,22 +58,22 @@ func (p *pendingAcks) awaitImporter(a *Account) {
 	}
 }
 
-// add appends the ack for messages that all other destinations have committed.
+// add appends the ack for messages that the link's own session table and all streams have committed.
 func (p *pendingAcks) add(through marks.Position, forbidden uint64) {
 	ack := pendingAck{through: through, forbiddenCount: forbidden}
 	for _, a := range p.importers {
-		ack.awaited = append(ack.awaited, awaitedImports{importer: a, fence: a.imports.NewFence()})
+		ack.fences = append(ack.fences, importFence{importer: a, fence: a.imports.NewFence()})
 	}
 	p.importers, p.waiting = p.importers[:0], append(p.waiting, ack)
 }
 
 // sendDue sends the acks that need not wait any longer. This is the only place that sends an ack, after which the far
-// end deletes the messages.
+// end deletes the messages. While acks wait, receiver.flush calls sendDue periodically, which notices an expired fence.
 func (p *pendingAcks) sendDue(l *link) {
 	sent := 0
 	for _, ack := range p.waiting {
-		if importer := ack.missingImporter(); importer != nil {
-			importer.block(l) // the link is flushed again when that account has committed something
+		if importer := ack.firstPendingImporter(); importer != nil {
+			importer.wakeWhenUnblocked(l) // sendDue runs again when that account has committed something
 			break
 		}
 		l.send(&crossing.Frame{Kind: crossing.AckFrame, AckedThrough: ack.through, ForbiddenCount: ack.forbiddenCount})
@@ -78,11 +82,11 @@ func (p *pendingAcks) sendDue(l *link) {
 	p.waiting = slices.Delete(p.waiting, 0, sent)
 }
 
-// missingImporter returns an account for which the ack still has to wait, or nil.
-func (ack *pendingAck) missingImporter() *Account {
-	for i := range ack.awaited {
-		if awaited := &ack.awaited[i]; awaited.fence.IsPending() {
-			return awaited.importer
+// firstPendingImporter returns an account for which the ack still has to wait, or nil.
+func (ack *pendingAck) firstPendingImporter() *Account {
+	for i := range ack.fences {
+		if f := &ack.fences[i]; f.fence.IsPending() {
+			return f.importer
 		}
 	}
 	return nil

@@ -15,28 +15,28 @@ import (
 
 // This file handles what a stream answers to MQTT messages that have arrived over a leaf connection.
 //
-// The messages are published to the stream in batches (streams.go). Only the last message of a batch has a reply
-// subject, which ends in an id that names the batch, as in "leaf-42". The stream takes no message
-// without the one before it, so one answer covers the whole batch:
+// Each stream has a pipeline, which keeps the messages until the stream has committed them, and publishes them in
+// batches (streams.go). Only the last message of a batch has a reply subject, which ends in the id of the batch, as in
+// "leaf-42". The stream rejects a message unless it has stored its predecessor, so one answer covers the whole batch:
 //
 //	the stream answers             what follows
 //	a PubAck                       the batch is committed, and may be acknowledged to its sender
-//	that it is unavailable         the messages are offered again shortly
-//	an error for several messages  the first message is offered alone, to find the one that is refused
-//	an error that may pass         the messages wait for the stream (parking.go)
-//	an error that will not pass    that one message is dropped, and the loss is reported
+//	that it is unavailable         the messages are published again shortly
+//	an error for several messages  the first message is published alone, to find the one that is refused
+//	a temporary error              the messages wait until the stream has room (parking.go)
+//	a permanent error              that one message is dropped, and the loss is reported
 
 // BatchReplyPrefix precedes the id of a batch in the reply subject of its last message.
 const BatchReplyPrefix = "leaf-"
 
-// awaitedBatches leads the answers of streams back to their pipelines, for all links of a server.
+// awaitedBatches finds the pipeline to which an answer belongs, for all links of a server.
 type awaitedBatches struct {
 	// byID has the pipeline of each batch that awaits an answer. lastID is the newest id, and ids begin at 1.
 	byID   map[uint64]*streamPipeline
 	lastID uint64
 	// A stream on this server may answer before the publish call returns, when the pipeline is still in the middle of
-	// the batch and cannot take an answer. offering is the id of that batch, or crossing.NoBatch, and earlyAnswer
-	// keeps the answer until endOffer.
+	// the batch and cannot take an answer. So between beginOffer and endOffer, offering is the id of that batch, and
+	// earlyAnswer keeps its answer. At other times, offering is crossing.NoBatch.
 	offering    uint64
 	earlyAnswer []byte
 }
@@ -46,11 +46,23 @@ func (b *awaitedBatches) newID() uint64 {
 	return b.lastID
 }
 
-// endOffer returns the answer that has come while a batch was being offered, or nil.
+// beginOffer is called just before the last message of a batch is published.
+func (b *awaitedBatches) beginOffer(batchID uint64) { b.offering = batchID }
+
+// endOffer returns the answer that has come since beginOffer, or nil.
 func (b *awaitedBatches) endOffer() (earlyAnswer []byte) {
 	earlyAnswer = b.earlyAnswer
 	b.offering, b.earlyAnswer = crossing.NoBatch, nil
 	return earlyAnswer
+}
+
+// awaitAnswer registers a published batch, so that Server.BatchAnswered finds this pipeline.
+func (p *streamPipeline) awaitAnswer(batchID uint64, now int64) {
+	if len(p.awaitedBatchIDs) == 0 {
+		p.awaitingSince = now
+	}
+	p.server.batches.byID[batchID] = p
+	p.awaitedBatchIDs = append(p.awaitedBatchIDs, batchID)
 }
 
 // BatchAnswered handles the answer of a stream to a batch. digits is the part of the reply subject that follows
@@ -67,49 +79,49 @@ func (srv *Server) BatchAnswered(digits []byte, m *subs.Message) {
 	}
 }
 
-// handleAnswer handles the stream's PubAck or error for a batch. The streamPipeline has the messages that this stream
-// has yet to commit.
+// handleAnswer handles the stream's PubAck or error for a batch.
 func (p *streamPipeline) handleAnswer(batchID uint64, answer []byte) {
 	p.owner.schedule()
 	if !p.Awaits(batchID) {
-		return
+		return // the success of a later batch has already covered this one
 	}
 
-	// refusedItem is the message that an error refers to, or nil if the batch leaves that open.
-	now, refusedItem := p.now(), p.SoleCauseOfFailure(batchID)
-	isTooLarge := refusedItem != nil && p.exceedsMaxBytes(refusedItem)
-	class, refusal := handover.ClassifyAnswer(answer, isTooLarge)
-	switch class {
+	// If the answer is an error, suspect is the message that has caused it, or nil if several messages may have. The
+	// stream's error does not tell a full stream from a message that can never fit, so we check the size ourselves.
+	now, suspect := p.now(), p.SoleCauseOfFailure(batchID)
+	isTooLarge := suspect != nil && p.exceedsMaxBytes(suspect)
+	verdict, refusal := handover.ClassifyAnswer(answer, isTooLarge)
+	switch verdict {
 	case handover.Stored:
 		p.Succeeded(batchID, now)
 	case handover.Unavailable:
-		p.retry(now + int64(gateway.RetryInterval))
+		p.retryFirstAlone(now + int64(gateway.RetryInterval))
 	default:
-		if refusedItem == nil {
-			p.retry(now) // the first message is offered alone, to find out which one the stream refuses
+		if suspect == nil {
+			p.retryFirstAlone(now) // to find out which message the stream refuses
 			return
 		}
-		p.handleRefusal(class, refusal)
+		p.handleRefusal(verdict, refusal)
 	}
 }
 
 // handleRefusal handles the stream's refusal of the first message of the pipeline.
-func (p *streamPipeline) handleRefusal(class handover.Verdict, refusal *jsapi.Error) {
-	if !p.isFinalRefusal(class, refusal) {
+func (p *streamPipeline) handleRefusal(verdict handover.Verdict, refusal *jsapi.Error) {
+	if !p.isPermanent(verdict, refusal) {
 		p.parkOrRetryLater()
 		return
 	}
 
-	// Waiting would not help, and would hold up all later messages for the stream. So this message is dropped, and that
-	// is reported.
+	// Waiting would not help, and would hold up all later messages for the stream. So this message is dropped. Reached
+	// tells the operator.
 	p.server.Step.Reached(limits.MQTTRefused, p.account.name, p.stream, "a client behind a leaf connection", refusal.Description)
 	p.forgetAwaitedBatches()
 	p.Skip(p.now())
 }
 
-// isFinalRefusal reports whether the stream may never take the message that it has refused.
-func (p *streamPipeline) isFinalRefusal(class handover.Verdict, refusal *jsapi.Error) bool {
-	if class == handover.RefusedForGood {
+// isPermanent reports whether a refusal may last for ever, so that waiting is no remedy.
+func (p *streamPipeline) isPermanent(verdict handover.Verdict, refusal *jsapi.Error) bool {
+	if verdict == handover.RefusedForGood {
 		return true
 	}
 	return refusal.Description == subjectFull && p.subjectMayStayFull()
@@ -125,7 +137,10 @@ func (p *streamPipeline) exceedsMaxBytes(it *crossing.Item) bool {
 // stream, the next ack of a consumer makes room.
 func (p *streamPipeline) subjectMayStayFull() bool {
 	g := p.server.Groups.Get(p.group)
-	return g == nil || g.Entry == nil || g.Entry.Config.Retention == jsapi.LimitsRetention
+	if g == nil || g.Entry == nil {
+		return true // the stream has been deleted meanwhile
+	}
+	return g.Entry.Config.Retention == jsapi.LimitsRetention
 }
 
 // subjectFull is the description of the error with which a stream with discard_new_per_subject refuses a message.

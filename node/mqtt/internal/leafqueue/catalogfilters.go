@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/meta"
 	"weir/model/mqtt"
 	"weir/model/subject"
 	"weir/node/broker"
@@ -12,25 +13,38 @@ import (
 
 // This file works out which MQTT messages an account's streams need from other systems.
 //
-// A site queues messages during an outage only if its hub has asked for them, by a filter: a subject pattern with a
-// note of who wants it. The session table knows what MQTT subscriptions want. The rest follows from the catalog of
-// streams and from the configuration. For example:
+// The system at the far end of a leaf connection queues a message for us only if we have asked for it, by a filter: a
+// subject pattern with a note of who wants it. The filters for MQTT subscriptions come from the table of MQTT sessions.
+// All others follow from the catalog, which is the cluster's list of streams, and from the configuration. For example:
 //
 //	the account has                                            so it asks for
 //	a stream that captures "readings.>"                        readings.>
 //	a subject mapping from "old.*" to "new.*"                  old.*
 //	an importer of "sales.>" with a stream for "sales.eu.*"    sales.eu.*
 //	an importer of "alarms.>" with MQTT sessions               alarms.>
+//
+// The note is a set of bits (mqtt.Want), of which this file uses three:
+//
+//	WantedByStream      queue the far end's own messages, even during an outage
+//	WantedWhileLinked   while the connection is up, queue all messages, even those of other leaf nodes
+//	WantedBySlowStream  the stream is far behind, so keep its messages in the queue, and do not send them yet
 
-// wantedByAnyReader asks for messages whose readers we do not know. They are kept through an outage, as for a stream,
-// and while the link is up they also come from other leaf nodes, as for a subscriber.
+// wantedByAnyReader is for subjects that may lead to a stream or to a subscriber, when we cannot tell which.
 const wantedByAnyReader = mqtt.WantedByStream | mqtt.WantedWhileLinked
 
-// updateCatalogFilters brings Account.catalogFilters and Account.slowStreams up to date.
+// updateCatalogFilters brings Account.catalogFilters and Account.slowStreamsText up to date.
 func (a *Account) updateCatalogFilters() {
+	streams := a.server.Groups.Catalog().Streams(a.name)
+	a.slowStreamsText = a.describeSlowStreams(streams)
+
 	var filters filterList
-	slow := a.addStreamFilters(&filters)
-	a.slowStreams = strings.Join(slow, ", ")
+	for _, s := range streams {
+		want := mqtt.WantedByStream
+		if a.isSlow(s) {
+			want |= mqtt.WantedBySlowStream
+		}
+		filters.add(want, s.Config.Subjects...)
+	}
 
 	// The far end knows neither the mappings nor the importers of this account, so it is asked for all that may reach a
 	// reader through them.
@@ -46,18 +60,19 @@ func (a *Account) updateCatalogFilters() {
 	}
 }
 
-// addStreamFilters adds the subjects of the account's own streams. It returns the names of the slow streams, for which
-// so many messages are already waiting here that further ones had better stay at their senders.
-func (a *Account) addStreamFilters(filters *filterList) (slow []string) {
-	for _, s := range a.server.Groups.Catalog().Streams(a.name) {
-		want := mqtt.WantedByStream
-		if isSlow := slices.Contains(a.parkedStreams.Slow, s.Name); isSlow {
-			want |= mqtt.WantedBySlowStream
-			slow = append(slow, s.Name)
+// isSlow reports whether so many messages are already waiting here for a stream that further ones should stay at their
+// senders.
+func (a *Account) isSlow(s *meta.Stream) bool { return slices.Contains(a.parkedStreams.Slow, s.Name) }
+
+// describeSlowStreams lists the names of the slow streams, for operators.
+func (a *Account) describeSlowStreams(streams []*meta.Stream) string {
+	var names []string
+	for _, s := range streams {
+		if a.isSlow(s) {
+			names = append(names, s.Name)
 		}
-		filters.add(want, s.Config.Subjects...)
 	}
-	return slow
+	return strings.Join(names, ", ")
 }
 
 // addImporterFilters adds what another account needs through one import. An import may rename subjects, and the far end
@@ -65,8 +80,9 @@ func (a *Account) addStreamFilters(filters *filterList) (slow []string) {
 func (a *Account) addImporterFilters(filters *filterList, importer *broker.Importer) {
 	groups, importingAccount := a.server.Groups, importer.Account.Name()
 	atExporter, atImporter := importPatterns(importer)
-	if hasSessions := groups.Named(importingAccount, gateway.StreamName) != nil; hasSessions {
-		// We do not follow the subscriptions of the importer's MQTT clients, so they may want anything that it imports.
+	if sessionStream := groups.Named(importingAccount, gateway.StreamName); sessionStream != nil {
+		// The importer has MQTT sessions. We do not follow their subscriptions, so they may want anything that it
+		// imports.
 		filters.add(wantedByAnyReader, atExporter)
 		return
 	}
@@ -74,7 +90,7 @@ func (a *Account) addImporterFilters(filters *filterList, importer *broker.Impor
 	for _, s := range groups.Catalog().Streams(importingAccount) {
 		for _, captured := range s.Config.Subjects {
 			if needed, overlaps := subject.Intersection(captured, atImporter); overlaps {
-				neededAtExporter := importer.Names.AppendThere(nil, []byte(needed)) // undoes the renaming
+				neededAtExporter := importer.Names.AppendThere(nil, []byte(needed)) // "there" is the exporter
 				filters.add(mqtt.WantedByStream, string(neededAtExporter))
 			}
 		}

@@ -6,9 +6,13 @@ package leafqueue
 // (node/mqtt/stop.go). A will that the hub wants enters the site's queue for the hub. If the server exited at once, the
 // will would stay in that queue, and the hub would learn that the device is offline only when the site comes back.
 //
-// So the server waits a moment for the hub's acknowledgements. It cannot wait for the queue to be empty, because other
-// publishers may keep filling it. Instead it notes the last sequence of the stream that stores the queued messages, say
-// 4,200, and waits until the queue has nothing up to 4,200. Giving up early loses nothing, since the queue is on disk.
+// So the server polls Drain.Pending until the hub has acknowledged the wills, or its time to stop is up. It cannot wait
+// for the queue to be empty, because other publishers may keep filling it. Instead it notes the last sequence of the
+// stream that stores the queued messages, say 4,200, and waits until the queue has nothing up to 4,200. Giving up early
+// loses nothing, since the queue is on disk.
+//
+// Only the Raft leader of that stream can see what is acknowledged. So in a cluster, the other servers do not wait for
+// acknowledgements, and the servers that remain send the messages.
 
 // Drain is the wait for one link's far end to acknowledge all queued messages up to lastSeq.
 type Drain struct {
@@ -20,11 +24,14 @@ type Drain struct {
 // committed so far.
 func (srv *Server) Drains() (drains []Drain) {
 	for _, l := range srv.links {
-		g := l.account.sessionStream()
-		hasReplica := g != nil && g.Stream != nil
-		if l.hasDataPath() && hasReplica {
-			drains = append(drains, Drain{link: l, lastSeq: g.Stream.LastSeq()})
+		if !l.hasDataPath() {
+			continue // the link has never used a queue
 		}
+		group := l.account.sessionStream()
+		if hasReplica := group != nil && group.Stream != nil; !hasReplica {
+			continue // this server cannot be the leader
+		}
+		drains = append(drains, Drain{link: l, lastSeq: group.Stream.LastSeq()})
 	}
 	return drains
 }
@@ -34,13 +41,13 @@ func (d Drain) Pending() bool {
 	if d.link.isClosed() {
 		return false
 	}
-	h := &d.link.data.queue
-	if h.state == requested {
-		return true // what the queue has is not known yet
+	handle := &d.link.data.handle // a link keeps its data path for life
+	if handle.isRequested() {
+		return true // the link is about to get its queue, which may have such messages
 	}
-	_, queue := h.queueIfLeader()
+	_, queue := handle.queueIfLeader()
 	if queue == nil {
-		return false // either this link does not hold the queue, or this server is not the leader and cannot see what is acknowledged
+		return false // this link does not hold the queue, or this server is not the leader
 	}
 	return queue.HasUnackedThrough(d.lastSeq)
 }

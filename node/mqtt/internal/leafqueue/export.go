@@ -14,14 +14,17 @@ import (
 // Each account has its own session table. FLEET's table commits the message first, because it knows whether the message
 // is new, and whether it is the newest retained message of its topic. Its outcome decides what ANALYTICS gets:
 //
-//	the message                                     ANALYTICS gets it
-//	is new                                          as it is
-//	is new, but a newer one is retained             without the retain flag
-//	has arrived before                              again, and skips it if it has it already
-//	was refused, or has told FLEET nothing new      not at all
+//	outcome in FLEET               meaning                                ANALYTICS gets the message
+//	Done                           new                                    as it is
+//	Outdated                       new, but a newer one is retained       without the retain flag
+//	Repeated, RepeatedRetained     known, and still the retained message  as it is
+//	Repeated, RepeatedUnretained   known, and not to be retained          without the retain flag
+//	Repeated, RepeatedInVain       known, and no importer needs it        not at all
+//	Refused                        not committed                          not at all
 //
-// A repeated message is exported again because a server may have failed between the two tables. importers.go gives
-// messages to the streams of other accounts.
+// A known message is exported again because a server may have crashed after FLEET committed the message and before
+// ANALYTICS did. ANALYTICS recognizes a duplicate by its position in the sender's queue. importers.go gives messages to
+// the streams of other accounts.
 
 // exportToImporters gives a message for which the table has reported its outcome to the MQTT clients of importing
 // accounts, and to the queues of their links.
@@ -33,12 +36,15 @@ func (r *receiver) exportToImporters(op *mqtt.Op, result gateway.Result) {
 
 	m := imports.Message{Message: op.Message}
 	m.Retain = m.Retain && mayRetain
-	m.OnlyListedGroups = op.SkipsSharedSubs // the list is empty, so no shared subscription gets the message
-	if r.link.ImportsCrossOn() {
+	// The far end may have served the shared subscriptions, which are NATS queue groups, by itself. OnlyListedGroups
+	// then limits the message to the groups in m.Groups, which is empty.
+	m.OnlyListedGroups = op.SkipsSharedSubs
+	if mayRelay := r.link.ImportsCrossOn(); mayRelay {
 		m.EntersLeafQueues, m.Arrival = true, r.describeArrival(&op.Envelope, result.Outcome)
 	}
 
-	// The sender gets its acknowledgement only once the importers have committed the message too (acks.go).
+	// The sender gets its acknowledgement only once the importers have committed the message too (acks.go). An importer
+	// without MQTT sessions has been given nothing, and may have no state here to wait for.
 	exporter, srv := r.link.account, r.link.server
 	for _, importer := range srv.host.Export(exporter.gateway.BrokerAccount, m) {
 		if a := srv.accounts[importer.Account.Name()]; a != nil && a.imports != nil {
@@ -55,18 +61,17 @@ func decideExport(result gateway.Result) (exported, mayRetain bool) {
 	case mqtt.Outdated:
 		return true, false
 	case mqtt.Repeated:
-		switch mqtt.Repetition(result.Token) {
-		case mqtt.RepeatedRetained:
-			return true, true
-		case mqtt.RepeatedUnretained:
-			return true, false
-		}
+		repetition := mqtt.Repetition(result.Token) // for this outcome, the token says which kind of repetition it is
+		mayRetain = repetition == mqtt.RepeatedRetained
+		return mayRetain || repetition == mqtt.RepeatedUnretained, mayRetain
+	default:
+		return false, false
 	}
-	return false, false
 }
 
 // describeArrival tells an importing account how a message has come here. The position lets that account recognize a
-// repetition, and the hub's id keeps it from sending the message back over a link of its own.
+// duplicate. If the message comes from a hub, the hub's id keeps the account from sending the message back there.
+// Otherwise that id is 0.
 func (r *receiver) describeArrival(envelope *mqtt.LinkEnvelope, outcome mqtt.Outcome) mqtt.Arrival {
 	return mqtt.Arrival{
 		Flags:    envelope.Flags & mqtt.FlagsKeptOnRelay,
@@ -76,6 +81,6 @@ func (r *receiver) describeArrival(envelope *mqtt.LinkEnvelope, outcome mqtt.Out
 	}
 }
 
-// ImportsCrossOn implements session.QueueEnd. It reports whether a message from this link may go on over the links of
-// the accounts that import it. That needs a cluster whose servers have all been upgraded.
+// ImportsCrossOn implements session.QueueEnd. It reports whether a message from this link may be relayed over the links
+// of the accounts that import it. That needs a cluster whose servers have all been upgraded.
 func (l *link) ImportsCrossOn() bool { return l.server.Groups.Version().Has(rules.MQTTImportsCrossOn) }

@@ -12,7 +12,8 @@ import (
 //
 // While a leaf connection is down, a site queues only the messages that its hub has asked for in advance, and the same
 // holds in the other direction. A filter is a subject pattern, together with who wants it: a stream, a persistent
-// session, or just some subscriber.
+// session, or just some subscriber. A stream that is far behind is marked as slow, and the far end then holds its
+// messages back.
 //
 // Suppose that a persistent session at the hub subscribes to "alarms.*". The filter takes this way:
 //
@@ -21,7 +22,8 @@ import (
 //	site   3. farFilters receives the frame, and submits an operation SetLeafFilters to the site's session table.
 //	       4. The queue for the hub stores the filter. From now on it keeps alarms, even through an outage.
 //
-// Each of the two systems has both halves.
+// Each of the two systems has both halves. The subjects of streams come from the catalog, the cluster's list of
+// streams.
 
 // ownFilters tells the far end what this system wants.
 type ownFilters struct {
@@ -32,8 +34,10 @@ type ownFilters struct {
 	hasCompleteList bool
 	// fromCatalog is the list of filters for streams (Account.catalogFilters) that was last added to filters.
 	fromCatalog []mqtt.LinkFilter
-	// receivedPositions has the highest positions that our table has taken from the far end's queue. It travels with
-	// the first list of filters, so that the far end notices if we have lost data, and is nil afterwards.
+	// receivedPositions says how far our table has got in the far end's queue, whose messages are numbered. It is no
+	// filter, but it travels with the first list of filters, and is nil afterwards. By comparing it with our earlier
+	// acks, the far end notices if we have lost data, as after the restore of a backup. It then sends its retained
+	// messages again.
 	receivedPositions *marks.List
 }
 
@@ -41,9 +45,7 @@ type ownFilters struct {
 // changes to that list.
 func (f *ownFilters) handleEvent(ev *gatewaywire.Event) {
 	if ev.BeginsList {
-		f.filters.Reset()
-		f.hasCompleteList, f.fromCatalog, f.receivedPositions = false, nil, ev.ReceivedPositions
-		f.link.conn.SetSession(string(ev.QueueID))
+		f.beginList(ev)
 	}
 	for _, filter := range ev.Filters {
 		if want, ok := f.sendableWant(filter); ok {
@@ -54,14 +56,26 @@ func (f *ownFilters) handleEvent(ev *gatewaywire.Event) {
 		f.hasCompleteList = true
 	}
 	f.sendChanges()
-	f.link.sendFrames() // at once, so that a filter precedes whatever its subscriber publishes after the SUBACK
+	// sendChanges only buffers its frame. The frame must leave now, so that a filter precedes whatever its subscriber
+	// publishes after the SUBACK.
+	f.link.sendFrames()
+}
+
+// beginList forgets all filters, because the leader is about to list them anew.
+func (f *ownFilters) beginList(ev *gatewaywire.Event) {
+	f.filters.Reset()
+	f.hasCompleteList, f.fromCatalog = false, nil
+	f.receivedPositions = ev.ReceivedPositions
+	// This event is also how the link learns the id of its queue, which the table stores as an MQTT session. Logs and
+	// monitoring name the queue by that id.
+	f.link.conn.SetSession(string(ev.QueueID))
 }
 
 // sendableWant returns the Want of a filter as the far end may be sent it. It reports false if the link's permissions
 // admit no message that matches the filter.
 func (f *ownFilters) sendableWant(filter mqtt.LinkFilter) (_ mqtt.Want, ok bool) {
 	l := f.link
-	if !l.conn.Receives(filter.Pattern) {
+	if permitted := l.conn.Receives(filter.Pattern); !permitted {
 		return 0, false
 	}
 	if !l.farGreeting.KnowsSlowStreams {
@@ -104,9 +118,10 @@ func (f *ownFilters) sendChanges() {
 	l := f.link
 	f.refreshCatalogFilters()
 	if frame, due := f.filters.TakeFrame(); due {
-		frame.ReceivedPositions, f.receivedPositions = f.receivedPositions, nil
+		frame.ReceivedPositions = f.receivedPositions
+		f.receivedPositions = nil
 		if l.farGreeting.KnowsSlowStreams {
-			frame.SlowStreams = l.account.slowStreams
+			frame.SlowStreams = l.account.slowStreamsText
 		}
 		l.send(&frame)
 	}
@@ -120,8 +135,8 @@ func isSameSlice(a, b []mqtt.LinkFilter) bool {
 
 // farFilters passes the filters of the far end on to this system's queue.
 type farFilters struct {
-	// queue submits operations to the session table, and received has all filters that the far end has sent.
-	queue    *queueHandle
+	// handle submits operations to the session table, and received has all filters that the far end has sent.
+	handle   *queueHandle
 	received crossing.IncomingFilters
 	// missedChange is set if a change could not be submitted. Only the complete list can then bring the queue up to
 	// date.
@@ -133,15 +148,19 @@ func (f *farFilters) handleFrame(frame *crossing.Frame) error {
 	if err := f.received.Apply(frame); err != nil {
 		return err
 	}
-	if f.missedChange || !f.maySubmit() {
+	switch {
+	case !f.maySubmit():
+		f.missedChange = true
+	case f.missedChange:
 		f.submitAll()
-	} else {
+	default:
 		f.submit(f.received.ChangeArgs(frame))
 	}
 	return nil
 }
 
-// retry submits the complete list if the queue has missed a change.
+// retry submits the complete list if the queue has missed a change. The link calls it whenever the table has confirmed
+// an operation.
 func (f *farFilters) retry() {
 	if f.missedChange {
 		f.submitAll()
@@ -161,13 +180,13 @@ func (f *farFilters) submitAll() {
 // maySubmit reports whether the handle has asked for the queue, and has room for another change. A far end may change
 // its filters faster than the log commits them, so skipping changes keeps the pending operations bounded.
 func (f *farFilters) maySubmit() bool {
-	return f.queue.isHeldOrRequested() && !f.queue.hasFilterBacklog()
+	return f.handle.isHeldOrRequested() && !f.handle.hasFilterBacklog()
 }
 
-// submit gives filters to the queue. args is nil if there are no current filters, and the queue then keeps
-// those that it has.
+// submit gives filters to the queue. args is nil if the far end has sent no filters yet, or only outdated ones. The
+// queue then keeps the filters that it has.
 func (f *farFilters) submit(args *mqtt.LeafArgs) {
 	if args != nil {
-		f.queue.submit(&mqtt.Op{Kind: mqtt.SetLeafFilters, Leaf: args})
+		f.handle.submit(&mqtt.Op{Kind: mqtt.SetLeafFilters, Leaf: args})
 	}
 }

@@ -7,54 +7,61 @@ import (
 	"weir/node/mqtt/internal/crossing"
 )
 
-// This file has what the two ends of a leaf connection (a link) tell each other, and their own session tables, about
-// themselves.
+// This file has what the two ends of a leaf connection (a link) tell each other about themselves.
+//
+// Each end belongs to a system, which is a single server or a cluster. One system is the leaf node, also called the
+// site or the spoke, and the other is its hub. Each keeps a queue of MQTT messages for the other. The queue is part of
+// the account's session table, which is replicated as an internal stream, the session stream.
 //
 // Each end begins by sending a greeting (crossing.Greeting), and sends another whenever something in it changes. A
-// site's greeting may say: "I am the system 7f3a, I have a stream to keep queues in, and of my three servers this is
+// site's greeting may say: "I am the system 7f3a, I have a session stream, and of my three servers this is
 // the primary, whose link carries the queues." From the two greetings, both ends reach the same conclusion on whether
 // the link can have queues of MQTT messages (whyNoQueues).
 //
-// The far end's greeting also goes into the login, by which this system's session table finds the queue that it has
-// kept for that far end.
+// A queue outlasts links, so the table has to recognize a far end that returns. The link therefore describes the far
+// end to the table in a login, which is built from the greeting and the connection. A login authenticates nobody.
 
 // greet sends a greeting if the far end needs a new one, and returns the greeting that describes this end now.
 func (l *link) greet() crossing.Greeting {
-	own := l.account.greeting
-	own.IsPrimary = l.conn.Spoke() && l.isPrimary() // only a leaf node (a spoke) has a primary
-	own.History = l.history()
+	current := l.account.greetingTemplate
+	current.IsPrimary = l.conn.Spoke() && l.isPrimary() // only a leaf node has a primary
+	current.History = l.history()
 	if reason := l.whyAllForbidden(); reason != "" {
-		own.Readiness, own.Reason = crossing.CannotQueue, reason
+		current.Readiness, current.Reason = crossing.CannotQueue, reason
 	}
 
-	if l.farEndNeedsGreeting(&own) {
-		l.ownGreeting = &own
-		l.send(&crossing.Frame{Kind: crossing.GreetingFrame, Greeting: own})
+	if l.farEndNeedsGreeting(&current) {
+		l.sentGreeting = &current
+		l.send(&crossing.Frame{Kind: crossing.GreetingFrame, Greeting: current})
 	}
-	return own
+	return current
 }
 
 // farEndNeedsGreeting reports whether a greeting has to be sent, because it is the first or has news that matters.
-func (l *link) farEndNeedsGreeting(own *crossing.Greeting) bool {
-	if l.ownGreeting == nil {
+func (l *link) farEndNeedsGreeting(current *crossing.Greeting) bool {
+	if l.sentGreeting == nil {
 		return true
 	}
-	if *own == *l.ownGreeting {
+	if *current == *l.sentGreeting {
 		return false
 	}
 	// While neither side has a session stream, the far end would do nothing about a change.
 	farHasSessionStream := l.farGreeting != nil && l.farGreeting.HasSessionStream
-	return own.HasSessionStream || farHasSessionStream
+	return current.HasSessionStream || farHasSessionStream
 }
 
-// history returns the evidence by which a hub tells this site from a clone of its disk: how many links the site has
-// had before this one, and the ids of its running servers. Only the end that has dialed sends it.
+// history returns the evidence by which a hub tells this site from a clone of its disk: how many links the site has had
+// before this one, and the ids of its running servers. A clone that connects after the original reports a count that
+// the hub has already seen.
+//
+// Only the end that has dialed sends a history. That is the leaf node, unless the hub is configured to dial.
 func (l *link) history() mqtt.LinkHistory {
 	if !l.conn.Dialed() {
 		return mqtt.LinkHistory{}
 	}
-	if hasTakenQueue := l.hasDataPath() && l.data.queue.isHeldOrRequested(); hasTakenQueue {
-		return l.ownGreeting.History // the table's count now includes this link, so we repeat what we have said before
+	if l.holdsOrRequestedQueue() {
+		// The table's count now includes this link, so we repeat the greeting that was sent before the queue was taken.
+		return l.sentGreeting.History
 	}
 
 	var earlierLinks uint64
@@ -79,13 +86,14 @@ func (l *link) isPrimary() bool {
 	return primary
 }
 
-// whyNoQueues returns a phrase that says why the link cannot have queues, or "" if it can.
+// whyNoQueues returns a phrase that says why the link cannot have queues, or "" if it can. The far end must have
+// greeted.
 func (l *link) whyNoQueues() string {
-	switch own := &l.account.greeting; {
-	case !l.conn.Agreed(): // the far end does not speak the protocol of queues
+	switch shared := &l.account.greetingTemplate; {
+	case !l.supportsQueues():
 		return session.NoQueues
-	case own.Readiness == crossing.CannotQueue:
-		return own.Reason
+	case shared.Readiness == crossing.CannotQueue:
+		return shared.Reason
 	case l.whyAllForbidden() != "":
 		return l.whyAllForbidden()
 	case l.farGreeting.Readiness == crossing.CannotQueue:
@@ -97,28 +105,40 @@ func (l *link) whyNoQueues() string {
 // whyAllForbidden returns a phrase if the link's permissions admit no queued message in either direction, and otherwise
 // "".
 func (l *link) whyAllForbidden() string {
-	if reason := l.conn.SendsNothing(); reason != "" && !l.conn.ReceivesAny() {
-		return reason
+	if whyNothingIsSent := l.conn.SendsNothing(); whyNothingIsSent != "" && !l.conn.ReceivesAny() {
+		return whyNothingIsSent
 	}
 	return ""
 }
 
-// login returns the description of the far end by which the table finds or creates its queue.
+// login returns the description of the far end by which the table finds or creates its queue. The far end must have
+// greeted.
 func (l *link) login() *mqtt.LeafLogin {
 	far := l.farGreeting
 	login := l.conn.Login(far.SystemID)
 	login.WantsEverything = far.WantsEverything
-	login.Identity.Restored, login.Identity.History = far.Restored, far.History
-	// A far server without JetStream calls itself by the name of its cluster. If its login had an identity, the table
-	// would match it with the queue that the other servers of that cluster use, and we would stop that queue from
-	// filling.
-	farLacksJetStream := l.conn.Agreed() && far.SystemID == crossing.UnknownSystem
-	if farLacksJetStream || !l.server.Groups.Version().Has(rules.MQTTSitesKeepQueues) {
+	// The identity has the facts by which the table recognizes a site even on a new disk, such as its user, and whether
+	// it was restored from a backup.
+	if l.mayIdentifyFarEnd() {
+		login.Identity.Restored, login.Identity.History = far.Restored, far.History
+	} else {
 		login.Identity = mqtt.LeafIdentity{}
 	}
 	return login
 }
 
-// loginWithoutSystem describes the far end only by what the connection knows. Unlike link.login, it needs no greeting,
-// and a server without JetStream could not name its system anyway.
+// mayIdentifyFarEnd reports whether the login may have an identity.
+func (l *link) mayIdentifyFarEnd() bool {
+	if !l.server.Groups.Version().Has(rules.MQTTSitesKeepQueues) {
+		return false // some servers of our cluster may be too old to read an identity
+	}
+	// Suppose that a site has the servers A and B, and that B lacks JetStream, and so names no system. Both give the
+	// name of their cluster. With an identity, the table would take the queue that A uses for that of B. B's link
+	// cannot have queues, so it would then stop A's queue from collecting messages.
+	namesNoSystem := l.supportsQueues() && l.farGreeting.SystemID == crossing.UnknownSystem
+	return !namesNoSystem
+}
+
+// loginWithoutSystem describes the far end only by what the connection knows, so it needs no greeting. That is enough
+// to find the queue for a hub that this server has dialed.
 func (l *link) loginWithoutSystem() *mqtt.LeafLogin { return l.conn.Login(crossing.UnknownSystem) }

@@ -1,6 +1,8 @@
 package leafqueue
 
 import (
+	"time"
+
 	"weir/model/mqtt"
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
@@ -26,7 +28,8 @@ import (
 //	          -- AckLeaf -->    Fenced, so no effect
 //
 // A handle submits its operations through the account's gateway, which brings them to the table's leader in order, and
-// calls Confirmed with each outcome.
+// calls Confirmed with each outcome. A handle never retries by itself. Its owner calls take again in a review, the
+// periodic pass in which the server checks all its links (review.go).
 
 // handleState says whether a handle has its queue.
 //
@@ -51,7 +54,8 @@ const (
 	filterBacklogOps = 256
 )
 
-// handleOwner is the user of a handle: a link, or a parkedReader, which empties the queue of a stream.
+// handleOwner is the user of a handle: a link, or a parkedReader. The latter takes a queue of parked messages, which
+// are stored in the table until their stream has room.
 type handleOwner interface {
 	// confirmed gives the outcome of an operation, unless that outcome means that the queue is lost. The result's
 	// CorrelationID is the batch id that submitOffer was given. It is crossing.NoBatch for other operations, and for
@@ -69,8 +73,8 @@ type handleOwner interface {
 type queueHandle struct {
 	account *Account
 	owner   handleOwner
-	// merger keeps messages at QoS 0 in order with the deliveries. It is nil for a parkedReader, which gets no such
-	// messages.
+	// merger keeps a link's messages at QoS 0, which bypass the queue, in order with those that the queue delivers. It
+	// is nil for a parkedReader.
 	merger *gateway.Merger
 
 	// state is notHeld exactly if the gateway does not know conn. Each take uses a new conn, so that the outcomes and
@@ -79,7 +83,8 @@ type queueHandle struct {
 	conn  ident.Conn
 	// lastDelivery is the number of the last message that the queue has delivered to the owner since the take.
 	lastDelivery uint64
-	// pendingFilterOps is this handle's share of Account.pendingFilterOps.
+	// pendingFilterOps counts the unconfirmed operations that may change which messages the queue wants, including each
+	// take. It is this handle's share of Account.pendingFilterOps.
 	pendingFilterOps int
 
 	// backoff delays the next take after a loss.
@@ -89,12 +94,13 @@ type queueHandle struct {
 // take asks the table for the queue. Once that is confirmed, the table delivers all unacknowledged messages of the
 // queue, from the oldest on.
 //
-// take reports false if it is too early for another attempt. It has then arranged for the links to be reviewed later,
-// which calls take again.
+// take reports false during the backoff after a loss, and while too many of the handle's operations are unconfirmed. It
+// has then requested a review, in which the owner tries again.
 func (h *queueHandle) take(login *mqtt.LeafLogin) bool {
-	assert.True(h.state == notHeld, "a leaf queue is taken once", uint64(h.state))
+	assert.True(h.state == notHeld, "only a handle without a queue takes one", uint64(h.state))
 	a := h.account
-	if h.postponeDuringBackoff() {
+	if wait := h.remainingBackoff(); wait > 0 {
+		a.server.ReviewAfter(wait)
 		return false
 	}
 	if h.hasFilterBacklog() {
@@ -110,16 +116,13 @@ func (h *queueHandle) take(login *mqtt.LeafLogin) bool {
 	return true
 }
 
-// postponeDuringBackoff requests a review for the time when the queue may be taken again, if that has yet to come.
-func (h *queueHandle) postponeDuringBackoff() (postponed bool) {
-	srv := h.account.server
-	wait := h.backoff.remaining(srv.Step.Mono)
-	if wait <= 0 {
-		return false
-	}
-	srv.ReviewAfter(wait)
-	return true
+// remainingBackoff returns how long the next take still has to wait. The result is not positive if it need not wait.
+func (h *queueHandle) remainingBackoff() time.Duration {
+	return h.backoff.remaining(h.account.server.Step.Mono)
 }
+
+// isRequested reports whether the handle has asked for the queue, and the table has yet to answer.
+func (h *queueHandle) isRequested() bool { return h.state == requested }
 
 // isHeld reports whether the table has confirmed that this handle has the queue.
 func (h *queueHandle) isHeld() bool { return h.state == held }
@@ -132,14 +135,16 @@ func (h *queueHandle) isHeldOrRequested() bool { return h.state != notHeld }
 func (h *queueHandle) submit(op *mqtt.Op) { h.submitAs(op, crossing.NoBatch, urgent) }
 
 // submitLazily is submit for an operation that nothing waits for. It may wait a little, to share an fsync with others.
-func (h *queueHandle) submitLazily(op *mqtt.Op) { h.submitAs(op, crossing.NoBatch, !urgent) }
+func (h *queueHandle) submitLazily(op *mqtt.Op) { h.submitAs(op, crossing.NoBatch, lazy) }
 
-// submitOffer is submit for a message that a crossing.Pipeline offers with an id. The owner gets that id back
-// with the outcome.
+// submitOffer is submit for a received message, which is part of a batch. The owner gets batchID back with the outcome.
 func (h *queueHandle) submitOffer(op *mqtt.Op, batchID uint64) { h.submitAs(op, batchID, urgent) }
 
-// urgent is the argument of gateway.Submit for an operation that must not wait for others.
-const urgent = true
+// urgent and lazy are the two values of the last argument of gateway.Submit.
+const (
+	urgent = true
+	lazy   = false
+)
 
 func (h *queueHandle) submitAs(op *mqtt.Op, batchID uint64, isUrgent bool) {
 	op.Conn = h.conn
@@ -166,23 +171,30 @@ func (h *queueHandle) Confirmed(op *mqtt.Op, result gateway.Result) {
 
 	switch {
 	case worksWithoutQueue(op.Kind):
-		// The outcome says nothing about who holds the queue.
-	case op.Conn != h.conn || h.state == notHeld:
-		// The operation belongs to an earlier take. The owner has forgotten its batch, and will offer the message
-		// again.
+		h.owner.confirmed(op, result) // the outcome says nothing about who holds the queue
+	case h.isOfEarlierTake(op):
+		// The owner still needs the outcome, because a committed message must also reach the accounts that import it.
+		// But the owner has forgotten the batch, and will submit it again.
 		result.CorrelationID = crossing.NoBatch
+		h.owner.confirmed(op, result)
 	case meansQueueIsLost(op.Kind, result.Outcome):
 		h.lose()
-		return
 	case op.Kind == mqtt.OpenLeaf:
 		assert.True(h.state == requested, "a take is confirmed once", uint64(h.state))
 		h.state = held
+		h.owner.confirmed(op, result)
+	default:
+		h.owner.confirmed(op, result)
 	}
-	h.owner.confirmed(op, result)
+}
+
+// isOfEarlierTake reports whether the handle has released or lost the queue since it submitted an operation.
+func (h *queueHandle) isOfEarlierTake(op *mqtt.Op) bool {
+	return op.Conn != h.conn || h.state == notHeld
 }
 
 // worksWithoutQueue reports whether an operation may be submitted by a handle that does not have the queue. These
-// operations create a queue, stop it from filling, or ask whether it is filling.
+// operations create a queue, stop it from collecting messages, or ask whether it collects any.
 func worksWithoutQueue(kind mqtt.OpKind) bool {
 	return kind == mqtt.PrepareLeaf || kind == mqtt.IdleLeaf || kind == mqtt.ProbeLeaf
 }
@@ -190,17 +202,19 @@ func worksWithoutQueue(kind mqtt.OpKind) bool {
 // meansQueueIsLost reports whether an outcome means that the handle does not have the queue.
 func meansQueueIsLost(kind mqtt.OpKind, outcome mqtt.Outcome) bool {
 	takeRefused := kind == mqtt.OpenLeaf && outcome == mqtt.Refused
-	// Before rules.MQTTSendersKeepOverflow, a table that had no room to park a message ended the connection.
+	// In a cluster that is too old for rules.MQTTSendersKeepOverflow, a table without room for a parked message also
+	// ends the handle's claim.
 	parkRefused := kind == mqtt.Park && outcome == mqtt.Refused
 	return outcome == mqtt.Fenced || takeRefused || parkRefused
 }
 
-// abandonOperation handles an operation that will never be confirmed, because the table has forgotten this server's
-// gateway. All pending operations are abandoned together, so the count starts again from zero.
-func (h *queueHandle) abandonOperation() {
+// forgetPendingOps is called when the table has forgotten this server's gateway, so that no pending operation will ever
+// be confirmed. The caller, Account.Abandon, resets the account's counts. It has also called lose for each handle that
+// had a queue.
+func (h *queueHandle) forgetPendingOps() {
 	h.pendingFilterOps = 0
 	if h.state == notHeld {
-		h.owner.queueLost() // even without the queue, the owner may be waiting for a PrepareLeaf or a ProbeLeaf
+		h.owner.queueLost() // an owner that never had the queue may be waiting for a PrepareLeaf or a ProbeLeaf
 	}
 }
 

@@ -22,9 +22,11 @@ import (
 //	              +-> receiver -- messages of their queue -+    (and streams)
 //
 // The two directions never wait for each other. Both use the table through a handle, which makes this link the only
-// user of the queue (handle.go). This file has the link's lifecycle, and passes the table's answers to the part that
-// has asked. frames.go does the same for what the connection brings, and review.go decides when the link takes its
-// queue.
+// user of the queue (handle.go). If the leaf node is a cluster, each of its servers has a link, and only the link of
+// one server, the primary, takes the queue.
+//
+// This file has the link's lifecycle, and passes the table's answers to the part that has asked. frames.go does the
+// same for what the connection brings, and review.go decides when the link takes its queue.
 
 // linkState is the lifecycle of a link.
 //
@@ -58,19 +60,22 @@ type link struct {
 	// scheduled is set while the link is in Server.scheduled.
 	scheduled bool
 
+	// reader has the bytes that do not yet form a whole frame, and writer the frames that have yet to be sent.
 	reader crossing.Reader
 	writer crossing.Writer
-	// ownGreeting is the last greeting that was sent, and farGreeting the last that has arrived. farGreeting is nil
-	// only before the first greeting.
-	ownGreeting, farGreeting *crossing.Greeting
-	// farSystem is the first system that the far end has named, or crossing.UnknownSystem. Later greetings must not
-	// name another.
-	farSystem uint64
+	// sentGreeting is the last greeting that was sent, and farGreeting the last that has arrived. farGreeting is nil
+	// only before the first greeting. queueLost clears its field IsPrimary.
+	sentGreeting, farGreeting *crossing.Greeting
+	// farSystemID is the id of the first system that the far end has named, or crossing.UnknownSystem. Later greetings
+	// must not name another.
+	farSystemID uint64
 
-	// knownQueue is what this link knows of the state of its queue in the table.
+	// knownQueue says whether a queue is collecting messages for the far end. If none is, the link sends messages
+	// directly.
 	knownQueue queueKnowledge
-	// nextIdleAt is the monotonic time before which no IdleQueueFrame is sent or forwarded; see nojetstream.go.
-	nextIdleAt int64
+	// nextIdleRequestAt is a monotonic time. It limits how often a hub without JetStream is asked to stop its queue
+	// (nojetstream.go).
+	nextIdleRequestAt int64
 	// data is nil until the link first needs the session table, so that a link without MQTT messages stays small.
 	data *dataPath
 
@@ -80,8 +85,8 @@ type link struct {
 
 // dataPath is the part of a link that moves messages.
 type dataPath struct {
-	// queue submits operations on the queue to the session table, and knows whether this link holds the queue.
-	queue    queueHandle
+	// handle submits operations on the queue to the session table, and knows whether this link holds the queue.
+	handle   queueHandle
 	sender   sender
 	receiver receiver
 	// ownFilters tells the far end which messages we want, and farFilters tells our queue which messages the far end
@@ -95,12 +100,12 @@ func (l *link) ensureDataPath() *dataPath {
 	if l.data == nil {
 		l.account.ensureGateway()
 		d := &dataPath{}
-		d.queue = queueHandle{account: l.account, owner: l, merger: &d.sender.merger}
-		d.sender = sender{link: l, queue: &d.queue}
-		d.receiver = receiver{link: l, queue: &d.queue}
-		d.receiver.streams = streamPipelines{queue: &d.queue, schedule: l.schedule, mayPark: true}
+		d.handle = queueHandle{account: l.account, owner: l, merger: &d.sender.merger}
+		d.sender = sender{link: l, handle: &d.handle}
+		d.receiver = receiver{link: l, handle: &d.handle}
+		d.receiver.streams = streamPipelines{handle: &d.handle, schedule: l.schedule, mayPark: true}
 		d.ownFilters = ownFilters{link: l}
-		d.farFilters = farFilters{queue: &d.queue}
+		d.farFilters = farFilters{handle: &d.handle}
 		l.data = d
 	}
 	return l.data
@@ -113,7 +118,15 @@ func (l *link) isClosed() bool { return l.state == closed || l.state == removed 
 func (l *link) hasDataPath() bool { return l.data != nil }
 
 // holdsQueue reports whether the table has confirmed that this link holds the queue.
-func (l *link) holdsQueue() bool { return l.hasDataPath() && l.data.queue.isHeld() }
+func (l *link) holdsQueue() bool { return l.hasDataPath() && l.data.handle.isHeld() }
+
+// holdsOrRequestedQueue reports whether this link holds the queue, or has asked the table for it.
+func (l *link) holdsOrRequestedQueue() bool {
+	return l.hasDataPath() && l.data.handle.isHeldOrRequested()
+}
+
+// supportsQueues reports whether both ends speak the protocol of queues. nats-server, for example, does not.
+func (l *link) supportsQueues() bool { return l.conn.Agreed() }
 
 // Unconfirmed implements session.QueueEnd.
 func (l *link) Unconfirmed() (u session.Unconfirmed) {
@@ -150,13 +163,14 @@ func (l *link) flush() {
 	if d := l.data; d != nil {
 		d.receiver.flush()
 		if l.isClosed() {
-			// The queue goes on filling for the next link, and the far end will repeat what we have not acknowledged.
-			d.queue.release()
+			// The queue goes on collecting for the next link, and the far end will repeat what we have not
+			// acknowledged.
+			d.handle.release()
 			d.receiver.restart()
 		}
 	}
 	l.sendFrames()
-	if l.state == closed {
+	if l.state == closed { // a late outcome may have a removed link flushed again, but it is removed only once
 		l.state = removed
 		l.server.remove(l)
 	}
@@ -166,20 +180,23 @@ func (l *link) flush() {
 // submitted it.
 func (l *link) confirmed(op *mqtt.Op, result gateway.Result) {
 	d := l.data
-	d.farFilters.retry() // each confirmation makes room for another operation
+	// A handle may have only so many unconfirmed changes of filters. One that found no room may fit now.
+	d.farFilters.retry()
+
 	switch op.Kind {
-	case mqtt.OpenLeaf, mqtt.PrepareLeaf:
+	case mqtt.OpenLeaf, mqtt.PrepareLeaf: // take the queue, or only make sure that it exists
 		l.creationConfirmed(op, result)
-	case mqtt.ProbeLeaf:
+	case mqtt.ProbeLeaf: // asks whether an old queue is collecting messages
 		l.probeConfirmed(result.Outcome)
-	case mqtt.SetLeafFilters:
+	case mqtt.SetLeafFilters: // tells the queue which messages the far end wants
 		if result.Outcome == mqtt.Done {
 			d.farFilters.received.Recorded(op.Leaf)
 		}
-	case mqtt.PublishFromLink:
+	case mqtt.PublishFromLink: // gives a received message to the MQTT sessions
 		d.receiver.publishConfirmed(op, result)
-	case mqtt.Park:
+	case mqtt.Park: // stores a received message in the table until its stream has room
 		d.receiver.parkConfirmed(op, result)
+	default: // nothing waits for the outcome of the others, such as AckLeaf and Disconnect
 	}
 }
 
@@ -193,8 +210,13 @@ func (l *link) handleEvent(ev *gatewaywire.Event) {
 	}
 }
 
-// queueLost implements handleOwner. The link no longer has its queue, and asks the far end for a sign of life before it
-// takes the queue again.
+// queueLost implements handleOwner. The link no longer holds its queue, and asks the far end for a sign of life before
+// it takes the queue again. This does not mean that messages are lost. The causes are:
+//
+//   - Another link of the same far end has taken the queue over.
+//   - The table has refused the queue for lack of room. In an older cluster, refusing to park a message has the same
+//     effect.
+//   - An operator has deleted the queue, or has replaced the whole table.
 func (l *link) queueLost() {
 	l.resetAfterRelease()
 	l.knownQueue.abandonOperations()
@@ -202,8 +224,10 @@ func (l *link) queueLost() {
 
 	// Suppose that a site's modem has silently dropped this link, and the site has dialed another of our servers. That
 	// server has taken the queue, which is why we have lost it. If we took it back, the messages would go into a dead
-	// connection. A site needs the same rule, because after its hub has lost power, two of its servers may each believe
-	// that theirs is the live link.
+	// connection.
+	//
+	// A site needs the same rule. After its hub has lost power, one of its servers may still have a dead link while
+	// another has dialed anew. Both believe that they are the primary.
 	if !l.isClosed() {
 		l.state = awaitingSignOfLife
 	}
@@ -216,12 +240,12 @@ func (l *link) queueLost() {
 // the table, and the connection forgets the queue's id.
 func (l *link) resetAfterRelease() {
 	l.data.receiver.restart()
-	l.conn.SetSession("")
+	l.conn.SetSession("") // the table stores a queue as an MQTT session
 }
 
 // warnOfRepeatedLoss tells the operator, once, if the queue is lost as fast as the link takes it.
 func (l *link) warnOfRepeatedLoss() {
-	if l.data.queue.backoff.isAtMax() && !l.logged.repeatedLoss {
+	if l.data.handle.backoff.isAtMax() && !l.logged.repeatedLoss {
 		l.logged.repeatedLoss = true
 		l.server.Step.Log(event.Warn, fmt.Sprintf("MQTT: the queue of account %q for %.256q is lost again and again; either the storage or "+
 			"the queue of a stream is full, or two leaf nodes run on copies of one data directory", l.account.name, l.login().Name))

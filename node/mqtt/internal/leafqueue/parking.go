@@ -28,19 +28,25 @@ import (
 //	5 s       The pipeline holds new messages back for up to 250 ms.
 //	5.1 s     The queue is empty, and the pipeline publishes to the stream directly again.
 
-// pipelineState says where a streamPipeline, which has the uncommitted messages for one stream, sends them: to the
-// stream, to its parked queue, or nowhere.
+// pipelineState says where a streamPipeline sends its messages. Such a pipeline has the uncommitted messages for one
+// stream, and offers (sends) them in batches until they are committed. streamPipeline.offerNextBatch acts on the state.
 //
 //	publishing  --the stream refuses, is silent, or has parked messages-->  parking
 //	parking     --parkingTime has passed-->                                 catchingUp
 //	catchingUp  --catchUpTime has passed-->                                 parking
 //
-// Both later states return to publishing as soon as no message is parked for the stream.
+// Both later states return to publishing once no message is parked for the stream; hasCaughtUp has the exact rule.
+//
+// Only the pipelines of a link change their state. A parkedReader has pipelines too, which move parked messages into
+// the stream. Those cannot park their messages again, so they stay in the state publishing, and retry.
 type pipelineState uint8
 
 const (
+	// publishing sends the messages to the stream.
 	publishing pipelineState = iota
+	// parking sends the messages to the stream's parked queue.
 	parking
+	// catchingUp holds new messages back, so that the parked queue can run empty.
 	catchingUp
 )
 
@@ -63,31 +69,32 @@ func (p *streamPipeline) enter(state pipelineState) {
 
 // updateState makes the transitions of pipelineState that depend on time, or on the leader's report of parked messages.
 func (p *streamPipeline) updateState() {
-	if p.state == publishing {
-		p.updatePublishing()
-	} else {
+	switch {
+	case !p.owner.mayPark: // the pipeline of a parkedReader
+		if p.streamIsSilent() && p.latestAttemptTimedOut() {
+			p.retryFirstAlone(p.now())
+		}
+	case p.state == publishing:
+		if p.streamIsSilent() || p.streamHasParked() {
+			p.enter(parking)
+		}
+	default:
 		p.updateParking()
 	}
 }
 
-// updatePublishing is updateState for the state publishing.
-func (p *streamPipeline) updatePublishing() {
-	isSilent := p.WaitingSince() != 0 && p.since(p.WaitingSince()) >= answerTimeout
-	if p.owner.mayPark {
-		if isSilent || p.streamHasParked() {
-			p.enter(parking)
-		}
-		return
-	}
-
-	// These messages come from the parked queue, so they cannot be parked again. They are offered once more when the
-	// latest attempt has had its own time for an answer.
-	if isSilent && len(p.awaitedBatchIDs) > 0 && p.since(p.awaitingSince) >= answerTimeout {
-		p.retry(p.now())
-	}
+// streamIsSilent reports whether the stream has committed nothing for answerTimeout, however many attempts were made.
+func (p *streamPipeline) streamIsSilent() bool {
+	return p.WaitingSince() != 0 && p.since(p.WaitingSince()) >= answerTimeout
 }
 
-// updateParking is updateState for the states parking and catchingUp, which only the pipelines of a link reach.
+// latestAttemptTimedOut reports whether the batches in flight have had answerTimeout for an answer. Unlike the time of
+// streamIsSilent, this time begins anew with each retry.
+func (p *streamPipeline) latestAttemptTimedOut() bool {
+	return len(p.awaitedBatchIDs) > 0 && p.since(p.awaitingSince) >= answerTimeout
+}
+
+// updateParking is updateState for the states parking and catchingUp.
 func (p *streamPipeline) updateParking() {
 	switch {
 	case p.hasCaughtUp():
@@ -104,7 +111,7 @@ func (p *streamPipeline) hasCaughtUp() bool {
 	if p.state == parking && !p.parkAnswered {
 		return false // the parked queue is empty only because our first message has not reached it yet
 	}
-	if p.HasUnoffered() && !p.Due(p.now()) {
+	if isWaitingToRetry := p.HasUnoffered() && !p.Due(p.now()); isWaitingToRetry {
 		// The table has refused to park, and the pipeline is waiting to try again. Without this wait, it would turn
 		// from the full stream to the full table and back without end.
 		return false
@@ -114,26 +121,31 @@ func (p *streamPipeline) hasCaughtUp() bool {
 
 // streamHasParked reports whether the leader has reported parked messages for the stream, from this link or any other.
 func (p *streamPipeline) streamHasParked() bool {
-	linkAccount := p.owner.queue.account
+	linkAccount := p.owner.handle.account
 	return slices.Contains(linkAccount.parkedStreams.All, p.queueName)
 }
 
-// parkOrRetryLater handles a stream that takes nothing at present.
+// parkOrRetryLater handles a stream that cannot store messages at present.
 func (p *streamPipeline) parkOrRetryLater() {
 	if p.owner.mayPark {
 		p.enter(parking)
 	} else {
-		p.retry(p.now() + int64(gateway.WatchInterval))
+		p.retryFirstAlone(p.now() + int64(gateway.WatchInterval))
 	}
 }
 
-// hasRoomToPark reports whether the gateway and the stream's queue take more messages. If not, the whole link waits.
+// hasRoomToPark reports whether more messages may be parked for the stream. If not, the whole link waits.
 func (p *streamPipeline) hasRoomToPark() bool {
-	linkAccount := p.owner.queue.account
-	// An importing account must not be able to stop the link. The queue of its stream drops the oldest messages instead
-	// of stalling.
-	isStalled := !p.isOfImporter() && slices.Contains(linkAccount.parkedStreams.Stalled, p.queueName)
-	return linkAccount.gateway.HasRoomForImports() && !isStalled
+	linkAccount := p.owner.handle.account
+	// The gateway is this server's client of the table. It counts all messages from outside the account as imports.
+	if !linkAccount.gateway.HasRoomForImports() {
+		return false // too many operations on the table are unconfirmed
+	}
+	if p.isOfImporter() {
+		return true // another account must not be able to stop the link, so its parked queue drops the oldest messages
+	}
+	queueIsFull := slices.Contains(linkAccount.parkedStreams.Stalled, p.queueName)
+	return !queueIsFull
 }
 
 // parkBatch submits the next batch to the stream's queue of parked messages.
@@ -148,7 +160,7 @@ func (p *streamPipeline) parkBatch() {
 		// message. It also names the message before this one, without which the table does not park it.
 		ps.header = it.Offer.AppendHeader(ps.header[:0], it.Header)
 		m := mqtt.Message{Subject: it.Subject, Header: ps.header, Payload: it.Payload, QoS: 1, Expiry: it.Expiry}
-		ps.queue.submitOffer(&mqtt.Op{Kind: mqtt.Park, Message: m, Leaf: args}, batchID)
+		ps.handle.submitOffer(&mqtt.Op{Kind: mqtt.Park, Message: m, Leaf: args}, batchID)
 	})
 }
 
@@ -165,6 +177,6 @@ func (ps *streamPipelines) parkConfirmed(queueName string, outcome mqtt.Outcome,
 	if outcome == mqtt.Done {
 		p.Succeeded(batchID, p.now())
 	} else {
-		p.retry(p.now() + int64(gateway.WatchInterval))
+		p.retryFirstAlone(p.now() + int64(gateway.WatchInterval))
 	}
 }

@@ -12,23 +12,33 @@ import (
 // This file keeps an MQTT message at QoS 0 from overtaking earlier messages after it has arrived over a leaf
 // connection.
 //
-// A message at QoS 1 comes from the sender's queue, and has to be committed here before subscribers get it. A message
-// at QoS 0 comes as an ordinary NATS message, which we call live, and could be delivered at once. If a device publishes
+// A message at QoS 1 comes from the far end's queue, and has to be committed here before subscribers get it. A message
+// at QoS 0 comes as a live message, an ordinary NATS message that could be delivered at once. If a device publishes
 // "opening" at QoS 1 and then "open" at QoS 0, the two arrive in order, but a subscriber would get "open" first and be
-// left with "opening". So a live message waits, in one of two ways:
+// left with "opening".
 //
-//   - It is diverted if earlier messages have yet to be handed to their stream or to the session table. It joins them in
-//     the receiver's inbox, and goes the same way behind them.
-//   - It is delayed if the earlier messages are all handed over, and only the table's confirmation is missing. It waits
-//     in memory for that confirmation, and is then delivered without a commit of its own.
-// The receiver is the incoming half of a leaf connection, and its inbox has the messages that are not acknowledged yet.
+// The receiver, which is the incoming half of the connection, keeps the far end's messages in an inbox. It submits them
+// to their streams and to the session table, the replicated state that holds the MQTT sessions. A live message waits
+// according to how far the earlier messages have got:
+//
+//	earlier messages are                  the live message is
+//	in the inbox, and not yet submitted   diverted: it joins the inbox, and is committed behind them
+//	just submitted (see divertTime)       diverted too
+//	submitted earlier, but unconfirmed    delayed: it waits in memory for the table's confirmation
+//	all confirmed                         delivered at once
+//
+// A delayed message normally needs no commit. But if a later message is submitted while it waits, it is committed
+// first, to keep its place (commitDelayed).
 //
 // This order is a courtesy, not a promise. A live message goes on at once if there is no room to keep it, and it does
 // not wait for a stream that is refusing messages. qos0send.go keeps the same order at the sending end.
 
-// For divertTime after a queued message, live messages are diverted even where delaying them would do. They then pass
-// through the table's log, which keeps their order on further links too. Each diverted message is itself unconfirmed
-// for a moment, so without a time limit a steady flow of them would be diverted for ever.
+// divertTime is how long after a message from the far end's queue a live message is diverted, although delaying it
+// would keep the order here. A hub may pass both messages on from one site to another. If both go through the table's
+// log, the second site gets them in order too.
+//
+// Each diverted message is itself unconfirmed for a moment, so without a time limit a steady flow of them would be
+// diverted for ever.
 const divertTime = 250 * time.Millisecond
 
 // qos0Order holds the delayed messages of one receiver, and knows what they wait for.
@@ -44,8 +54,19 @@ type qos0Order struct {
 	delayedBytes int
 }
 
-// KeepInOrder is called for each live message at QoS 0 that has come over a link. It diverts or delays the message if
-// necessary. At most one of the results is true, and if neither is, the caller delivers the message as usual.
+// noteSubmitted records that the receiver has given the table a message. lastOp is the number of that operation.
+func (o *qos0Order) noteSubmitted(it *crossing.Item, lastOp uint64, now int64) {
+	o.lastOp = lastOp
+	if isFromQueue := it.HasPosition(); isFromQueue {
+		o.lastQueuedAt = now
+	}
+}
+
+// KeepInOrder is called for each live message at QoS 0 that has come over a link. At most one of its results is true:
+//
+//	diverted  the receiver delivers the message, also to the accounts that import it
+//	delayed   the receiver delivers the message in this account, and the caller to the accounts that import it
+//	neither   the caller delivers the message as usual
 func (srv *Server) KeepInOrder(m *imports.Message) (diverted, delayed bool) {
 	r := srv.receiverOf(m.From)
 	if r == nil {
@@ -74,18 +95,18 @@ func (srv *Server) receiverOf(id ident.Conn) *receiver {
 
 // mustDivert reports whether a live message on a subject has to pass through the inbox.
 func (r *receiver) mustDivert(subject []byte) bool {
-	if !r.queue.isHeld() {
-		return false // the inbox does not move without the queue
+	if !r.handle.isHeld() {
+		return false // only the link that holds our queue may submit messages, so the inbox does not move
 	}
 	if r.inbox.Bytes() > InboxBytesMax/2 {
-		return false // the other half is reserved for the messages of the queue
+		return false // the other half is reserved for the messages of the far end's queue
 	}
-	return r.hasJustSubmittedQueued() || r.couldOvertakeInbox(subject)
+	return r.isWithinDivertTime() || r.couldOvertakeInbox(subject)
 }
 
-// hasJustSubmittedQueued reports whether the table has unconfirmed messages of this link, and has got one from the far
+// isWithinDivertTime reports whether the table has unconfirmed messages of this link, and has got one from the far
 // end's queue within divertTime.
-func (r *receiver) hasJustSubmittedQueued() bool {
+func (r *receiver) isWithinDivertTime() bool {
 	a := r.link.account
 	return r.qos0.awaitsTable(a) && time.Duration(a.server.Step.Mono-r.qos0.lastQueuedAt) < divertTime
 }
@@ -102,7 +123,8 @@ func (r *receiver) couldOvertakeInbox(subject []byte) bool {
 	return r.streams.haveUnoffered(r.link.account.capturingStream(subject))
 }
 
-// divert puts a copy of a live message into the inbox, as an item without a position.
+// divert puts a copy of a live message into the inbox, as an item without a position. A position is a number in the far
+// end's queue, so this item is never acknowledged.
 func (r *receiver) divert(m *imports.Message) {
 	// The far end may have chosen which shared subscriptions get the message. If it has chosen none of ours, none may
 	// get it.
@@ -127,7 +149,7 @@ func (o *qos0Order) delay(a *Account, m imports.Message) bool {
 	return true
 }
 
-// release gives the delayed messages to the sessions.
+// release delivers the delayed messages. Account.imports brings the sessions all messages that come from no queue.
 func (o *qos0Order) release(a *Account) {
 	for _, m := range o.delayed {
 		a.imports.Add(m)
@@ -135,9 +157,10 @@ func (o *qos0Order) release(a *Account) {
 	o.delayed, o.delayedBytes = nil, 0
 }
 
-// releaseThroughLog is called just before a later message is submitted to the table. The delayed messages cannot wait
-// any longer then, and go into the table's log ahead of it. Those for which the log has no room are released as usual.
-func (o *qos0Order) releaseThroughLog(a *Account) {
+// commitDelayed is called just before a later message is submitted to the table. The delayed messages cannot wait any
+// longer then, and go into the table's log ahead of that message. Those for which the log has no room are delivered as
+// by release.
+func (o *qos0Order) commitDelayed(a *Account) {
 	const byLog = true
 	for _, m := range o.delayed {
 		if submitted := a.imports.Try(&m, byLog); !submitted {

@@ -4,6 +4,7 @@ import (
 	"weir/model/mqtt"
 	"weir/node/broker/subs"
 	"weir/node/internal/mapping"
+	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
 	"weir/node/mqtt/internal/imports"
 )
@@ -19,26 +20,31 @@ import (
 //	5 ms   "opening" is committed, and crosses from the queue
 //
 // A subscriber at the far end would be left with "opening". So the sender defers the live message: a gateway.Merger
-// keeps it until the queue's earlier messages are on the link. It then follows them the way they went, but without a
-// position, so it is neither acknowledged nor repeated. qos0receive.go keeps the same order at the other end.
+// keeps it until the queue's earlier messages are on the link. The message is then sent in the same kind of frame as a
+// queued message. But it has no sequence number, so it is neither acknowledged nor repeated. qos0receive.go keeps the
+// same order at the other end.
 
 // Defer implements session.QueueEnd. The broker calls it before it sends a live message over the link. If Defer reports
 // true, it has kept the message for later, and the broker must not send it. shared says that a shared subscription at
 // the far end has been chosen to get the message.
 func (l *link) Defer(m *subs.Message, shared bool) bool {
 	if !l.holdsQueue() {
-		return false
+		return false // no queued messages cross this link, so there is nothing to overtake
 	}
 	if qos, _ := mapping.QoS(m.Header); qos > 0 || !imports.FromMQTTClient(m) {
 		return false // only MQTT messages at QoS 0 have to be kept in order with the queue
 	}
 
 	merger := &l.data.sender.merger
-	if merger.MaySend() {
-		l.sendFrames() // the deliveries of this step must be on the link before the live message
+	if overtakesNothing := merger.MaySend(); overtakesNothing {
+		l.sendFrames() // earlier queued messages may still be in the write buffer
 		return false
 	}
-	merger.Defer(m, gateway.Deferred{Remaining: mapping.Expiry(m.Header), BetweenLeafNodes: l.conn.Sideways(m), Shared: shared})
+	merger.Defer(m, gateway.Deferred{
+		Remaining:        mapping.Expiry(m.Header), // the time until the message expires
+		BetweenLeafNodes: l.conn.Sideways(m),       // this hub passes the message on from another leaf node
+		Shared:           shared,
+	})
 	return true
 }
 
@@ -49,14 +55,15 @@ func (s *sender) SendDeferred(d *gateway.Deferred) {
 		return // the message has expired while it waited
 	}
 
-	it := &s.frame.Item
-	it.Message = mqtt.Message{Subject: d.Subject, Header: d.Header, Payload: d.Payload, Expiry: remaining}
-	it.SkipsSharedSubs = !d.Shared
-	if d.BetweenLeafNodes {
-		it.Flags = mqtt.BetweenLeafNodes // this hub passes the message on from another leaf node
+	it := crossing.Item{
+		Message:         mqtt.Message{Subject: d.Subject, Header: d.Header, Payload: d.Payload, Expiry: remaining},
+		SkipsSharedSubs: !d.Shared, // a shared subscription gets the message only if it was chosen
 	}
-	s.sendItem()
+	if d.BetweenLeafNodes {
+		it.Flags = mqtt.BetweenLeafNodes
+	}
+	s.sendItem(it)
 }
 
-// SessionID implements gateway.Sink. It returns the id of the link's queue.
+// SessionID implements gateway.Sink. It returns the id of the link's queue, which is stored as an MQTT session.
 func (s *sender) SessionID() string { return s.link.conn.Session() }

@@ -18,27 +18,36 @@ import (
 //
 //	takeQueue     OpenLeaf     creates the queue if necessary, and makes this link the one that sends from it
 //	prepareQueue  PrepareLeaf  makes sure that the queue exists, for a link that leaves the sending to another
-//	probeQueue    ProbeLeaf    asks whether a queue from an earlier link is still taking messages
-//	idleQueue     IdleLeaf     stops the queue from taking messages
-//	releaseQueue  Disconnect   ends the sending, while the queue goes on taking messages
+//	probeQueue    ProbeLeaf    asks whether a queue from an earlier link is still collecting messages
+//	idleQueue     IdleLeaf     stops the queue from collecting messages
+//	releaseQueue  Disconnect   ends the sending, while the queue goes on collecting messages
 //
-// What the link knows matters because a link without a queue sends each message directly, as a copy. A copy beside a
-// filling queue would arrive twice. review.go decides which operation is due.
+// What the link knows matters. Without a queue, the link forwards each message directly. If an old queue also collected
+// that message, the far end would get it twice.
+//
+// The server periodically reviews each link, and the review decides which operation is due (review.go). So a function
+// here that cannot act yet just returns, and a later review calls it again.
 
-// queueState says whether the table fills a queue for the far end, as far as a link knows.
+// queueState says whether the table collects messages for the far end, as far as a link knows. The link forwards
+// messages directly only in the state absent.
 //
-//	assumedFilling --the far end has no session stream--> probing --ProbeLeaf is confirmed--> filling or absent
-//
-// Any state becomes filling when an OpenLeaf or a PrepareLeaf succeeds. Any state becomes absent if one of the two
-// systems cannot have a queue, or if this system has no session stream. The link sends copies only in the state absent.
+//	from            to              when
+//	assumedFilling  probing         the far end has no table yet, so no new queue may begin, but an old one may go on
+//	assumedFilling  filling         the same, in a cluster that is too old for ProbeLeaf
+//	probing         filling         the probe has found a queue that collects messages
+//	probing         absent          the probe has found none
+//	probing         assumedFilling  the probe will never be answered
+//	any             filling         an OpenLeaf or a PrepareLeaf has succeeded
+//	any             absent          one of the systems cannot have a queue at all, or this system has no table
 type queueState uint8
 
 const (
-	// assumedFilling is the state of a new link. A queue from an earlier link may have been filling during the outage.
+	// assumedFilling is the state of a new link. A queue from an earlier link may have collected messages during the
+	// outage.
 	assumedFilling queueState = iota
 	// probing means that a ProbeLeaf is pending.
 	probing
-	// filling means that the queue exists, and takes messages.
+	// filling means that the queue exists, and collects messages.
 	filling
 	// absent means that there is no queue, or none that this link can use.
 	absent
@@ -57,12 +66,12 @@ type queueKnowledge struct {
 	takenWith loginFacts
 }
 
-// loginFacts are the facts in the table's description of the far end (mqtt.LeafLogin) that can change while a link is
-// up.
+// loginFacts are the inputs of a login that can change while a link is up. A login (mqtt.LeafLogin) describes the far
+// end to the table.
 type loginFacts struct {
 	farWantsEverything bool
-	// version is the cluster's. After an upgrade, the login says more about who the far end is, and the queue needs
-	// that before the next outage.
+	// version is that of our own cluster. After an upgrade, the login says more about who the far end is, and the queue
+	// needs that before the next outage.
 	version rules.Version
 }
 
@@ -74,30 +83,31 @@ func (k *queueKnowledge) abandonOperations() {
 	}
 }
 
-// takeQueue asks the table for the queue, which the table creates if necessary. If it is too early for that, a later
-// review tries again.
+// takeQueue asks the table for the queue, which the table creates if necessary.
 func (l *link) takeQueue(facts loginFacts) {
-	d := l.data
 	if l.state == awaitingSignOfLife {
-		return
+		return // the link has lost the queue before, and may be dead; it waits until the far end greets again
 	}
-	if granted := l.requestQueueCreation(); !granted {
+	if ready := l.pausePublishersForCreation(); !ready {
 		return
 	}
 	login := l.login()
-	if !d.queue.take(login) {
-		return
+	if requested := l.data.handle.take(login); !requested {
+		return // the last loss is too recent, or too many operations are unconfirmed
 	}
-
 	l.knownQueue.takenWith = facts
+	l.resetForTake(login)
+}
+
+// resetForTake prepares the parts of the link for a queue that has just been asked for.
+func (l *link) resetForTake(login *mqtt.LeafLogin) {
+	d := l.data
 	if farEndIsHub := l.conn.Spoke(); farEndIsHub {
 		d.receiver.farHubID = login.FarSystemID()
 	}
-	// The new handle starts afresh: nothing is in flight, the table will list our filters again, and it needs those of
-	// the far end.
-	d.sender.begin(login)
-	d.ownFilters.hasCompleteList = false
-	d.farFilters.submitAll()
+	d.sender.begin(login)                // nothing is in flight
+	d.ownFilters.hasCompleteList = false // the table will list again which messages we want
+	d.farFilters.submitAll()             // the queue has to know which messages the far end wants
 }
 
 // prepareQueue makes sure that the queue exists, without taking it. In a leaf cluster, another server may be the one
@@ -107,42 +117,44 @@ func (l *link) prepareQueue() {
 	if l.knownQueue.preparePending || !l.needsPrepare() {
 		return
 	}
-	// At a hub that the leaf node has dialed, the operation creates nothing, and only asks whether the queue exists.
+	// A hub that the leaf node has dialed may not create a queue before taking it, because another link may still be
+	// forwarding directly. There the operation only asks whether the queue exists.
 	login := l.login()
 	onlyAsks := !login.MayCreateQueueEarly()
-	if onlyAsks || l.requestQueueCreation() {
+	if onlyAsks || l.pausePublishersForCreation() {
 		l.knownQueue.preparePending = true
-		l.data.queue.submit(&mqtt.Op{Kind: mqtt.PrepareLeaf, Leaf: &mqtt.LeafArgs{Login: login}})
+		l.data.handle.submit(&mqtt.Op{Kind: mqtt.PrepareLeaf, Leaf: &mqtt.LeafArgs{Login: login}})
 	}
 }
 
 // needsPrepare reports whether a link that does not send from the queue has a reason to submit a PrepareLeaf.
 func (l *link) needsPrepare() bool {
-	if sendsCopies := l.knownQueue.state == absent; sendsCopies {
-		return true // the copies may stop once the queue is known to exist
+	if forwardsDirectly := l.knownQueue.state == absent; forwardsDirectly {
+		return true // that may stop once the queue is known to exist
 	}
 	// A leaf node makes sure once that its queue exists. A hub leaves that to the link that sends.
 	weAreLeafNode := l.conn.Spoke()
 	return weAreLeafNode && !l.knownQueue.everConfirmed
 }
 
-// requestQueueCreation asks whether the link may now submit an operation that creates its queue.
+// pausePublishersForCreation reports whether the link may now submit an operation that creates its queue.
 //
-// If the link has been sending copies, there must be one moment at which all servers change from copies to the queue,
-// or a message would take both ways or neither. So the other servers first have to pause their publishers, and this
-// asks them to (gateway/pause.go).
-func (l *link) requestQueueCreation() (granted bool) {
+// If the link has been forwarding directly, all servers have to change to the queue at one moment, or a message would
+// take both ways or neither. So this function asks the other servers to pause their publishers (gateway/pause.go), and
+// reports false until they have.
+func (l *link) pausePublishersForCreation() (ready bool) {
 	if l.knownQueue.state != absent {
-		return true
+		return true // nothing is forwarded directly, so no pause is needed
 	}
 	// The backoff comes first, so that no publisher is paused for a queue that may not be taken yet.
-	if l.data.queue.postponeDuringBackoff() {
+	if wait := l.data.handle.remainingBackoff(); wait > 0 {
+		l.server.ReviewAfter(wait)
 		return false
 	}
 	return l.account.gateway.Pauses.RequestQueueCreation()
 }
 
-// creationConfirmed handles the outcome of an OpenLeaf or a PrepareLeaf.
+// creationConfirmed handles the outcome of an OpenLeaf or a PrepareLeaf, which may be a refusal.
 func (l *link) creationConfirmed(op *mqtt.Op, result gateway.Result) {
 	if op.Kind == mqtt.PrepareLeaf {
 		l.knownQueue.preparePending = false
@@ -153,7 +165,7 @@ func (l *link) creationConfirmed(op *mqtt.Op, result gateway.Result) {
 	}
 
 	// Outcomes arrive in the order of the log, so each publish that is confirmed from here on has found the queue. The
-	// mode must therefore change at once, and cannot wait for the next review of all links.
+	// link must therefore stop forwarding directly at once, and cannot wait for the next review of all links.
 	l.knownQueue.state, l.knownQueue.everConfirmed = filling, true
 	l.review()
 
@@ -165,7 +177,7 @@ func (l *link) creationConfirmed(op *mqtt.Op, result gateway.Result) {
 	}
 }
 
-// probeQueue asks the table whether a queue from an earlier link is filling for the far end.
+// probeQueue asks the table whether a queue from an earlier link is collecting messages for the far end.
 func (l *link) probeQueue() {
 	if !l.server.Groups.Version().Has(rules.MQTTSitesKeepQueues) {
 		// The cluster does not know ProbeLeaf yet, so the link acts on its assumption.
@@ -175,7 +187,7 @@ func (l *link) probeQueue() {
 	}
 	l.knownQueue.state = probing
 	d := l.ensureDataPath()
-	d.queue.submit(&mqtt.Op{Kind: mqtt.ProbeLeaf, Leaf: &mqtt.LeafArgs{Login: l.login()}})
+	d.handle.submit(&mqtt.Op{Kind: mqtt.ProbeLeaf, Leaf: &mqtt.LeafArgs{Login: l.login()}})
 }
 
 // probeConfirmed handles the outcome of a ProbeLeaf.
@@ -192,23 +204,25 @@ func (l *link) probeConfirmed(outcome mqtt.Outcome) {
 }
 
 // releaseQueue gives the queue up, if the link holds it or has asked for it. The queue keeps its messages, and goes on
-// filling.
+// collecting.
 func (l *link) releaseQueue() {
-	if d := l.data; d != nil && d.queue.isHeldOrRequested() {
-		d.queue.release()
+	if l.holdsOrRequestedQueue() {
+		l.data.handle.release()
 		l.resetAfterRelease()
 	}
 }
 
-// idleQueue makes a queue from an earlier link take no more messages, because this link sends copies. The queue would
-// collect the same messages, and send them a second time once the far end can have queues again.
+// idleQueue stops a queue from an earlier link from collecting messages, because this link forwards them directly. The
+// queue would send them a second time once the far end can have queues again.
 func (l *link) idleQueue() {
-	if l.account.greeting.Readiness == crossing.Starting {
-		l.server.ReviewAfter(gateway.WatchInterval) // the server does not know yet whether it has a session stream
-	}
-	if !l.knownQueue.idleSubmitted && l.account.greeting.HasSessionStream {
+	own := &l.account.greetingTemplate
+	switch {
+	case own.Readiness == crossing.Starting:
+		l.server.ReviewAfter(gateway.WatchInterval) // the server does not know yet whether it has a table
+	case own.HasSessionStream && !l.knownQueue.idleSubmitted: // without that stream, there is no table and no queue
 		l.knownQueue.idleSubmitted = true
 		d := l.ensureDataPath()
-		d.queue.submitLazily(&mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: l.login()}})
+		// Nothing waits for the outcome, so the operation may wait to share an fsync with others.
+		d.handle.submitLazily(&mqtt.Op{Kind: mqtt.IdleLeaf, Leaf: &mqtt.LeafArgs{Login: l.login()}})
 	}
 }

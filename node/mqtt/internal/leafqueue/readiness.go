@@ -7,7 +7,6 @@ import (
 	"weir/model/meta"
 	"weir/model/mqtt"
 	"weir/model/rules"
-	"weir/node/event"
 	"weir/node/mqtt/internal/crossing"
 	"weir/node/mqtt/internal/gateway"
 	"weir/node/multiraft"
@@ -27,7 +26,10 @@ import (
 //	CannotQueue   It cannot, for a reason that operators are shown, such as "the account has no JetStream".
 //
 // The answer is the same for all links of the account, and can change at any time, as when an operator deletes the
-// stream. So it is computed anew, by Account.assess, whenever the server reviews its links.
+// stream. So it is computed anew, by Account.assess, whenever the server reviews its links. A review follows each
+// change of the catalog, which is the cluster's list of streams, and also runs periodically.
+//
+// assess also fills in the rest of the greeting. wants.go and catalogfilters.go work out which messages it asks for.
 
 const (
 	// creationTimeout is how long links try to create the session stream before they tell their far ends that it cannot
@@ -38,15 +40,18 @@ const (
 	recreationDelay = time.Minute
 )
 
-// assessment is what the reviews have found out about an account. It is zero for an account without links.
+// assessment is what the reviews have found out about an account. Account embeds it, and it is zero for an account
+// without links.
 type assessment struct {
-	// greeting is the greeting of the account's links, apart from the fields that depend on the link.
-	greeting crossing.Greeting
+	// greetingTemplate is the greeting of the account's links, apart from the fields that depend on the link. Each
+	// assessment updates it in place, so a field keeps its value while the present one is not known.
+	greetingTemplate crossing.Greeting
 	// catalogFilters are the filters for the account's streams, mappings and importers. The slice is replaced only when
 	// its content changes, so a link can notice a change without comparing the content.
 	catalogFilters []mqtt.LinkFilter
-	// slowStreams lists, for operators, the streams whose filters ask the far ends to keep their messages queued.
-	slowStreams string
+	// slowStreamsText lists, for operators, the streams that are so far behind that the far ends hold their messages
+	// back.
+	slowStreamsText string
 	// The monotonic times at which a link first asked for the creation of the session stream, and at which the stream
 	// was found deleted. Both are 0 while the stream exists.
 	creationAskedAt, foundDeletedAt int64
@@ -62,30 +67,31 @@ func (a *Account) assess() {
 	srv := a.server
 	if !srv.hasJetStream() || srv.jetStreamAccounts.Account(a.name).Limits() == nil {
 		a.setCannotQueue("the account has no JetStream")
-		a.greeting.JetStreamElsewhere = !srv.hasJetStream() && slices.ContainsFunc(srv.Peers.All(), gateway.CanHaveGateway)
+		// A far end that has dialed this server would do better to dial one that has JetStream.
+		a.greetingTemplate.JetStreamElsewhere = !srv.hasJetStream() && slices.ContainsFunc(srv.Peers.All(), gateway.CanHaveGateway)
 		return
 	}
 
-	// The far end knows a single server by its own id, and a cluster by the id of its catalog, which is 0 until the
-	// cluster has formed.
+	systemID, knowsSystem := srv.systemID()
+	if knowsSystem {
+		a.greetingTemplate.SystemID = systemID
+	}
+	a.updateWantsEverything()
+	// Only an upgraded cluster can hold messages back at the request of a far end whose stream is far behind.
+	a.greetingTemplate.KnowsSlowStreams = srv.Groups.Version().Has(rules.MQTTSendersKeepOverflow)
+	if knowsSystem && a.mayTrustCatalog() {
+		a.assessStreams()
+	}
+}
+
+// systemID returns the number by which far ends know this system. It is a hash of the id of a single server, or of the
+// id of a cluster's catalog. A cluster has no id until it has formed.
+func (srv *Server) systemID() (id uint64, known bool) {
 	system := srv.ID
 	if srv.clustered {
 		system = srv.Groups.CatalogID()
 	}
-	knowsSystem := system != 0
-	if knowsSystem {
-		a.greeting.SystemID = splitmix.Mix(uint64(system))
-	}
-	// If only streams read MQTT messages here, their subjects say exactly what we need. Clients and further links can
-	// subscribe to something new at any moment, so for their sake we ask for everything while the link is up.
-	if !a.greeting.WantsEverything {
-		a.greeting.WantsEverything = srv.listensForClients() || a.hasClients() || a.mayRelay()
-	}
-	a.greeting.KnowsSlowStreams = srv.Groups.Version().Has(rules.MQTTSendersKeepOverflow)
-
-	if knowsSystem && a.mayTrustCatalog() {
-		a.assessStreams()
-	}
+	return splitmix.Mix(uint64(system)), system != 0
 }
 
 // mayTrustCatalog reports whether this server knows its streams well enough to tell the far ends about them.
@@ -94,19 +100,19 @@ func (a *Account) mayTrustCatalog() bool {
 	if groups.Recovering() > 0 {
 		return false
 	}
-	// A starting server waits until its streams are ready. But it serves clients as soon as their gateway is attached,
-	// and their messages need the queues from then on.
+	// A starting server waits until its streams are ready. But it serves MQTT clients as soon as it has reached the
+	// leader of the session stream, and their messages need the queues from then on.
 	servesClients := a.gateway != nil && a.gateway.IsAttached()
-	return a.greeting.Readiness != crossing.Starting || servesClients || groups.Ready()
+	return a.greetingTemplate.Readiness != crossing.Starting || servesClients || groups.Ready()
 }
 
 // assessStreams is the part of assess that depends on the catalog: whether the account has its session stream or may
 // create it, and what its other streams want.
 func (a *Account) assessStreams() {
-	stream, hadStream := a.sessionStream(), a.greeting.HasSessionStream
-	a.greeting.Readiness, a.greeting.Reason = crossing.CanQueue, ""
-	a.greeting.HasSessionStream = stream != nil
-	a.greeting.Restored = a.comesFromBackup(stream)
+	stream, hadStream := a.sessionStream(), a.greetingTemplate.HasSessionStream
+	a.greetingTemplate.Readiness, a.greetingTemplate.Reason = crossing.CanQueue, ""
+	a.greetingTemplate.HasSessionStream = stream != nil
+	a.greetingTemplate.Restored = a.comesFromBackup(stream)
 	if stream == nil {
 		if hadStream {
 			a.foundDeletedAt = a.server.Step.Mono
@@ -125,8 +131,10 @@ func (a *Account) assessStreams() {
 	a.updateCatalogFilters()
 }
 
-// comesFromBackup reports whether any stream of the account has been restored. That need not be the session stream,
-// which may be nil, because a backup can be older than that stream.
+// comesFromBackup reports whether any stream of the account has been restored. A hub needs that fact to recognize a
+// site that returns on a new disk. All streams count, because a backup can be older than the session stream.
+//
+// sessions is the session stream, or nil. It serves only as the key of the cache.
 func (a *Account) comesFromBackup(sessions *multiraft.Group) bool {
 	var id ident.Group
 	if sessions != nil {
@@ -145,42 +153,7 @@ func (a *Account) comesFromBackup(sessions *multiraft.Group) bool {
 // setCannotQueue makes the greeting say that the account cannot have queues. Of its other fields, only the system
 // stays.
 func (a *Account) setCannotQueue(reason string) {
-	a.greeting = crossing.Greeting{Readiness: crossing.CannotQueue, Reason: reason, SystemID: a.greeting.SystemID}
-}
-
-// listensForClients reports whether the configuration has an mqtt block.
-func (srv *Server) listensForClients() bool { return srv.Broker.Sessions().MQTT != (event.MQTT{}) }
-
-// hasClients reports whether MQTT clients use the account, as far as this server knows. They may connect to other
-// servers of the cluster.
-func (a *Account) hasClients() bool {
-	// Each connection of the gateway is either a client or a handle.
-	if a.gateway != nil && a.gateway.ConnCount() > a.activeHandles {
-		return true
-	}
-	table := a.localTable()
-	return table != nil && table.HasClients()
-}
-
-// mayRelay reports whether a message from one link of the account may have to enter the queue of another link.
-func (a *Account) mayRelay() bool {
-	if table := a.localTable(); table != nil && table.RelaysBetweenLinks() {
-		return true
-	}
-
-	// The table knows only the queues that exist, and the answer is needed before the second one does. So the links
-	// count too. A link is isolated if its far end must not get the messages of other leaf nodes.
-	var linksWithQueues int
-	var anyNotIsolated, isHub bool
-	for _, l := range a.links {
-		if speaksProtocol := l.conn.Agreed(); speaksProtocol {
-			linksWithQueues++
-			anyNotIsolated = anyNotIsolated || !l.conn.Isolated()
-			isHub = isHub || !l.conn.Spoke()
-		}
-	}
-	otherServersMayHaveLinks := isHub && a.server.clustered
-	return anyNotIsolated && (linksWithQueues > 1 || otherServersMayHaveLinks)
+	a.greetingTemplate = crossing.Greeting{Readiness: crossing.CannotQueue, Reason: reason, SystemID: a.greetingTemplate.SystemID}
 }
 
 // whyNoSessionStream returns the reason why links may not create the account's session stream, or "" if they may. These
@@ -192,16 +165,17 @@ func (a *Account) whyNoSessionStream() (reason string, lapsesIn time.Duration) {
 	limits, refusal := jetStream.Limits().For(srv.Replicas())
 	since := func(at int64) time.Duration { return time.Duration(srv.Step.Mono - at) }
 	takesLastStream := func() bool {
-		countsAsStream := !srv.Groups.Version().Has(rules.SessionStreamUncounted) && limits.Account.MaxStreams > 0
-		return countsAsStream && len(srv.Groups.Catalog().AllOf(a.name))+1 >= limits.Account.MaxStreams
+		isUncounted := srv.Groups.Version().Has(rules.SessionStreamUncounted)
+		isLimited := limits.Account.MaxStreams > 0
+		return !isUncounted && isLimited && len(srv.Groups.Catalog().AllOf(a.name))+1 >= limits.Account.MaxStreams
 	}
 
 	switch {
 	case refusal != nil:
 		return "the account has no limits for the stream " + gateway.StreamName, 0
-	case limits.Account.MaxBytesRequired:
+	case limits.Account.MaxBytesRequired: // the stream would need a max_bytes, and so would reserve storage
 		return "the account has max_bytes_required, and no stream " + gateway.StreamName, 0
-	case takesLastStream():
+	case takesLastStream(): // users could then create no further stream of their own
 		return "the stream " + gateway.StreamName + " would be the last that max_streams allows", 0
 	case a.foundDeletedAt != 0 && since(a.foundDeletedAt) < recreationDelay:
 		return "the stream " + gateway.StreamName + " has just been deleted", recreationDelay - since(a.foundDeletedAt)

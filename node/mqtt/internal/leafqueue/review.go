@@ -6,28 +6,46 @@ import (
 	"weir/node/mqtt/internal/gateway"
 )
 
-// This file decides how MQTT messages cross a leaf connection (a link): through a queue, or as copies.
+// This file decides how MQTT messages cross a leaf connection (a link): through a queue, or directly.
 //
 // With a queue, a message is first committed to this system's session table, and is sent until the far end acknowledges
-// it. That needs a session stream, which stores the table, at both ends. Otherwise the link sends a copy of each
-// message at once, which is lost if the link is down. A message must go exactly one of the two ways. With both it would
-// arrive twice, and with neither it would be lost.
+// it. That needs a session stream, which stores the table, at both ends. Otherwise the link forwards each message
+// directly, and the message is lost if the link is down. A message must go exactly one of the two ways. With both it
+// would arrive twice, and with neither it would be lost.
 //
-// The facts can change at any time, so each link is reviewed again and again. A review compares the greetings, in which
-// the two ends describe themselves, and takes one step in the right direction:
+// One end of a link is the leaf node (the spoke), and the other its hub. Each server of a leaf cluster has a link, and
+// one of those, the primary link, carries the queues.
 //
-//	situation                                    step
-//	one end cannot have queues at all            send copies, and stop any old queue from filling
-//	neither end uses MQTT                        nothing
-//	we lack a session stream                     create it
-//	only the far end lacks a session stream      go on with a queue that is already filling, but begin no new one
-//	both ends have a session stream              use the queue
+// Three facts about a queue are separate, and queuestate.go has the operations that change them:
 //
-// No new queue begins in the fourth case because the far end may fail to create its stream, and would then never fetch
-// the messages. queuestate.go has the operations behind these steps.
+//	it exists                prepareQueue and takeQueue create it
+//	it collects messages     idleQueue stops that, and probeQueue asks about it
+//	this link sends from it  takeQueue begins that, and releaseQueue ends it
+//
+// The situation can change at any time, so each link is reviewed again and again. A review compares the greetings, in
+// which the two ends describe themselves, and takes the step of the first row that applies:
+//
+//	function       situation                           step
+//	review         one end cannot have queues at all   forward directly, and stop any old queue from collecting
+//	reviewOwnSide  neither end uses MQTT               release the queue, if the link still has one
+//	               this server is starting             wait
+//	               we lack a session stream            create it
+//	reviewFarSide  the far end is starting             wait
+//	               both ends have a session stream     use the queue
+//	               only the far end lacks one          go on with a queue that is collecting, but begin no new one
+//
+// No new queue begins in the last case because the far end may fail to create its stream, and would then never fetch
+// the messages.
+//
+// link.knownQueue.state is what the link believes. Only in the state absent does it forward directly:
+//
+//	assumedFilling  the link is new, and an earlier link may have left a queue that collects messages
+//	probing         the link has asked the table whether that is so
+//	filling         a queue collects messages
+//	absent          there is no queue, or none that this link can use
 
 // review is one review of this link. It tells the far end of any change here, takes the next step from the table above,
-// and then tells the connection whether to send copies.
+// and then tells the connection which messages to forward directly.
 func (l *link) review() {
 	if l.isClosed() {
 		return
@@ -38,7 +56,7 @@ func (l *link) review() {
 	}
 
 	obstacle := l.whyNoQueues()
-	if obstacle != "" { // the link sends copies, so neither system's queue may go on filling
+	if obstacle != "" { // the link forwards directly, so neither system's queue may go on collecting
 		l.knownQueue.state = absent
 		l.releaseQueue()
 		l.idleQueue()
@@ -57,8 +75,8 @@ func (l *link) reviewOwnSide(own crossing.Greeting) {
 	if own.Readiness == crossing.CanQueue && !own.HasSessionStream {
 		l.knownQueue.state = absent
 	}
-	// A site that listens for MQTT clients may get its first client during an outage, so it needs the queue beforehand.
-	// A site is the leaf node (the spoke) of its link, or the end that has dialed.
+	// A remote site that listens for MQTT clients may get its first client during an outage, so it needs the queue
+	// beforehand. We take a system for such a site if it is the leaf node, or has dialed.
 	isSite := l.conn.Spoke() || l.conn.Dialed()
 	expectsClients := isSite && l.server.listensForClients()
 	eitherHasSessionStream := own.HasSessionStream || l.farGreeting.HasSessionStream
@@ -88,7 +106,7 @@ func (l *link) reviewFarSide() {
 		return
 	}
 
-	// No new queue may begin, but one that is already filling goes on.
+	// No new queue may begin, but one that is already collecting goes on.
 	switch l.knownQueue.state {
 	case filling:
 		l.useQueue()
@@ -98,9 +116,11 @@ func (l *link) reviewFarSide() {
 	}
 }
 
-// queueMode tells the connection which messages it can leave to the queue. It sends copies of the others. If the queue
-// keeps nothing, the reason is a phrase for operators. own is this end's greeting, and obstacle the result of
-// whyNoQueues.
+// queueMode returns which messages the connection can leave to the queue. The connection forwards the others directly.
+// The mode is KeepsAll or KeepsNothing, except while the queue is being created.
+//
+// If the queue keeps nothing, the reason is a phrase for operators. own is this end's greeting, and obstacle the result
+// of whyNoQueues.
 func (l *link) queueMode(own crossing.Greeting, obstacle string) (_ session.QueueMode, reason string) {
 	if obstacle != "" {
 		return session.KeepsNothing, obstacle
@@ -112,16 +132,28 @@ func (l *link) queueMode(own crossing.Greeting, obstacle string) (_ session.Queu
 	if own.HasSessionStream && !l.farGreeting.HasSessionStream {
 		return session.KeepsNothing, "the other end has no stream " + gateway.StreamName + " yet"
 	}
+	return l.modeWhileCreatingQueue(), ""
+}
 
-	// The queue is about to be created. Messages that arrive over other links are held back until it exists, so they
-	// can be left to it already. At first that is certain only on this server (KeepsRelayedHere). Once the other
-	// servers have confirmed that they hold theirs back too, it is true of all (KeepsRelayed). Until then, their
-	// messages cross as copies, and may arrive twice, which is less bad than losing them.
-	awaitsPause := l.hasDataPath() && l.account.gateway.Pauses.AwaitsAnswers()
-	if awaitsPause && l.conn.Mode() != session.KeepsRelayed {
-		return session.KeepsRelayedHere, ""
+// modeWhileCreatingQueue returns the mode of a link whose queue is about to be created.
+//
+// Relayed messages are those that have arrived over other links. Each server pauses them until the queue exists, so
+// they can be left to the queue already:
+//
+//	this server has asked the others to pause   KeepsRelayedHere, for the messages that this server relays
+//	the others have confirmed their pause       KeepsRelayed, for those that any server relays
+//	the queue exists                            KeepsAll
+//
+// In the first phase, what other servers relay is forwarded directly. It may arrive twice, which is less bad than a
+// loss.
+func (l *link) modeWhileCreatingQueue() session.QueueMode {
+	if l.conn.Mode() == session.KeepsRelayed {
+		return session.KeepsRelayed // a link does not go back to the first phase when another pause begins
 	}
-	return session.KeepsRelayed, ""
+	if l.hasDataPath() && l.account.gateway.Pauses.AwaitsAnswers() {
+		return session.KeepsRelayedHere
+	}
+	return session.KeepsRelayed
 }
 
 // useQueue takes the next step for a link that should have a queue.
@@ -136,16 +168,16 @@ func (l *link) useQueue() {
 	}
 	l.releaseQueue()
 	if farEndIsHub := l.conn.Spoke(); farEndIsHub {
-		d.farFilters.received.MarkOutdated() // the hub sends its filters over the primary link
+		// The hub says which messages it wants only over the primary link, so what it has said here will go stale.
+		d.farFilters.received.MarkOutdated()
 	}
 	l.prepareQueue()
 }
 
-// isPrimaryLink reports whether this link carries the queues. Each server of a leaf cluster has a link to the hub, and
-// only one of them may. The leaf node (the spoke) chooses it, and the hub follows.
+// isPrimaryLink reports whether this link carries the queues. The leaf node chooses that link, and the hub follows.
 func (l *link) isPrimaryLink() bool {
 	if l.conn.Spoke() {
-		return l.ownGreeting.IsPrimary
+		return l.sentGreeting.IsPrimary
 	}
 	return l.farGreeting.IsPrimary
 }
@@ -154,13 +186,13 @@ func (l *link) isPrimaryLink() bool {
 func (l *link) keepQueueHeld() {
 	d := l.data
 	facts := loginFacts{farWantsEverything: l.farGreeting.WantsEverything, version: l.server.Groups.Version()}
-	if d.queue.isHeld() && l.knownQueue.takenWith != facts {
-		// The table learns about the far end only when the queue is taken. So the link takes the queue over from
-		// itself. It does not tell the table that it lets go, because that would count as an outage.
-		d.queue.releaseLocally()
+	if d.handle.isHeld() && l.knownQueue.takenWith != facts {
+		// The table learns about the far end only when the queue is taken. So the link drops its claim, and takes the
+		// queue again below. It does not tell the table of that, because a release would count as an outage.
+		d.handle.releaseLocally()
 		l.resetAfterRelease()
 	}
-	if !d.queue.isHeldOrRequested() {
+	if !d.handle.isHeldOrRequested() {
 		l.takeQueue(facts)
 		return
 	}

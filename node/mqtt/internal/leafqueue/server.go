@@ -23,9 +23,10 @@ import (
 //
 // The second is the review. What a link should do with its queue depends on the account's streams, on the configuration
 // and on the far end, and each of those can change at any time. The links have no handler for each kind of change.
-// Instead, a review compares every link with the present facts, and corrects it (review.go). For example, when an
-// operator creates a stream, the catalog of streams changes, the next step reviews all links, and each asks its far end
-// for the new stream's subjects.
+// Instead, a review first assesses each account, which means collecting the present facts (readiness.go). It then
+// compares every link with those facts, and corrects the link (review.go). For example, when an operator creates a
+// stream, the catalog of streams changes, the next step reviews all links, and each asks its far end for the new
+// stream's subjects.
 
 // reviewInterval is the time after which a step reviews the links even if nothing has asked for it, which is how a
 // reload of the configuration is noticed. No timer is set for it, so an idle server stays idle.
@@ -45,7 +46,7 @@ type Host interface {
 
 // Server holds the links of one server, and its readers of parked messages.
 type Server struct {
-	// The embedded Server has what all of MQTT shares: the current Step, the Raft Groups, the Broker and the Peers.
+	// gateway.Server has what all of MQTT shares: the current Step, the Raft Groups, the Broker and the Peers.
 	*gateway.Server
 	host Host
 	// jetStreamAccounts has the JetStream limits of accounts, and charges work to them.
@@ -54,29 +55,27 @@ type Server struct {
 
 	// links are the links of all accounts, oldest first.
 	links []*link
-	// parkedReaders hand over the messages that have waited for a full stream; see parked.go.
+	// parkedReaders move parked messages, which are stored in a session table until their stream has room, into that
+	// stream.
 	parkedReaders []*parkedReader
 	// accounts has, by name, each account with a link or a gateway. unlinkedAccounts are those whose last link has
 	// ended since the last review.
 	accounts         map[string]*Account
 	unlinkedAccounts []*Account
 
-	// rejectedServers are the hubs' servers without JetStream that have been tried; see nojetstream.go.
-	rejectedServers rejectedServers
-	// batches leads the answers of streams back to the links; see answers.go.
-	batches awaitedBatches
 	// scheduled are the links and readers that the next Flush has to flush, each once.
 	scheduled []flusher
 
-	// The last review was at the monotonic time reviewedAt, and saw the catalog at catalogIndex. reviewAt is the time
-	// for which the next has been requested, or 0.
-	reviewedAt, reviewAt int64
-	catalogIndex         uint64
+	// lastReviewAt is the monotonic time of the last review, which saw the catalog at catalogIndex.
+	lastReviewAt int64
+	catalogIndex uint64
+	// nextReviewAt is the monotonic time for which a review has been requested, or 0.
+	nextReviewAt int64
 
-	// importers and renamed are buffers that addForImporters reuses, so that it does not allocate them for each
-	// message.
-	importers []*broker.Importer
-	renamed   []byte
+	// The remaining fields are shared by all links, and each belongs to one other file.
+	rejectedServers rejectedServers // the hubs' servers that were dialed in vain (nojetstream.go)
+	batches         awaitedBatches  // the batches of messages that await a stream's answer (answers.go)
+	importScratch   importScratch   // reusable buffers (importers.go)
 }
 
 // flusher is a link or a parkedReader.
@@ -92,23 +91,28 @@ func New(s *gateway.Server, jetStreamAccounts *multiraft.Accounts, clustered boo
 
 // Add creates the link for a new leaf connection, and greets the far end.
 func (srv *Server) Add(conn *session.QueueLink) {
-	a := srv.account(conn.Account())
+	a := srv.ensureAccount(conn.Account())
 	l := &link{server: srv, account: a, conn: conn}
-	if speaksProtocol := conn.Agreed(); !speaksProtocol {
-		// The far end knows nothing of queues, as nats-server does not, so it will never greet.
+	if !l.supportsQueues() {
+		// Such a far end, for example nats-server, never sends a greeting. The link acts as if it had declined queues.
 		l.state, l.farGreeting = greeted, &crossing.Greeting{Readiness: crossing.CannotQueue}
 	}
 	srv.links, a.links = append(srv.links, l), append(a.links, l)
 	conn.Attach(l)
 
-	// A second link can change what the account wants: messages from one link may now have to go on to the other.
-	wantedEverything := a.greeting.WantsEverything
-	a.assess()
-	if a.greeting.WantsEverything != wantedEverything {
-		srv.ReviewSoon() // the other links have to tell their far ends
-	}
-	l.review()
+	a.assessForNewLink()
+	l.review()     // writes the greeting
 	l.sendFrames() // the greeting must precede this side's subscriptions, which make the far end send messages
+}
+
+// assessForNewLink assesses an account that has just got a link. A second link can change what the account wants,
+// because messages from one link may now have to go on to the other.
+func (a *Account) assessForNewLink() {
+	wantedEverything := a.greetingTemplate.WantsEverything
+	a.assess()
+	if a.greetingTemplate.WantsEverything != wantedEverything {
+		a.server.ReviewSoon() // the other links have to tell their far ends
+	}
 }
 
 // remove forgets a link that has closed.
@@ -122,7 +126,7 @@ func (srv *Server) remove(l *link) {
 }
 
 // forgetUnlinked cleans up after the accounts whose last link has closed. An account with a gateway is still in use,
-// and only forgets what it had found out for its links.
+// and only forgets its assessment.
 func (srv *Server) forgetUnlinked() {
 	for _, a := range srv.unlinkedAccounts {
 		switch {
@@ -139,10 +143,10 @@ func (srv *Server) forgetUnlinked() {
 // ReviewSoon requests a review of all links at the next Flush.
 func (srv *Server) ReviewSoon() { srv.ReviewAfter(0) }
 
-// ReviewAfter requests a review of all links, after a time at the latest.
+// ReviewAfter requests a review of all links, no later than d from now.
 func (srv *Server) ReviewAfter(d time.Duration) {
-	if at := srv.Step.Mono + int64(d); srv.reviewAt == 0 || at < srv.reviewAt {
-		srv.reviewAt = at
+	if at := srv.Step.Mono + int64(d); srv.nextReviewAt == 0 || at < srv.nextReviewAt {
+		srv.nextReviewAt = at
 	}
 }
 
@@ -150,7 +154,7 @@ func (srv *Server) ReviewAfter(d time.Duration) {
 // messages.
 func (srv *Server) Flush() {
 	if len(srv.links)+len(srv.parkedReaders) == 0 {
-		srv.reviewAt = 0
+		srv.nextReviewAt = 0
 		srv.forgetUnlinked()
 	} else if srv.reviewDue() {
 		srv.review()
@@ -169,20 +173,20 @@ func (srv *Server) Deadline() int64 {
 	if len(srv.scheduled) > 0 {
 		return srv.Step.Mono
 	}
-	return srv.reviewAt
+	return srv.nextReviewAt
 }
 
 // reviewDue reports whether a review has been requested, the last one is too old, or the catalog has changed since.
 func (srv *Server) reviewDue() bool {
 	now := srv.Step.Mono
-	isRequested := srv.reviewAt != 0 && srv.reviewAt <= now
-	isOverdue := time.Duration(now-srv.reviewedAt) >= reviewInterval
+	isRequested := srv.nextReviewAt != 0 && srv.nextReviewAt <= now
+	isOverdue := time.Duration(now-srv.lastReviewAt) >= reviewInterval
 	return isRequested || isOverdue || srv.catalogIndex != srv.catalogApplied()
 }
 
 // review assesses each account that has links, then reviews each link, and schedules each reader.
 func (srv *Server) review() {
-	srv.reviewAt, srv.reviewedAt, srv.catalogIndex = 0, srv.Step.Mono, srv.catalogApplied()
+	srv.nextReviewAt, srv.lastReviewAt, srv.catalogIndex = 0, srv.Step.Mono, srv.catalogApplied()
 	srv.forgetUnlinked()
 	linked := map[string]*Account{}
 	for _, l := range srv.links {

@@ -5,25 +5,28 @@ import (
 	"weir/node/multiraft"
 )
 
-// This file decides which of the two copies of an MQTT message a stream stores.
+// This file decides whether a stream stores an MQTT message as it comes from the sender's queue, or as a live message.
 //
-// While a leaf connection (a link) is up, each message crosses it twice: at once as a plain NATS message, for NATS
-// subscribers, and a moment later from the sender's queue. The plain message is marked as queued. A stream normally
-// ignores it, and stores the copy from the queue, which also arrives after an outage.
+// While a leaf connection (a link) is up, each message crosses it twice. It crosses at once as a live message, an
+// ordinary NATS message for NATS subscribers, and a moment later from the sender's queue. A stream normally ignores the
+// live message, and stores the queued one, which also arrives after an outage.
 //
-// The exception is a stream that has a source beyond the link:
+// The exception is a stream that sources from the far end: one of its JetStream sources has an external API prefix that
+// leads over the link. Suppose that the hub's stream ALL sources the site's stream READINGS, and that both capture
+// "readings.>". After an outage, ALL fetches the missed readings from READINGS, so it must not get that backlog from
+// the queue too. Such a stream is treated as if the link had no queue:
 //
-//	the stream                      stores the plain message   stores the copy from the queue
-//	has no source beyond the link   no                         yes
-//	has a source beyond the link    yes                        no
+//	the stream                 live message   queued message
+//	is ordinary                ignored        stored
+//	sources from the far end   stored         ignored
 //
-// StreamUsesQueue decides the first column, and receiver.routeToStreams the second. Both ask sourcesFromFarEnd, so that
-// no stream gets a message twice or never.
+// StreamUsesQueue decides about the live message, and receiver.routeToStreams about the queued one. Both ask
+// sourcesFromFarEnd, so that a stream stores exactly one of the two. A mirror needs no check, because it captures no
+// subjects.
 
-// sourcesFromFarEnd reports whether a stream has a source beyond the link. Such a stream fetches what it has missed by
-// itself, and would store a backlog twice if the queue brought it too. So it gets only the plain messages.
-func (l *link) sourcesFromFarEnd(g *multiraft.Group) bool {
-	for _, source := range g.Entry.Config.Sources {
+// sourcesFromFarEnd reports whether a stream has a source at the far end of the link, or beyond it.
+func (l *link) sourcesFromFarEnd(stream *multiraft.Group) bool {
+	for _, source := range stream.Entry.Config.Sources {
 		if source.External != nil && l.conn.Serves(source.External.APIPrefix) {
 			return true
 		}
@@ -31,16 +34,18 @@ func (l *link) sourcesFromFarEnd(g *multiraft.Group) bool {
 	return false
 }
 
-// StreamUsesQueue implements session.QueueEnd. The broker calls it for each plain message that is marked as queued. If
-// it reports false, the stream that captures the message stores that copy.
+// StreamUsesQueue implements session.QueueEnd. The broker calls it for each live message that will also come from the
+// queue. It reports true if streams should ignore the live message. As a side effect, it sets the link up for
+// receiving.
 func (l *link) StreamUsesQueue(m *subs.Message) bool {
 	if !l.server.hasJetStream() {
-		return true // there is no stream
+		return true // no stream could store the live message
 	}
-	// The message is about to come from the queue too, so the link needs its data path now at the latest. That opens
-	// the account's gateway, without which capturingStream cannot look up the subject.
+	// The queued message will need the link's receiver in a moment, and capturingStream needs the state that is created
+	// with it.
 	l.ensureDataPath()
 
-	g := l.account.capturingStream(m.To)
-	return g == nil || !l.sourcesFromFarEnd(g)
+	stream := l.account.capturingStream(m.To)
+	storesLiveMessage := stream != nil && l.sourcesFromFarEnd(stream)
+	return !storesLiveMessage
 }
