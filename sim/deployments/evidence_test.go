@@ -174,6 +174,10 @@ var tamperings = map[string]tampering{
 		s := l.streams[0]
 		s.entries = append(s.entries, &entry{life: moment(l.faults[0].to.Add(-time.Millisecond))})
 	}},
+	"restart-brings-acked-job-back": {"removed", forgetBreaks},
+	"purge-overtakes-resting-source": {"copied", func(l *ledger) {
+		l.streams[1].declared[1] = moment(l.judged.Add(-time.Hour))
+	}},
 	"unwanted-rollup-removes": {"delivered", func(l *ledger) {
 		for _, m := range l.messages {
 			clear(m.ackedBy)

@@ -334,6 +334,9 @@ func (v *verdict) hadTimeToCopy(s, origin *stream, e *entry) bool {
 		if i > 0 && s.isRemote(origin) {
 			from = latest(from, s.declared[i].to.Add(renewalTime))
 		}
+		if i > 0 && s.configs[i-1].isInterest() {
+			from = latest(from, soonAfter(s.declared[i]).to) // it may have been resting until this update
+		}
 		if s.isRemote(origin) {
 			from = origin.afterRenewal(from)
 		}
@@ -668,8 +671,12 @@ func (v *verdict) judgeRemoval(s *stream, e *entry) {
 		}
 	}
 	purged := slices.ContainsFunc(s.purges, func(p purge) bool { return p.confirmed && p.from.After(e.life.from) })
+	// A stream that a restart has emptied takes a job from its origin again, under the same sequence. The ack may have been for the first one.
+	storedAgain := slices.ContainsFunc(s.copies[m.id], func(first *entry) bool {
+		return first.seq == e.seq && first.life.from.Before(e.life.from) && v.mayForget(s, period{first.life.from, e.life.from})
+	})
 	// A job stays until each mirror and source of its queue has it too.
-	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 &&
+	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 && !storedAgain &&
 		slices.ContainsFunc(s.readers, func(w *receiver) bool { return w.confirmed[storedMessage{m, e.seq}] > 0 })
 
 	gone := func(why string, applies bool) {
