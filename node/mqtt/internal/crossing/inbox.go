@@ -34,8 +34,8 @@ import (
 //
 // The zero value is ready to use.
 type Inbox struct {
-	// items[:routed] are routed or settled, and 0 <= routed <= len(items). bytes is the sum of Item.bytes over all
-	// items.
+	// items[:routed] are routed or settled, and 0 <= routed <= len(items). bytes is the sum of Item.countedBytes
+	// over all items.
 	items  []*Item
 	routed int
 	bytes  int
@@ -61,7 +61,8 @@ func (b *Inbox) Add(arrived *Item) {
 		b.seen.Advance(it.At)
 	}
 	b.items = append(b.items, it)
-	b.bytes += it.bytes()
+	it.countedBytes = it.bytes()
+	b.bytes += it.countedBytes
 }
 
 // newItem returns a zero Item.
@@ -104,7 +105,7 @@ func (b *Inbox) TakeSettled() (ack marks.Position, forbidden uint64) {
 		if it.Forbidden {
 			forbidden++
 		}
-		b.bytes -= it.bytes()
+		b.bytes -= it.countedBytes
 		b.items[0] = nil // lets the item be collected
 		b.items = b.items[1:]
 		b.routed--

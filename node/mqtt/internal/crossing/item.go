@@ -49,6 +49,8 @@ type Item struct {
 
 	// pendingPipelines counts the pipelines that retain the item or one of its copies. It stays 0 in a copy.
 	pendingPipelines int
+	// countedBytes is the size with which an Inbox counts the item. It stays the same if an import changes the header.
+	countedBytes int
 	// original is the item from which CopyForImporter has copied this one, or nil.
 	original *Item
 }

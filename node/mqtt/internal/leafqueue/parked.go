@@ -93,6 +93,8 @@ func (r *parkedReader) isNeeded() bool {
 func (r *parkedReader) flush() {
 	r.scheduled = false
 	switch {
+	case !slices.Contains(r.handle.account.server.parkedReaders, r):
+		return // a late confirmation has scheduled a reader that has stopped, and its successor may have the queue
 	case !r.isNeeded():
 		r.stop()
 		return
