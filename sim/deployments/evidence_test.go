@@ -105,6 +105,7 @@ var tamperings = map[string]tampering{
 	"no-leader-answers":                    {"acknowledged", forgetFaults},
 	"queue-group-misses-delivery":          {"delivered", forgetFaults},
 	"link-without-queue-keeps-nothing":     {"stored", inventSessions},
+	"first-post-meets-full-site":           {"stored", inventSessions},
 	"empty-point-is-not-restored":          {"answered", inventSessions},
 	"post-without-sessions-fails":          {"acknowledged", inventSessions},
 	"restore-goes-back":                    {"kept", eachEntry(func(e *entry) { e.undone = false })},

@@ -115,6 +115,17 @@ func (l *ledger) droppedBehind(m *message, to string) bool {
 	return slices.ContainsFunc(l.drops, func(d *drop) bool { return slices.Contains(sitesBetween(m.site, to), d.site) && !d.at.Before(m.sent) })
 }
 
+// amongFirstOfHub reports whether a message for a leaf node without MQTT was sent so soon after the hub's first use of MQTT that their link
+// had no queue yet. Nothing then keeps the message for a stream that has no room.
+func (v *verdict) amongFirstOfHub(m *message, to string) bool {
+	if m.site != "hub" || to == "hub" || !v.site(to).has("no_mqtt") {
+		return false
+	}
+	// The first condition keeps a queue that begins late from excusing itself.
+	announced := v.outages("hub", to).learned(v.sessionsAt("hub").began)
+	return m.sent.Before(announced) && m.sent.Before(v.sessionsAt(to).began)
+}
+
 // keepsNothing reports whether a link has broken under a message, and had no queue. Either one of its ends had no storage for that, or
 // the leaf node has no MQTT, and the hub's first MQTT client has come in this outage, or neither end has MQTT, and one has no sessions.
 func (v *verdict) keepsNothing(m *message, to string) bool {

@@ -132,6 +132,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || noRoom)) ||
 		v.except(noAckIsLossy, unanswered && way.broken(m.underWay())) ||
+		v.except(linksNeedQueues, noRoom && v.amongFirstOfHub(m, s.site)) ||
 		(heldBack && v.expiredOnTheWay(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
 		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
