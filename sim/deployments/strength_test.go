@@ -98,7 +98,7 @@ var unreachedLimits = map[string]string{
 	"request_queue": tooLarge, "request_bytes": tooLarge, "pending_writes": tooLarge, "pending_reads": tooLarge, "disk_reads": tooLarge,
 	"duplicate_ids": tooLarge, "account_backlog_full": tooLarge, "service_chain": tooLarge, "service_responses": tooLarge,
 	"response_permissions": tooLarge, "peer_interest": tooLarge, "peer_window": tooLarge, "peer_frame": tooLarge, "leaf_size": tooLarge,
-	"shutdown_replies": tooLarge, "system_requests": tooLarge, "mqtt_deferred": tooLarge, "mqtt_departed": tooLarge,
+	"shutdown_replies": tooLarge, "system_requests": tooLarge, "mqtt_deferred": tooLarge, "mqtt_departed": tooLarge, "held_messages": tooLarge,
 
 	"routing_depth":      "no client of a story responds to a response",
 	"gateway_replies":    "weirtest has no superclusters",
