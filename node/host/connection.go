@@ -33,6 +33,9 @@ type connection struct {
 	// parted is set once the client has been sent away. Host.mu guards it.
 	parted bool
 
+	// queued is locked while the reader has an input in Host.queue, so that Closed can wait for that input.
+	queued sync.Mutex
+
 	// mu guards the client's session while several readers route messages to it, see route.
 	mu sync.Mutex
 	// written counts sent bytes that have not been reported to the session. listed is set while the connection is in Host.written.
@@ -79,7 +82,7 @@ func (c *connection) Ops(_ ident.Conn, ops []wire.Op) {
 		ops = ops[n:]
 	}
 	if len(ops) > 0 {
-		(*clients)(c.host).Ops(c.Conn, ops)
+		(*clients)(c.host).Ops(c, ops)
 	}
 }
 
@@ -170,8 +173,22 @@ func (c *connection) Refused(id ident.Conn, failure wire.Failure) {
 	(*clients)(c.host).Refused(id, failure)
 }
 
-// Closed implements tcp.Handler.
-func (c *connection) Closed(id ident.Conn, reason wire.Reason) { (*clients)(c.host).Closed(id, reason) }
+// Closed implements tcp.Handler. A failed write can end a connection while its last input is queued. The engine must get that input first,
+// because it ignores the publishes, acks and DISCONNECT of a closed connection.
+func (c *connection) Closed(id ident.Conn, reason wire.Reason) {
+	report := func() {
+		defer c.queued.Unlock()
+		(*clients)(c.host).Closed(id, reason)
+	}
+	if c.queued.TryLock() {
+		report()
+		return
+	}
+	go func() { // the caller may have the output of other connections to write
+		c.queued.Lock()
+		report()
+	}()
+}
 
 // Greet implements tcp.Handler.
 func (c *connection) Greet(id ident.Conn) { (*clients)(c.host).Greet(id) }

@@ -138,7 +138,7 @@ func (h *Host) admitClient(q *queuedInput) bool {
 
 // passClient passes operations or packets of the client on conn to the node, and returns how many. A throttled account gets only a few at a
 // time.
-func (h *Host) passClient(conn *tcp.Conn, in event.Input) int {
+func (h *Host) passClient(conn *connection, in event.Input) int {
 	h.mesh.AwaitClosed()
 	if !h.lockIfIdle() {
 		if taken := h.queueClient(conn, in); taken > 0 {
@@ -158,12 +158,14 @@ func (h *Host) passClient(conn *tcp.Conn, in event.Input) int {
 }
 
 // queueClient is passClient for a busy engine. It returns 0 if the client's account has to rest first.
-func (h *Host) queueClient(conn *tcp.Conn, in event.Input) int {
+func (h *Host) queueClient(conn *connection, in event.Input) int {
 	q := newQueued(in)
 	defer q.recycle()
 	q.classify(h.turns.contested.Load())
 
+	conn.queued.Lock()
 	unflushed, last := h.stepQueued(q)
+	conn.queued.Unlock()
 	conn.Flush() // another goroutine would write to one socket after the other
 	unflushed.flush()
 	switch {

@@ -11,6 +11,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/internal/step"
+	"weir/transport/wire"
 )
 
 // Clients publish to a memory stream, which holds nothing back for group commit, while the lock is taken. One step makes one entry.
@@ -84,6 +85,28 @@ func (f *fleet) queueBulk() {
 		c.say(bulkPublishes)
 	}
 	f.awaitQueued(bulkLane, len(f.clients))
+}
+
+func TestTheEndOfAConnectionFollowsItsQueuedInput(t *testing.T) {
+	f := newFleet(t, fleetKind{messages: 1}, fleetSize)
+	f.whileBusy(func() {
+		f.queueBulk()
+		for _, q := range f.host.queue.lanes[bulkLane] {
+			f.host.conns[q.inputs[0].Conn].Abandon(wire.WriteError)
+		}
+	})
+	f.await("the clients to be closed", func() (closed bool) {
+		f.host.View(func(*engine.Engine, event.Time) { closed = len(f.host.conns) == 1 })
+		return closed
+	})
+
+	var ack struct{ Seq int }
+	f.admin.say(pubOf("S", "answer", ""))
+	_, _, answer := f.admin.next()
+	f.must(json.Unmarshal([]byte(answer), &ack))
+	if want := 2 + fleetSize*longWeightMax/2; ack.Seq != want {
+		t.Errorf("the next publish gets the sequence %d instead of %d", ack.Seq, want)
+	}
 }
 
 func TestSmallClientAndRouteOvertakeBulkPublishers(t *testing.T) {
