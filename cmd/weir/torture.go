@@ -138,7 +138,7 @@ func tortureCommand() *cobra.Command {
 	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "seed for faults and client operations (default: from the clock)")
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
-	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history (not with a program or --hostile)")
+	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history (not with a program)")
 	f.Bool("fail-undecided", false, "changes nothing, because torture always demands a full verdict and an answer from every replica")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
