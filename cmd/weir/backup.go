@@ -99,6 +99,12 @@ func backupCommand() *cobra.Command {
 
 // printServer says which server and account a backup or a restore uses, because variables may have chosen them.
 func printServer(ctx context.Context, nc *connect.Conn) {
+	// A user need not have the right to ask for its account. The refusal then ends the wait, and is no error of the command.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer nc.SetErrorHandler(nc.ErrorHandler())
+	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) { cancel() })
+
 	account := "an account that the server does not name"
 	if name := importer.NewClient(nc).Account(ctx); name != "" {
 		account = "account " + name

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"time"
 )
 
@@ -22,11 +23,12 @@ func (c Client) Account(ctx context.Context) string {
 		return "" // behind a leaf link or an import it is not that of the user
 	}
 
-	// The server names the account in an INFO behind its first PONG, so that INFO has arrived before the next PONG.
+	// A user who may not ask gets no answer.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if c.api.nc.FlushWithContext(ctx) != nil {
+	var info struct{ Data struct{ Account string } }
+	if answer, err := c.api.nc.RequestWithContext(ctx, "$SYS.REQ.USER.INFO", nil); err != nil || json.Unmarshal(answer.Data, &info) != nil {
 		return ""
 	}
-	return c.api.nc.RemoteAccount()
+	return info.Data.Account
 }
