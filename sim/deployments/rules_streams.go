@@ -672,9 +672,10 @@ func (v *verdict) judgeRemoval(s *stream, e *entry) {
 		}
 	}
 	purged := slices.ContainsFunc(s.purges, func(p purge) bool { return p.confirmed && p.from.After(e.life.from) })
-	// A stream that a restart has emptied takes a job from its origin again, under the same sequence. The ack may have been for the first one.
-	storedAgain := slices.ContainsFunc(s.copies[m.id], func(first *entry) bool {
-		return first.seq == e.seq && first.life.from.Before(e.life.from) && v.mayForget(s, period{first.life.from, e.life.from})
+	// A stream that a restart has emptied takes a job from its origin again. An ack names only the sequence, which both entries share.
+	storedAgain := slices.ContainsFunc(s.copies[m.id], func(other *entry) bool {
+		between := period{earliest(e.life.from, other.life.from), latest(e.life.from, other.life.from)}
+		return other != e && other.seq == e.seq && v.mayForget(s, between)
 	})
 	// A job stays until each mirror and source of its queue has it too.
 	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 && !storedAgain &&
