@@ -30,6 +30,8 @@ type connection struct {
 	tls *tls.ConnectionState
 	// mqttVersion is the mqttwire.Version of an MQTT client, for the protocol trace.
 	mqttVersion atomic.Uint32
+	// mqttClient is the client ID that an MQTT client has sent, or empty. It belongs to the reader.
+	mqttClient string
 	// parted is set once the client has been sent away. Host.mu guards it.
 	parted bool
 

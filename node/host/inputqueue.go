@@ -13,6 +13,9 @@ import (
 //  1. Prompt steps take the small requests that are waiting when the round begins, the completions of the disk and the frames of the routes.
 //  2. One long step serves the timer or a few clients with batches, in turn. Among these clients, the medium and the bulk lane take turns.
 //
+// Thousands of small clients make a round long, and one long step for each round would starve the medium lane. So that lane also gets a step
+// in the midst of a round, whenever small requests of as much weight have overtaken it.
+//
 // The timer's step continues the leftover work of the engine. It follows each batch, so that a backlog stays in the sockets of the clients
 // that cause it. Inside the engine, everybody would wait for that backlog.
 //
@@ -50,6 +53,8 @@ type queuedInput struct {
 	lane   inputLane
 	weight int // the number of a client's operations, and more for large ones; 0 for all other inputs
 	inputs []event.Input
+	// mqttClient is the client ID of an MQTT connection, or empty.
+	mqttClient string
 	// admit, if not nil, is called under the engine's lock, right before the step. It may change the one input, or drop it by returning false.
 	admit func(*event.Input) bool
 
@@ -95,9 +100,11 @@ type inputQueue struct {
 	mu      sync.Mutex
 	lanes   [laneCount][]*queuedInput
 	waiting int // in all lanes
+	mqtt    mqttInputs
 
 	// The state of the round.
 	smallDue  int       // the inputs of smallLane that precede the next long step
+	overtaken int       // the weight that smallLane has been served while mediumLane has been waiting for a step
 	lastStep  inputLane // smallLane for a prompt step
 	lastLong  inputLane
 	lastBatch inputLane // mediumLane or bulkLane
@@ -107,6 +114,12 @@ type inputQueue struct {
 func (q *inputQueue) push(in *queuedInput) (serves bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if in.mqttClient != "" {
+		if q.mqtt == nil {
+			q.mqtt = mqttInputs{}
+		}
+		q.mqtt.add(in)
+	}
 	q.lanes[in.lane] = append(q.lanes[in.lane], in)
 	q.waiting++
 	return !q.served.Swap(true)
@@ -125,6 +138,15 @@ func (q *inputQueue) takeStep(dst []*queuedInput, contested bool) []*queuedInput
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
+	longWeight := longWeightMax
+	if contested {
+		longWeight = sharedOpsMax
+	}
+	if medium := q.lanes[mediumLane]; q.smallDue > 0 && len(medium) > 0 && q.overtaken >= max(longWeight, medium[0].weight) {
+		q.lastBatch = mediumLane
+		return q.take(dst, mediumLane, longWeight)
+	}
+
 	prompt := len(q.lanes[serverLane]) + len(q.lanes[smallLane])
 	beginsRound := prompt == q.waiting || prompt > 0 && q.lastStep != smallLane
 	if beginsRound && q.smallDue == 0 {
@@ -140,10 +162,7 @@ func (q *inputQueue) takeStep(dst []*queuedInput, contested bool) []*queuedInput
 	}
 
 	q.lastStep = q.nextLong()
-	if contested {
-		return q.take(dst, q.lastStep, sharedOpsMax)
-	}
-	return q.take(dst, q.lastStep, longWeightMax)
+	return q.take(dst, q.lastStep, longWeight)
 }
 
 // nextLong chooses the lane of a long step. One of these lanes must have an input.
@@ -162,10 +181,20 @@ func (q *inputQueue) nextLong() inputLane {
 
 // take moves the first input of a lane to dst, and further ones up to a total weight.
 func (q *inputQueue) take(dst []*queuedInput, from inputLane, weightMax int) []*queuedInput {
-	line, n := q.lanes[from], 0
-	for weight := 0; n < len(line) && (n == 0 || weight+line[n].weight <= weightMax); n++ {
+	line, n, weight := q.lanes[from], 0, 0
+	for ; n < len(line) && (n == 0 || weight+line[n].weight <= weightMax); n++ {
 		weight += line[n].weight
+		if line[n].mqttClient != "" {
+			q.mqtt.remove(line[n])
+		}
 	}
+	switch {
+	case from == mediumLane:
+		q.overtaken = 0
+	case from == smallLane && len(q.lanes[mediumLane]) > 0:
+		q.overtaken += weight
+	}
+
 	dst = append(dst, line[:n]...)
 	clear(line[:n])
 	q.waiting -= n

@@ -105,8 +105,13 @@ func TestNoLaneStarves(t *testing.T) {
 
 			taken := q.takeStep(nil, false)
 			if taken[0].lane > smallLane {
-				promptSteps = 0
-				for l := range lines {
+				waited := lines[:]
+				if q.smallDue > 0 { // a step in the midst of a round takes no other long step's turn
+					waited = lines[:mediumLane]
+				} else {
+					promptSteps = 0
+				}
+				for l := range waited {
 					longSteps[l] += min(len(lines[l]), 1)
 				}
 			} else if len(lines[mediumLane])+len(lines[bulkLane])+len(lines[timerLane]) > 0 {
@@ -122,6 +127,41 @@ func TestNoLaneStarves(t *testing.T) {
 				t.Fatalf("the lanes have waited for %v long steps, and a long step for %d prompt ones", longSteps, promptSteps)
 			}
 			away, served = append(away, taken...), !q.resign()
+		}
+	}
+}
+
+// All clients send again as soon as they have been served. The small and the medium clients then get about equal shares, so that neither
+// waits for much more than twice the work of its own kind. Bulk clients go on getting a step in every round.
+func TestSmallAndMediumClientsShareTheEngine(t *testing.T) {
+	const smallClients = 2000
+	for _, c := range []struct {
+		clients, weight int
+		contested       bool
+	}{
+		{clients: 100, weight: 257},
+		{clients: 200, weight: 20},
+		{clients: 200, weight: 20, contested: true},
+		{clients: 1, weight: 1025},
+	} {
+		var q inputQueue
+		for range smallClients {
+			q.push(&queuedInput{lane: smallLane, weight: 1})
+		}
+		for range c.clients {
+			q.push(&queuedInput{lane: mediumLane, weight: c.weight})
+		}
+		q.push(&queuedInput{lane: bulkLane, weight: 1})
+
+		var served [laneCount]int
+		for served[smallLane] < 50*smallClients {
+			for _, in := range q.takeStep(nil, c.contested) {
+				served[in.lane] += in.weight
+				q.push(in)
+			}
+		}
+		if small, medium := served[smallLane], served[mediumLane]; medium < small*2/3 || medium > small*11/10 || served[bulkLane] < 45 {
+			t.Errorf("%+v: in 50 rounds, the lanes get the weights %v", c, served)
 		}
 	}
 }

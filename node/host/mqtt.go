@@ -49,6 +49,7 @@ func (c *connection) Packets(id ident.Conn, packets []mqttwire.Packet) {
 	h.tracer.Load().receivedPackets(id, packets)
 	var result *auth.AuthResult
 	if first := &packets[0]; first.Type == mqttwire.CONNECT {
+		c.mqttClient = string(first.Connect.ClientID)
 		c.mqttVersion.Store(uint32(first.Connect.Version))
 		result = h.authenticate(id, func(b *broker.Broker) *auth.AuthResult { return b.ConsiderMQTT(id, first) })
 	}

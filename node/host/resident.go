@@ -161,6 +161,7 @@ func (h *Host) passClient(conn *connection, in event.Input) int {
 func (h *Host) queueClient(conn *connection, in event.Input) int {
 	q := newQueued(in)
 	defer q.recycle()
+	q.mqttClient = conn.mqttClient
 	q.classify(h.turns.contested.Load())
 
 	conn.queued.Lock()
