@@ -139,7 +139,7 @@ func simCommand() *cobra.Command {
 	for _, other := range []string{"nodes", "profile", "scenario", "buggify", "swarm", "replay", "exhaust", "list-scenarios"} {
 		c.MarkFlagsMutuallyExclusive("plan", other)
 	}
-	hideMaintainerFlags(c, "", "hash", "panic", "renew", "site", "states", "swarm", "twice")
+	hideMaintainerFlags(c, "", "hash", "only", "panic", "renew", "site", "states", "swarm", "twice")
 	return c
 }
 
@@ -149,6 +149,7 @@ func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags.StringVar(&o.Exhaust, "exhaust", "", "model-check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
 	flags.BoolVar(&o.Shrink, "shrink", false, "with --seed, --replay or --plant: shrink the failing run and print it; with --plant known: print the size of every shrunk run")
+	flags.StringSliceVar(&o.Only, "only", nil, "with --plant known or --list-plants: only the planted bugs that match these `patterns`, such as mqtt-*,apply-twice")
 	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: record in the file of each planted bug which checker caught it")
 	c.MarkFlagsMutuallyExclusive("exhaust", "replay", "seed", "renew")
 	c.MarkFlagsMutuallyExclusive("exhaust", "shrink", "renew")

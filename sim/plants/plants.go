@@ -33,14 +33,16 @@
 // plant without edits is a fault of the simulated world, which knows it by its name.
 //
 // Any 50 of a plant's seeds must catch it, so aim for at least one seed in eight. If fewer do, make the scenario more likely to trigger the
-// bug, or write directed plans (sim/internal/scenarios/aimed/directed.go). Raise the budget only if neither helps. The soak tries every
-// plant from a new seed, and "make plants" prints how many of 100 seeds catch each. There a catch counts only if the same run passes
+// bug, or write directed plans (sim/internal/scenarios/aimed/directed.go). Raise the budget only if neither helps. The full soak tries
+// every plant from a new seed, and "make plants" prints how many of 100 seeds catch each. There a catch counts only if the same run passes
 // without the plant.
 //
 // These commands run the package tests that use plants, such as those that the line "test" names:
 //
 //	bin/weir sim --plant known
 //	go test -vet=off -overlay bin/_planted/overlay.json -run Plant ./node/replica
+//
+// The flag --only limits the first command to some plants, as in --only 'mqtt-*,apply-twice'.
 //
 // A plant that the property of deployments catches is such a survivor of the seeds. It has a story in sim/deployments/testdata/planted.
 // "weir sim --plant NAME" runs only seeds, so expect "not caught" for a survivor. Its test runs with the commands above, and with

@@ -39,6 +39,8 @@ type Options struct {
 	Buggify string
 	// Plant names a planted bug, "" is none; "all" and "known" survey them.
 	Plant string
+	// Only limits a survey to the plants whose names match one of these patterns of path.Match.
+	Only []string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
 	ordinary bool
 	// soundPlans and soundWorkloads have passed a control run without a plant: the hashes of plans, and the numbers of crash workloads.
@@ -92,11 +94,15 @@ const progressEvery = 5 * time.Second
 
 // Main runs the command and returns its exit code.
 func Main(o Options, stdout io.Writer) int {
+	if err := o.checkOnly(); err != nil {
+		fmt.Fprintf(stdout, "weir sim: %v\n", err)
+		return 2
+	}
 	if o.ListPlants {
-		listPlants(stdout)
+		listPlants(&o, stdout)
 		return 0
 	}
-	if o.writesRun() && (o.Exhaust != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
+	if o.writesRun() && (o.Exhaust != "" || o.surveys()) {
 		fmt.Fprintln(stdout, "weir sim: --write-plan, --save, --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
 		o.HTML, o.Trace, o.Save, o.WritePlan = "", "", "", ""
 	}

@@ -91,7 +91,7 @@ func searchPlants(o *Options, stdout io.Writer) int {
 	defer plants.Activate(nil)
 	caught, survived := 0, 0
 	fmt.Fprintf(stdout, "%-24s %-36s %5s  %s\n", "plant", "scope", "steps", "violation")
-	for _, p := range plants.All() {
+	for _, p := range o.selectedPlants() {
 		if p.Scope == "" {
 			continue
 		}

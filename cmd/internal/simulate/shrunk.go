@@ -25,7 +25,7 @@ func shrinkPlants(o *Options, stdout io.Writer) int {
 	var faults, ops []int
 	failed := 0
 	fmt.Fprintf(stdout, "%-32s %-26s %4s %6s %10s %5s\n", "plant", "checker", "seed", "faults", "operations", "runs")
-	for _, p := range plants.All() {
+	for _, p := range o.selectedPlants() {
 		if p.Checker == byTests || p.Checker == byCrashes || o.Plant == knownPlant && p.Missing != "" {
 			continue
 		}
