@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,30 +26,42 @@ type program struct {
 	journal           *journal
 }
 
-// build compiles the checkout in the working directory with the mutants. It changes no source file.
-func build(mutants []site, j *journal) (program, error) {
+// trialCommand is the main package of that program.
+const trialCommand = "./cmd/internal/mutants/trial"
+
+// rewriteAll returns by name the text of each file that a build with the mutants replaces or adds.
+func rewriteAll(checkout fs.FS, mutants []site) (map[string]string, error) {
 	texts := map[string]string{}
 	for _, m := range mutants {
 		if texts[m.file] != "" {
 			continue
 		}
-		source, err := os.ReadFile(m.file)
+		source, err := fs.ReadFile(checkout, m.file)
 		if err != nil {
-			return program{}, err
+			return nil, err
 		}
 		if texts[m.file], err = rewrite(m.file, string(source), mutants); err != nil {
-			return program{}, err
+			return nil, err
 		}
 	}
 	for _, s := range suitesFor(mutants) {
 		name, text := s.switchFile()
 		texts[name] = text
 	}
+	return texts, nil
+}
+
+// build compiles the checkout in the working directory with the mutants. It changes no source file.
+func build(mutants []site, j *journal) (program, error) {
+	texts, err := rewriteAll(os.DirFS("."), mutants)
+	if err != nil {
+		return program{}, err
+	}
 	if err := mutatedBuild.Write(texts); err != nil {
 		return program{}, err
 	}
 	p := program{path: filepath.Join(string(mutatedBuild), "trial"), mutants: len(mutants), journal: j}
-	err := mutatedBuild.Build("./cmd/internal/mutants/trial", p.path)
+	err = mutatedBuild.Build(trialCommand, p.path)
 	if err == nil {
 		p.fingerprint, err = fingerprint(p.path)
 	}

@@ -3,14 +3,12 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 
-	"golang.org/x/tools/go/packages"
-
+	"weir/cmd/internal/typecheck"
 	"weir/spec/gate"
 )
 
@@ -98,10 +96,7 @@ func TestNestedMutantsKeepTheirLines(t *testing.T) {
 // A sample may contain any site, so the source must still compile with all of them.
 func TestEveryPossibleMutantCompiles(t *testing.T) {
 	gate.Only(t, "checks the types of the whole server")
-	root, err := filepath.Abs("../../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	const root = "../../.."
 	_, total, err := sample(os.DirFS(root), 1, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -109,31 +104,16 @@ func TestEveryPossibleMutantCompiles(t *testing.T) {
 	all, _, _ := sample(os.DirFS(root), 1, total)
 	t.Log(total, "sites")
 
-	overlay := map[string][]byte{}
-	var directories []string
-	for _, s := range all {
-		name := filepath.Join(root, s.file)
-		if overlay[name] != nil {
-			continue
-		}
-		source, _ := os.ReadFile(name) // rewrite objects to an empty file
-		text, err := rewrite(s.file, string(source), all)
-		if err != nil {
-			t.Fatal(err)
-		}
-		overlay[name], directories = []byte(text), append(directories, filepath.Dir(name))
+	texts, err := rewriteAll(os.DirFS(root), all)
+	if err != nil {
+		t.Fatal(err)
 	}
-
-	// With NeedDeps, the types come from the source, and nothing is compiled.
-	mode := packages.NeedImports | packages.NeedDeps | packages.NeedSyntax | packages.NeedTypes
-	loaded, err := packages.Load(&packages.Config{Dir: root, Overlay: overlay, Mode: mode}, directories...)
-	if err != nil || len(loaded) < len(mutatedTrees) {
-		t.Fatalf("loaded %d packages, with error %v", len(loaded), err)
+	build := typecheck.Build{Root: root, Packages: []string{trialCommand}, Tests: true, Overlay: texts}
+	for _, s := range suitesFor(all) {
+		build.Packages = append(build.Packages, "./"+s.dir)
 	}
-	for _, p := range loaded {
-		for _, err := range p.Errors {
-			t.Error(err)
-		}
+	if err := build.Check(); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -11,7 +11,9 @@ import (
 	"testing/fstest"
 
 	"weir/cmd/internal/overlay"
+	"weir/cmd/internal/typecheck"
 	"weir/spec/census"
+	"weir/spec/gate"
 )
 
 const exampleFile = "disk/wal/log.go"
@@ -109,6 +111,19 @@ func main() {
 		t.Fatal(err)
 	}
 	expect(t, left, "main: n > 9 is true #1", "main: n >= 0 is false #1", "main: n == 7 is true #1")
+}
+
+func TestTheCountingBuildOfTheCheckoutCompiles(t *testing.T) {
+	gate.Only(t, "checks the types of the whole server")
+	const root = "../../.."
+	_, rewritten, err := survey(os.DirFS(root))
+	if err != nil {
+		t.Fatal(err)
+	}
+	build := typecheck.Build{Root: root, Packages: append(strings.Fields(testedPackages()), seedCommand), Tests: true, Overlay: rewritten}
+	if err := build.Check(); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestAMovedConditionIsNotNewButACopyIs(t *testing.T) {
