@@ -14,7 +14,7 @@
 #   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make natsdata [ARGS="-seeds 12"]                     adopt and restore random histories of nats-server 2.9 to 2.15
-#   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
+#   make fuzz [FUZZTIME=60s] [PACKAGES=]                 fuzz every parser and decoder in turn; make fuzz-packages lists their packages
 #   make unreached [ROUNDS=20] [FROM=1] [SINCE=]         list the conditions of the server that ordinary seeds never fire; ARGS=-h has more
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
 #
@@ -39,8 +39,8 @@
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
 #   make stage [SITE=]                                   put the files of an installation into bin/stage, for make install and make release
 #
-# The parts of `make soak`. PARTS="tests plants" runs some of them. The summary includes the parts that earlier runs have made on the same
-# commit, so a soak can be spread over several days.
+# The parts of `make soak`. PARTS="tests plants" runs some of them. The summary includes the parts that earlier runs of the full soak have
+# made on the same commit, so that soak can be spread over several days.
 #
 #   tests        the tests that the gate skips, such as drills, torture and spec/conformance, and all cases of those that call soak.Cases;
 #                examples/typescript needs Node.js 26
@@ -57,6 +57,24 @@
 #   fuzz         every fuzz target for FUZZTIME, by default ten seconds
 #   properties   the random tests with a new seed, except in the packages that the part "tests" runs with that seed
 #   simulation   new seeds for DURATION; it lists the functions that no seed entered, which suggest the next scenario
+#
+# `make soak SHORT=1` runs a smaller form of every part, and passes only if all parts pass in that run. It relies on the gate, so run both on
+# the same commit. The seed chooses the samples, so each run tries others. The table at the top of .ci/soak has the sizes of both forms.
+#
+#   tests        only the tests that the gate skips, with as many cases as the gate would give them
+#   apps         fewer rounds of each outage
+#   costs        a sample of the tests
+#   platforms    go vet for Windows alone, on the packages that use the operating system
+#   windows      the short tests of disk/osfs and node/embedded, and the rest as in the full soak
+#   portable     the short tests of the server's packages
+#   race         the concurrent packages of the server
+#   plants       samples of the planted bugs, and of the packages whose tests use them
+#   exhaust      one small scope
+#   fuzz         a sample of the packages
+#   properties   the random tests of all packages with a new seed, and with as many cases as in the gate
+#   simulation   fewer seeds, without the list of functions
+#
+# The parts "upgrades" and "manual" are the same in both forms.
 
 # The commit of the previous release.
 PREVIOUS ?= c3607ef7
@@ -68,7 +86,7 @@ SITE ?=
 # The workspace of spec/sidebyside, the module that links nats-server. Without it, Go does not see that module's packages.
 WITH_NATS_SERVER = GOWORK="$(CURDIR)/spec/sidebyside/go.work"
 
-.PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz coverage unreached
+.PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz fuzz-packages coverage unreached
 .PHONY: torture upgrade apps move follow s3 guest kubernetes
 .PHONY: stage installcheck manual pictures mqtt
 
@@ -77,9 +95,9 @@ check:
 	$(GO) test -count=1 ./spec/arch/
 
 race:
-	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest ./sim/apptest
-	$(GO) test -race -timeout 1h ./node/admin/... ./node/embedded/... ./cmd/...
-	$(GO) test -race -run 'MonitoringWhile|Chromium' ./node/embedded ./node/embedded/internal/console
+	WEIR_SOAK=1 $(GO) test -vet=off -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest ./sim/apptest
+	$(GO) test -vet=off -race -timeout 1h ./node/admin/... ./node/embedded/... ./cmd/...
+	$(GO) test -vet=off -race -run 'MonitoringWhile|Chromium' ./node/embedded ./node/embedded/internal/console
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)
@@ -106,13 +124,18 @@ NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.11 2.15.4
 natsdata: $(NATS_RELEASES:%=bin/tools/nats-server-%)
 	$(GO) test ./cmd/internal/natsdata -count=1 -timeout 2h -run RandomHistories -servers '$(CURDIR)/bin/tools/nats-server-2.*' $(ARGS)
 
+FUZZ_PACKAGES = $(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=testdata --exclude-dir=bin '^func Fuzz' .)))
+
+fuzz-packages:
+	@printf '%s\n' $(FUZZ_PACKAGES)
+
 # One target at a time: the fuzzer of Go takes one function of one package.
 fuzz:
 	@set -euo pipefail; \
-	grep -rl --include='*_test.go' '^func Fuzz' . | grep -v /testdata/ | xargs -n1 dirname | sort -u | while read -r dir; do \
+	for dir in $(or $(PACKAGES),$(FUZZ_PACKAGES)); do \
 		sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' $$dir/*_test.go | sort -u | while read -r target; do \
 			echo "== $$dir $$target"; \
-			$(GO) test -C "$$dir" -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
+			$(GO) test -C "$$dir" -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
 		done; \
 	done
 
@@ -182,7 +205,7 @@ installcheck: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" deploy/installcheck $(ARGS)
 
 manual: $(NATS)
-	PATH="$(abspath $(dir $(NATS))):$$PATH" WEIR_SOAK=1 $(GO) test -count=1 -run Manual ./cmd/weir
+	PATH="$(abspath $(dir $(NATS))):$$PATH" WEIR_SOAK=1 $(GO) test -vet=off -count=1 -run Manual ./cmd/weir
 
 pictures: build
 	$(GO) test -count=1 -timeout 1h -run TakePictures ./docs -pictures-of "$(CURDIR)/bin/weir"

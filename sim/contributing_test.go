@@ -36,7 +36,7 @@ func TestTheExampleScenarioPassesUnlessAMessageIsLost(t *testing.T) {
 	table.Rows = append(slices.Clone(rows), &row)
 	for seed := range soak.Cases(1, 2) {
 		runScenario(t, row.Name, 1, seed)
-		if soak.Enabled() {
+		if soak.Full() {
 			runScenario(t, row.Name, 3, seed)
 		}
 	}

@@ -1,6 +1,7 @@
 // Package soak keeps tests out of the gate, whose answer may depend on nothing but the commit, and which every change waits for.
 //
-// `make soak` runs all tests of every package that imports this one. To run one of them, set WEIR_SOAK=1 for `go test`.
+// `make soak` runs all tests of every package that imports this one. To run one of them, set WEIR_SOAK=1 for `go test`. The short soak sets
+// WEIR_SOAK=short, with which no test is skipped either, but each tries only as many cases as in the gate.
 package soak
 
 import "os"
@@ -25,7 +26,10 @@ type T interface {
 }
 
 // Enabled reports whether the tests of the soak are to run. It is for TestMain, which cannot skip.
-func Enabled() bool { return os.Getenv("WEIR_SOAK") == "1" }
+func Enabled() bool { return Full() || os.Getenv("WEIR_SOAK") == "short" }
+
+// Full reports whether the tests are to try all of their cases.
+func Full() bool { return os.Getenv("WEIR_SOAK") == "1" }
 
 // Only skips the test outside the soak. It has to be called from a test file, or the soak does not find the package.
 func Only(t T, why Reason) {
@@ -35,10 +39,10 @@ func Only(t T, why Reason) {
 	}
 }
 
-// Cases returns how many random cases a test should try: inSoak in the soak, and otherwise inGate. Like Only, it has to be called from a
-// test file.
+// Cases returns how many random cases a test should try: inSoak in the full soak, and otherwise inGate. Like Only, it has to be called
+// from a test file.
 func Cases(inGate, inSoak uint64) uint64 {
-	if Enabled() {
+	if Full() {
 		return inSoak
 	}
 	return inGate
