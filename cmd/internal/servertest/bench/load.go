@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"sync"
 	"time"
@@ -17,7 +18,9 @@ import (
 // beside each of them. They are measured in short turns (standing.go).
 var loadWorks = []work{
 	load{bytes: payloadSize, window: 200}.work("load-publish", "50 clients publish 128 B to 100 streams; the wait of a small client beside them"),
-	load{bytes: payloadSize, window: 50, readers: getters}.work("load-kv", "the same with 100 buckets, and 50 more clients that make four gets for each put"),
+	load{bytes: 4 << 10, window: 50}.work("load-publish-4k", "the same with 4 KiB"),
+	load{bytes: payloadSize, window: 50, readers: getters}.work("load-kv", "load-publish with 100 buckets, and 50 more clients that make four gets for each put"),
+	load{bytes: payloadSize, window: 50, readers: onlyGetters}.work("load-get", "the gets of load-kv alone"),
 	load{bytes: payloadSize, window: 200, readers: consumers}.work("load-consume", "load-publish with 50 more clients that consume and ack each message"),
 	load{bytes: 1 << 10, window: 100, readers: consumers}.work("load-consume-1k", "the same with 1 KiB"),
 	load{bytes: 4 << 10, window: 50, readers: consumers}.work("load-consume-4k", "the same with 4 KiB"),
@@ -37,10 +40,14 @@ const (
 type readerKind string
 
 const (
-	noReaders readerKind = ""          // an operation is a stored message
-	consumers readerKind = "consumers" // an operation is a message that has been stored, delivered and acked
-	getters   readerKind = "getters"   // an operation is a put or a get
+	noReaders   readerKind = ""             // an operation is a stored message
+	consumers   readerKind = "consumers"    // an operation is a message that has been stored, delivered and acked
+	getters     readerKind = "getters"      // an operation is a put or a get
+	onlyGetters readerKind = "only getters" // an operation is a get; the puts end when all keys exist
 )
+
+// usesBuckets reports whether the streams are Key-Value buckets.
+func (k readerKind) usesBuckets() bool { return k == getters || k == onlyGetters }
 
 // load describes a workload.
 type load struct {
@@ -56,7 +63,7 @@ func (l load) work(name, about string) work {
 
 // stream returns the name of stream i, and the prefix of its subjects.
 func (l load) stream(i int) (name, prefix string) {
-	if l.readers == getters {
+	if l.readers.usesBuckets() {
 		return fmt.Sprintf("KV_S%d", i), fmt.Sprintf("$KV.S%d.", i)
 	}
 	return fmt.Sprintf("S%d", i), fmt.Sprintf("s%d.", i)
@@ -65,7 +72,7 @@ func (l load) stream(i int) (name, prefix string) {
 // create makes stream i with its consumer.
 func (l load) create(t *trial, js jetstream.JetStream, i int) (err error) {
 	name, prefix := l.stream(i)
-	if l.readers == getters {
+	if l.readers.usesBuckets() {
 		_, err = js.CreateKeyValue(t.attempt(), jetstream.KeyValueConfig{Bucket: name[len("KV_"):], Replicas: t.Replicas})
 		return err
 	}
@@ -172,7 +179,7 @@ func (r *runningLoad) addPair(i int) error {
 		r.counted = append(r.counted, publisher)
 	case consumers:
 		err = r.addConsumer(publisher, streams)
-	case getters:
+	case getters, onlyGetters:
 		err = r.addGetter(publisher, streams)
 	}
 	r.receiving.Go(func() { r.fail(publisher.countAnswers()) })
@@ -207,12 +214,24 @@ func (r *runningLoad) addGetter(putter *loadClient, streams []int) error {
 		return err
 	}
 
-	// The gets begin when all keys exist, and then stay up to two windows of puts behind. One of the two clients can thus always send.
 	keys := int64(len(putter.requests))
-	getter.limit = func() int64 { return getsPerPut * (putter.done.Load() - keys) }
-	putter.limit = func() int64 { return keys + getter.done.Load()/getsPerPut + 2*r.window }
+	if r.readers == onlyGetters {
+		putter.limit = func() int64 { return keys + r.window } // a client sends nothing if only a few requests are allowed
+		getter.limit = func() int64 {
+			if putter.done.Load() < keys {
+				return 0
+			}
+			return math.MaxInt64
+		}
+	} else {
+		// The gets begin when all keys exist, and then stay up to two windows of puts behind. One of the two clients can thus always send.
+		getter.limit = func() int64 { return getsPerPut * (putter.done.Load() - keys) }
+		putter.limit = func() int64 { return keys + getter.done.Load()/getsPerPut + 2*r.window }
+		r.counted = append(r.counted, putter)
+	}
+
 	putter.partner, getter.partner = getter, putter
-	r.counted = append(r.counted, putter, getter)
+	r.counted = append(r.counted, getter)
 	r.receiving.Go(func() { r.fail(getter.countAnswers()) })
 	return nil
 }

@@ -63,7 +63,7 @@ func TestRawConnCountsNoRefusalAsAnAnswer(t *testing.T) {
 
 func TestLoadCountsWhatTheServerHasDone(t *testing.T) {
 	gate.Only(t, "it stores thousands of messages")
-	for _, readers := range []readerKind{consumers, getters} {
+	for _, readers := range []readerKind{consumers, getters, onlyGetters} {
 		nc, js := connectToNewServer(t)
 		node := new(testbed.Server)
 		node.Client = nc.ConnectedAddr()
@@ -91,6 +91,9 @@ func TestLoadCountsWhatTheServerHasDone(t *testing.T) {
 		missingGets := stored + getsPerPut*(stored-2*loadSubjects) - operations
 		if readers == consumers && operations != stored || readers == getters && (missingGets < 0 || missingGets > getsPerPut*2*int(r.window)) {
 			t.Errorf("with %s: %d operations for %d stored messages", readers, operations, stored)
+		}
+		if keys := 2 * loadSubjects; readers == onlyGetters && (stored < keys || stored > keys+int(r.window)) {
+			t.Errorf("%d puts have filled %d keys for the gets", stored, keys)
 		}
 	}
 }
