@@ -23,28 +23,35 @@ const (
 // Valid reports whether s is a subject that may be subscribed to or configured: not empty, no empty token, no space,
 // tab, line feed, form feed or carriage return, and ">" as a token only at the end.
 func Valid[T Text](s T) bool {
-	if len(s) == 0 {
-		return false
-	}
-	sawTail := false
-	for lo := 0; lo <= len(s); {
-		hi := TokenEnd(s, lo)
-		if hi == lo || sawTail {
-			return false
-		}
-		for i := lo; i < hi; i++ {
-			if isBlank(s[i]) {
-				return false
-			}
-		}
-		sawTail = isToken(s, lo, hi, anyTail)
-		lo = hi + 1
-	}
-	return true
+	valid, _ := classify(s)
+	return valid
 }
 
 // ValidLiteral reports whether s is Valid and has no wildcard token.
-func ValidLiteral[T Text](s T) bool { return Valid(s) && !HasWildcard(s) }
+func ValidLiteral[T Text](s T) bool {
+	valid, wild := classify(s)
+	return valid && !wild
+}
+
+// classify reports whether s is Valid, and if so, whether it has a wildcard token. It reads s once, because each message of a pedantic
+// client is checked.
+func classify[T Text](s T) (valid, wild bool) {
+	lo := 0
+	for i := range len(s) {
+		switch b := s[i]; {
+		case b > separator: // letters and digits
+		case b == separator:
+			if i == lo || isToken(s, lo, i, anyTail) {
+				return false, false
+			}
+			wild = wild || isToken(s, lo, i, anyToken)
+			lo = i + 1
+		case isBlank(b):
+			return false, false
+		}
+	}
+	return lo < len(s), wild || isToken(s, lo, len(s), anyToken) || isToken(s, lo, len(s), anyTail)
+}
 
 // Storable reports whether a stream can hold a message with this subject: it fits a protocol line and has no empty token. Unlike in a
 // pattern, wildcards may be anywhere.

@@ -2,6 +2,7 @@ package subject
 
 import (
 	"math/rand"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -25,6 +26,24 @@ func TestValidity(t *testing.T) {
 			t.Errorf("ValidLiteral(%q) != %v", c.subject, c.literal)
 		}
 	}
+}
+
+func TestValidityAgreesWithItsDefinition(t *testing.T) {
+	var check func(s string)
+	check = func(s string) {
+		tokens := strings.Split(s, ".")
+		valid := !slices.Contains(tokens, "") && !strings.Contains(s, " ") && !slices.Contains(tokens[:len(tokens)-1], ">")
+		literal := valid && !slices.Contains(tokens, "*") && !slices.Contains(tokens, ">")
+		if Valid(s) != valid || ValidLiteral(s) != literal {
+			t.Fatalf("%q: want valid %t and literal %t", s, valid, literal)
+		}
+		if len(s) < 6 {
+			for _, next := range "a$.*> " {
+				check(s + string(next))
+			}
+		}
+	}
+	check("")
 }
 
 func TestTokens(t *testing.T) {

@@ -13,6 +13,9 @@ import (
 
 // spells returns how many bytes of a matching subject come before the first wildcard of the pattern.
 func (s *Sub) spells(subject []byte) (n int) {
+	if s.Pattern == string(subject) {
+		return len(subject) // the usual reader of deliveries
+	}
 	for n < min(len(s.Pattern), len(subject)) && s.Pattern[n] == subject[n] {
 		n++
 	}

@@ -14,9 +14,10 @@ type PostTaker interface {
 
 // IsSessionCopy reports whether a subject begins with QueuedPrefix or RetainedPrefix.
 func IsSessionCopy(to []byte) bool {
-	if !bytes.HasPrefix(to, []byte(mqttPrefix)) {
-		return false
-	}
+	return len(to) > 1 && to[1] == mqttPrefix[1] && isSessionCopy(to) // inlined, because each publish asks several times
+}
+
+func isSessionCopy(to []byte) bool {
 	form, _ := FormOf(to)
 	return form != Ordinary
 }
