@@ -35,6 +35,8 @@ type Subjects struct {
 	next uint32
 	// recent caches the last lookup, as publishers often repeat a subject.
 	recent uint32
+	// hints spares most other lookups the search of index.
+	hints subjectHints
 	// stale holds the IDs whose rows lag behind a bulk removal. If such an ID is free, its row and its entry in index are garbage.
 	// Otherwise its row may still list sequences of removed; its tallies are exact.
 	stale, removed seqset.Set
@@ -84,12 +86,25 @@ func (t *Subjects) Find(text []byte) uint32 {
 	if t.recent != NoSubject && t.row(t.recent).text == string(text) {
 		return t.recent
 	}
+
+	slot := t.hints.slot(text, t.next)
+	if id, hinted := slot.get(); hinted && t.owns(id, text) {
+		t.recent = id
+		return id
+	}
+
 	id := t.index.Get(text)
 	if id == nil || t.ended(*id) {
 		return NoSubject
 	}
+	slot.set(*id)
 	t.recent = *id
 	return *id
+}
+
+// owns reports whether an ID below next is that of a subject. It counts no visit, so that the measure of work does not depend on hints.
+func (t *Subjects) owns(id uint32, text []byte) bool {
+	return len(text) > 0 && t.chunks[id/subjectChunk][id%subjectChunk].text == string(text) && !t.ended(id)
 }
 
 // FindString is Find for a string. To convert a long one allocates, which a repeat of the last lookup is spared.
