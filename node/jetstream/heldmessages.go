@@ -79,8 +79,7 @@ func (h *heldMessages) take(ready func(*heldQueue) bool) *heldQueue {
 // refusesForHold reports whether a hold would refuse a message that this server passes on or proposes now. A server whose catalog is ahead
 // can send a message to a successor that is still hidden here.
 func refusesForHold(g *multiraft.Group) bool {
-	config := g.Entry.Config
-	return config.Held() || g.Leads() && g.Stream.Config().Held() || config.IsSuccessor()
+	return g.Entry.Config.Held() || g.Leads() && g.Stream.Config().Held() || g.IsSuccessor()
 }
 
 // keptForHold keeps a message without a PubAck if its stream is held, and reports whether the caller is done with it. Otherwise, the

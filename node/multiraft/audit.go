@@ -21,6 +21,9 @@ func (gs *Groups) Audit() {
 	for _, g := range gs.byID { // order-free: each is judged by itself
 		gs.auditGroup(g)
 	}
+	for _, g := range gs.slots {
+		assert.True(g == nil || gs.byID[g.ID] == g, "a slot holds a registered group")
+	}
 	gs.auditList(gs.running, "running == the groups with a replica", func(g *Group) bool { return gs.has(g) && g.Replica != nil })
 	gs.auditList(gs.checkpointer.due, "the flag due agrees with its list", func(g *Group) bool { return g.checkpointer.due })
 	gs.auditList(gs.checkpointer.active, "the flag active agrees with its list", func(g *Group) bool { return g.checkpointer.active })

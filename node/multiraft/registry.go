@@ -15,11 +15,17 @@ type registry struct {
 	catalog      *meta.Machine
 	catalogGroup *Group // nil without JetStream
 	byID         map[ident.Group]*Group
-	byName       map[streamKey]*Group
-	last         nameLookup // the latest answer of Named, which is asked for every acknowledgement
-	running      []*Group   // every group with a replica, in the order of their start; loops use All
-	starts       uint64     // how many replicas have started
+	// slots repeats entries of byID, each at its id modulo groupSlots. Every message is looked up several times, and the map costs more than
+	// most of the work that follows.
+	slots   [groupSlots]*Group
+	byName  map[streamKey]*Group
+	last    nameLookup // the latest answer of Named, which is asked for every acknowledgement
+	running []*Group   // every group with a replica, in the order of their start; loops use All
+	starts  uint64     // how many replicas have started
 }
+
+// groupSlots is the number of groups that Get can find without the map. Of those that share a slot, the newest has it.
+const groupSlots = 1024
 
 type streamKey struct{ account, stream string }
 
@@ -34,7 +40,18 @@ func newRegistry() registry {
 }
 
 // Get returns the group with the given id, or nil.
-func (r *registry) Get(id ident.Group) *Group { return r.byID[id] }
+func (r *registry) Get(id ident.Group) *Group {
+	if g := r.slots[id%groupSlots]; g != nil && g.ID == id {
+		return g
+	}
+	return r.byID[id]
+}
+
+// put registers a group, in place of any other with its id.
+func (r *registry) put(g *Group) {
+	r.byID[g.ID] = g
+	r.slots[g.ID%groupSlots] = g
+}
 
 // Named returns the group of the named stream, or nil. It remembers its answer, so it needs exclusive access like a change.
 func (r *registry) Named(account, stream string) *Group {
@@ -72,11 +89,11 @@ func (r *registry) CatalogGroup() *Group { return r.catalogGroup }
 func (r *registry) Catalog() *meta.Machine { return r.catalog }
 
 // has reports whether g is still registered. Queues keep groups that have been deleted since.
-func (r *registry) has(g *Group) bool { return r.byID[g.ID] == g }
+func (r *registry) has(g *Group) bool { return r.Get(g.ID) == g }
 
 // withReplica returns the group with the given id if it has a local replica, and nil otherwise.
 func (r *registry) withReplica(id ident.Group) *Group {
-	if g := r.byID[id]; g != nil && g.Replica != nil {
+	if g := r.Get(id); g != nil && g.Replica != nil {
 		return g
 	}
 	return nil
@@ -84,7 +101,7 @@ func (r *registry) withReplica(id ident.Group) *Group {
 
 // ownerOf returns the group of a replica, or nil if the replica has been dropped or replaced.
 func (r *registry) ownerOf(own *replica.Replica) *Group {
-	if g := r.byID[own.Group()]; g != nil && g.Replica == own {
+	if g := r.Get(own.Group()); g != nil && g.Replica == own {
 		return g
 	}
 	return nil
@@ -92,7 +109,7 @@ func (r *registry) ownerOf(own *replica.Replica) *Group {
 
 // leads reports whether this server serves the group with the given id as its leader.
 func (r *registry) leads(id ident.Group) bool {
-	g := r.byID[id]
+	g := r.Get(id)
 	return g != nil && g.Leads()
 }
 
@@ -102,12 +119,12 @@ func (r *registry) hasCatalog() bool { return r.catalogGroup != nil && r.catalog
 // setCatalogGroup registers the group of the catalog, in place of any earlier one.
 func (r *registry) setCatalogGroup(g *Group) {
 	r.catalogGroup = g
-	r.byID[CatalogID] = g
+	r.put(g)
 }
 
 // addStream registers the group of a stream.
 func (r *registry) addStream(g *Group) {
-	r.byID[g.ID] = g
+	r.put(g)
 	r.nameStream(g)
 }
 
@@ -122,6 +139,10 @@ func (r *registry) nameStream(g *Group) {
 // removeStream forgets the group of a deleted stream.
 func (r *registry) removeStream(g *Group) {
 	delete(r.byID, g.ID)
+	if slot := &r.slots[g.ID%groupSlots]; *slot != nil && (*slot).ID == g.ID {
+		*slot = nil
+	}
+
 	key := streamKey{g.Entry.Account, g.Entry.Name}
 	if r.byName[key] == g { // a new stream may already have the name
 		delete(r.byName, key)

@@ -39,6 +39,40 @@ func TestNameFollowsTheStreamThatHasIt(t *testing.T) {
 	expect("after the removal of both", nil)
 }
 
+func TestGroupsThatShareASlotAreToldApart(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		ids := []ident.Group{16, 16 + groupSlots, 16 + 2*groupSlots}
+		r, want := newRegistry(), map[ident.Group]*Group{}
+		for _, id := range rapid.SliceOf(rapid.SampledFrom(ids)).Draw(t, "changed") {
+			g := &Group{ID: id, Entry: &meta.Stream{Config: &jsapi.StreamConfig{}}}
+			if rapid.Bool().Draw(t, "added") {
+				r.addStream(g)
+				want[id] = g
+			} else {
+				r.removeStream(g)
+				delete(want, id)
+			}
+
+			for _, asked := range ids {
+				if got := r.Get(asked); got != want[asked] {
+					t.Fatalf("group %d is %p, want %p", asked, got, want[asked])
+				}
+			}
+		}
+	})
+}
+
+func TestGroupNoticesThatItsConfigurationBecomesThatOfASuccessor(t *testing.T) {
+	ordinary := &jsapi.StreamConfig{}
+	g := &Group{}
+	for _, config := range []*jsapi.StreamConfig{ordinary, ordinary, ordinary.ForSuccession(16, "a"), ordinary} {
+		g.Entry = &meta.Stream{Config: config}
+		if got := g.IsSuccessor(); got != config.IsSuccessor() {
+			t.Errorf("IsSuccessor is %t with the metadata %v", got, config.Metadata)
+		}
+	}
+}
+
 func TestRunningGroupsKeepTheOrderOfTheirStarts(t *testing.T) {
 	r := newRegistry()
 	a, b, c := &Group{ID: 18}, &Group{ID: 16}, &Group{ID: 17}
