@@ -198,13 +198,10 @@ func (l *layout) sum(frame []byte) {
 	binary.LittleEndian.PutUint32(frame, record.Checksum(seedOf(l.id, l.offset), frame[4:]))
 }
 
-// appendHead appends m without its payload, which is to follow and is not compressed.
-func appendHead(dst []byte, l layout, m *Msg) []byte {
-	at := len(dst)
-	dst = l.begin(dst, m, len(m.Payload), 0)
-	sum := record.Checksum(seedOf(l.id, l.offset), dst[at+4:])
-	binary.LittleEndian.PutUint32(dst[at:], record.Checksum(sum, m.Payload))
-	return dst
+// sumParts sets the checksum of the message at an offset of a block, which consists of head and payload.
+func sumParts(head, payload []byte, id BlockID, offset int) {
+	sum := record.Checksum(seedOf(id, offset), head[4:])
+	binary.LittleEndian.PutUint32(head, record.Checksum(sum, payload))
 }
 
 // begin appends the fields that precede a payload of the given length, without the checksum.

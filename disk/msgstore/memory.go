@@ -23,6 +23,7 @@ type memory struct {
 type part struct {
 	at             int
 	bytes, payload []byte
+	unsummed       int // as in BlockWrite
 }
 
 func (p *part) end() int { return p.at + len(p.bytes) + len(p.payload) }
@@ -53,16 +54,16 @@ func (m *memory) reserve(n, limit int) {
 	}
 	next := make([]byte, 0, max(n, m.doubled(limit-len(m.data))))
 	if len(m.data) > 0 {
-		m.share(nil)
+		m.share(nil, 0)
 		m.held += cap(m.data) // the unused rest stays in memory with the part
 	}
 	m.data = next
 }
 
-// share ends data with the payload of its last message, without copying that.
-func (m *memory) share(payload []byte) {
+// share ends data with the payload of its last message, without copying that. unsummed is as in BlockWrite.
+func (m *memory) share(payload []byte, unsummed int) {
 	n := len(m.data)
-	m.parts = append(m.parts, part{m.tail, m.data[:n:n], payload})
+	m.parts = append(m.parts, part{m.tail, m.data[:n:n], payload, unsummed})
 	m.held += n + len(payload)
 	m.tail += n + len(payload)
 	m.data = m.data[n:] // the rest of it is for what comes next
@@ -91,7 +92,9 @@ func (m *memory) writes(dst []BlockWrite, id BlockID, offset int) []BlockWrite {
 	dst = slices.Grow(dst, len(m.parts)-first)
 	for _, p := range m.parts[first:] {
 		skip := max(0, offset-p.at)
-		dst = append(dst, BlockWrite{Block: id, Offset: int64(p.at + skip), Bytes: p.bytes[skip:], Payload: p.payload, cached: true})
+		dst = append(dst, BlockWrite{
+			Block: id, Offset: int64(p.at + skip), Bytes: p.bytes[skip:], Payload: p.payload, cached: true, unsummed: p.unsummed,
+		})
 	}
 	if skip := max(0, offset-m.tail); skip < len(m.data) {
 		dst = append(dst, BlockWrite{Block: id, Offset: int64(m.tail + skip), Bytes: m.data[skip:len(m.data):len(m.data)], cached: true})

@@ -31,7 +31,10 @@ func TestSharedPayloadsAreLaidOutAlike(t *testing.T) {
 			if rng.IntN(4) > 0 {
 				continue
 			}
-			for _, w := range x.TakeWrites(nil) {
+			writes := x.TakeWrites(nil)
+			room := roomToSum(writes)
+			for _, w := range writes {
+				w = w.summed(&room)
 				if int(w.Offset) != len(blocks[w.Block]) {
 					t.Fatalf("block %d has %d bytes, a range begins at %d", w.Block, len(blocks[w.Block]), w.Offset)
 				}
@@ -429,6 +432,19 @@ func TestSharedPayloadsAreWrittenTogether(t *testing.T) {
 	must(t, s.write())
 	if got, _ := s.index.Cached(50); writes != 1 || allocs > 0 || &got.Payload[0] != &m.Payload[0] {
 		t.Errorf("%d writes for %d messages, %v allocations for each, or a payload was copied", writes, m.Seq, allocs)
+	}
+}
+
+// The engine reads the memory of a block while a worker writes it.
+func TestWritingLeavesTheMemoryOfTheIndexAlone(t *testing.T) {
+	s := newStore(IndexOptions{})
+	s.index.AppendShared(Msg{Seq: 1, Subject: []byte("s"), Payload: make([]byte, LargeBytesDefault)}, false)
+	writes := s.index.TakeWrites(nil)
+	before := bytes.Clone(writes[0].Bytes)
+
+	must(t, s.files.Write(writes))
+	if !bytes.Equal(writes[0].Bytes, before) {
+		t.Error("the checksum was set in the memory of the index")
 	}
 }
 

@@ -10,6 +10,25 @@ import (
 	"weir/disk/vfs"
 )
 
+func TestJoinedWritesLeaveNothingInTheirBuffer(t *testing.T) {
+	fsys, err := New(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := fsys.Create("f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
+	first := vfs.WriteJoined(file, [][]byte{[]byte("a long"), nil, []byte(" write")}, 0)
+	second := vfs.WriteJoined(file, [][]byte{[]byte("!"), []byte("?")}, 12)
+	got, err := vfs.ReadFile(fsys, "f")
+	if err = errors.Join(first, second, err); err != nil || string(got) != "a long write!?" {
+		t.Errorf("the file holds %q: %v", got, err)
+	}
+}
+
 // TestBulkWritesAtAnyAlignment overwrites and extends a file whose pages are in the cache, and compares it with a model.
 func TestBulkWritesAtAnyAlignment(t *testing.T) {
 	fsys, err := New(t.TempDir())
