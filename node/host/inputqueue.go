@@ -64,6 +64,21 @@ type queuedInput struct {
 	single  [1]event.Input // memory for inputs
 }
 
+var queuedInputs = sync.Pool{New: func() any { return new(queuedInput) }}
+
+// newQueued returns an entry for one input. The caller must recycle it.
+func newQueued(in event.Input) *queuedInput {
+	q := queuedInputs.Get().(*queuedInput)
+	q.single[0] = in
+	q.inputs = q.single[:]
+	return q
+}
+
+func (q *queuedInput) recycle() {
+	*q = queuedInput{}
+	queuedInputs.Put(q)
+}
+
 // classify sets the lane and the weight of a client's input. contested says that several accounts compete, so that batches will be cut.
 func (q *queuedInput) classify(contested bool) {
 	in, bytes := &q.inputs[0], 0
@@ -86,6 +101,18 @@ func (q *queuedInput) classify(contested bool) {
 		q.lane = mediumLane
 	default:
 		q.lane = smallLane
+	}
+}
+
+// operationsOf returns the number of operations or packets in the input of a client.
+func operationsOf(in *event.Input) int { return len(in.Ops) + len(in.Packets) }
+
+// keepFirst cuts the input of a client to n operations or packets.
+func keepFirst(in *event.Input, n int) {
+	if in.Kind == event.Packets {
+		in.Packets = in.Packets[:n]
+	} else {
+		in.Ops = in.Ops[:n]
 	}
 }
 

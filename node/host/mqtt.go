@@ -54,7 +54,7 @@ func (c *connection) Packets(id ident.Conn, packets []mqttwire.Packet) {
 		result = h.authenticate(id, func(b *broker.Broker) *auth.AuthResult { return b.ConsiderMQTT(id, first) })
 	}
 	for {
-		packets = packets[h.passClient(c, event.Input{Kind: event.Packets, Conn: id, Packets: packets, Judgement: result}):]
+		packets = packets[h.resident.passClient(c, event.Input{Kind: event.Packets, Conn: id, Packets: packets, Judgement: result}):]
 		if len(packets) == 0 {
 			return
 		}

@@ -2,7 +2,7 @@ package host
 
 import (
 	"runtime"
-	"sync"
+	"sync/atomic"
 
 	"weir/node/event"
 	"weir/node/internal/step"
@@ -17,45 +17,49 @@ import (
 // Rare inputs, such as a new connection, and those who only look at the engine take the lock themselves, between two steps of the resident.
 // They never wait for the queue, so the resident may call them.
 
-var queuedInputs = sync.Pool{New: func() any { return new(queuedInput) }}
+// resident passes the frequent inputs to the node, at once or through the queue. Its methods may be called from any goroutine. In their
+// comments, mu is Host.mu, which the caller must not hold unless the method says so. These invariants hold:
+//
+//   - While the queue is not empty, exactly one goroutine has the duty to serve it. Only that goroutine calls stepNext.
+//   - No input passes the queue: lockIfIdle fails as long as a goroutine has that duty.
+//   - Each queued input leaves the queue in exactly one call of stepNext, which releases its owner after the step and without mu.
+//   - The queue has at most one step of the timer.
+//   - The output of each step is flushed without mu, by the goroutine to which stepNext has returned it, or else by a new one.
+type resident struct {
+	host  *Host
+	queue inputQueue
+	// timerWaits is set from the moment in which the timer's step is queued until that step begins.
+	timerWaits atomic.Bool
 
-// newQueued returns an entry for one input. The caller must recycle it.
-func newQueued(in event.Input) *queuedInput {
-	q := queuedInputs.Get().(*queuedInput)
-	q.single[0] = in
-	q.inputs = q.single[:]
-	return q
-}
-
-func (q *queuedInput) recycle() {
-	*q = queuedInput{}
-	queuedInputs.Put(q)
+	// Scratch space of the goroutine that serves the queue. It refers to no input between two calls of stepNext.
+	taken    []*queuedInput
+	admitted []event.Input
 }
 
 // lockIfIdle locks mu if nobody holds it and no input waits.
-func (h *Host) lockIfIdle() bool { return !h.queue.served.Load() && h.mu.TryLock() }
+func (r *resident) lockIfIdle() bool { return !r.queue.served.Load() && r.host.mu.TryLock() }
 
-// stepQueued queues an input, and returns when it has been stepped. mu is not held.
+// stepQueued queues an input, and returns when it has been stepped.
 //
 // The first goroutine that finds the engine busy runs the next step itself, because one step often empties the queue. last reports that it
 // has. As after advance, the caller must then flush the connections and drive the log.
-func (h *Host) stepQueued(q *queuedInput) (unflushed touched, last bool) {
+func (r *resident) stepQueued(q *queuedInput) (unflushed touched, last bool) {
 	q.stepped.Add(1)
-	if h.queue.push(q) {
-		if unflushed, last = h.stepNext(); !last {
-			go h.reside()
+	if r.queue.push(q) {
+		if unflushed, last = r.stepNext(); !last {
+			go r.run()
 		}
 	}
 	q.stepped.Wait()
 	return unflushed, last
 }
 
-// reside runs steps until the queue is empty. The caller has the duty to serve the queue.
-func (h *Host) reside() {
+// run runs steps until the queue is empty. The caller has the duty to serve the queue.
+func (r *resident) run() {
 	alone := processors() == 1
 	for {
-		if unflushed, last := h.stepNext(); last {
-			h.log.drive()
+		if unflushed, last := r.stepNext(); last {
+			r.host.log.drive()
 			unflushed.flush()
 			return
 		}
@@ -67,33 +71,34 @@ func (h *Host) reside() {
 
 // stepNext runs the next step of the queue. If that was the last one, the duty to serve the queue has ended, and the caller must flush the
 // connections and drive the log.
-func (h *Host) stepNext() (unflushed touched, last bool) {
+func (r *resident) stepNext() (unflushed touched, last bool) {
+	h := r.host
 	h.mu.Lock()
-	h.taken = h.queue.takeStep(h.taken[:0], h.turns.contested.Load())
-	for _, q := range h.taken {
-		if h.admit(q) {
-			h.admitted = append(h.admitted, q.inputs...)
+	r.taken = r.queue.takeStep(r.taken[:0], h.turns.contested.Load())
+	for _, q := range r.taken {
+		if r.admit(q) {
+			r.admitted = append(r.admitted, q.inputs...)
 		}
 	}
 
 	var peers []*tcp.PeerConn
-	if len(h.admitted) > 0 {
-		unflushed, peers = h.stepAll(h.admitted)
-		clear(h.admitted)
-		h.admitted = h.admitted[:0]
+	if len(r.admitted) > 0 {
+		unflushed, peers = h.stepAll(r.admitted)
+		clear(r.admitted)
+		r.admitted = r.admitted[:0]
 	}
 	h.mu.Unlock()
 
-	for _, q := range h.taken {
+	for _, q := range r.taken {
 		if q.lane == timerLane {
 			q.recycle() // nobody waits for it
 		} else {
 			q.stepped.Done()
 		}
 	}
-	clear(h.taken)
+	clear(r.taken)
 
-	if h.queue.resign() {
+	if r.queue.resign() {
 		tcp.FlushAll(peers)
 		return unflushed, true
 	}
@@ -108,40 +113,41 @@ func (h *Host) stepNext() (unflushed touched, last bool) {
 }
 
 // admit prepares a queued input for its step, and reports whether the engine is to get it. mu is held.
-func (h *Host) admit(q *queuedInput) bool {
+func (r *resident) admit(q *queuedInput) bool {
 	in := &q.inputs[0]
 	switch {
 	case in.Kind == event.Done:
 		return true // even a sealed node accepts completions
 	case q.lane == timerLane:
-		h.timerWaits.Store(false)
-		h.wakeAt = 0 // the timer must be armed again, even for the same time
+		r.timerWaits.Store(false)
+		r.host.wakeAt = 0 // the timer must be armed again, even for the same time
 	case q.lane != serverLane:
-		return h.admitClient(q)
+		return r.admitClient(q)
 	case !q.admit(in):
 		return false
 	}
-	return h.phase() != step.Sealed
+	return r.host.phase() != step.Sealed
 }
 
 // admitClient is admit for the operations or packets of a client. It takes none while the client's account has to rest.
-func (h *Host) admitClient(q *queuedInput) bool {
+func (r *resident) admitClient(q *queuedInput) bool {
 	in := &q.inputs[0]
-	if h.phase().Draining() {
+	if r.host.phase().Draining() {
 		q.taken = operationsOf(in)
 		return false
 	}
-	q.taken = h.turnAtOnce(in)
+	q.taken = r.host.turnAtOnce(in)
 	keepFirst(in, q.taken)
 	return q.taken > 0
 }
 
 // passClient passes operations or packets of the client on conn to the node, and returns how many. A throttled account gets only a few at a
 // time.
-func (h *Host) passClient(conn *connection, in event.Input) int {
+func (r *resident) passClient(conn *connection, in event.Input) int {
+	h := r.host
 	h.mesh.AwaitClosed()
-	if !h.lockIfIdle() {
-		if taken := h.queueClient(conn, in); taken > 0 {
+	if !r.lockIfIdle() {
+		if taken := r.queueClient(conn, in); taken > 0 {
 			return taken
 		}
 		h.mu.Lock() // the reader waits for the turn of its account, and the queue moves on
@@ -158,14 +164,15 @@ func (h *Host) passClient(conn *connection, in event.Input) int {
 }
 
 // queueClient is passClient for a busy engine. It returns 0 if the client's account has to rest first.
-func (h *Host) queueClient(conn *connection, in event.Input) int {
+func (r *resident) queueClient(conn *connection, in event.Input) int {
+	h := r.host
 	q := newQueued(in)
 	defer q.recycle()
 	q.mqttClient = conn.mqttClient
 	q.classify(h.turns.contested.Load())
 
 	conn.queued.Lock()
-	unflushed, last := h.stepQueued(q)
+	unflushed, last := r.stepQueued(q)
 	conn.queued.Unlock()
 	conn.Flush() // another goroutine would write to one socket after the other
 	unflushed.flush()
@@ -179,8 +186,9 @@ func (h *Host) queueClient(conn *connection, in event.Input) int {
 }
 
 // passFrames passes the frames of a route to the node, if admit returns true under the lock.
-func (h *Host) passFrames(in *event.Input, admit func(*event.Input) bool) {
-	if h.lockIfIdle() {
+func (r *resident) passFrames(in *event.Input, admit func(*event.Input) bool) {
+	h := r.host
+	if r.lockIfIdle() {
 		if admit(in) {
 			h.stepLocked(InlinePeerBytesMax, *in)
 		} else {
@@ -192,60 +200,49 @@ func (h *Host) passFrames(in *event.Input, admit func(*event.Input) bool) {
 	q := newQueued(*in)
 	defer q.recycle()
 	q.lane, q.admit = serverLane, admit
-	if unflushed, last := h.stepQueued(q); last {
+	if unflushed, last := r.stepQueued(q); last {
 		unflushed.flush()
 		h.log.offer(readerOf(in), InlinePeerBytesMax)
 	}
 }
 
 // passCompletions passes the completions of a worker to the node. The caller flushes the returned connections and drives the log.
-func (h *Host) passCompletions(inputs []event.Input) touched {
-	if h.lockIfIdle() {
-		return h.advance(inputs...)
+func (r *resident) passCompletions(inputs []event.Input) touched {
+	if r.lockIfIdle() {
+		return r.host.advance(inputs...)
 	}
 
 	q := newQueued(event.Input{})
 	defer q.recycle()
 	q.lane, q.inputs = serverLane, inputs
-	unflushed, _ := h.stepQueued(q)
+	unflushed, _ := r.stepQueued(q)
 	return unflushed
 }
 
 // queueTimer queues the step that the node has asked for, unless it is queued already: that step has yet to read the clock, so it serves
-// both. queueTimer reports whether the caller has to serve the queue.
-func (h *Host) queueTimer() (serves bool) {
-	if !h.timerWaits.CompareAndSwap(false, true) {
+// both. queueTimer reports whether the caller has to serve the queue. mu may be held.
+func (r *resident) queueTimer() (serves bool) {
+	if !r.timerWaits.CompareAndSwap(false, true) {
 		return false
 	}
 	q := newQueued(event.Input{Kind: event.Woke})
 	q.lane = timerLane
-	return h.queue.push(q)
+	return r.queue.push(q)
 }
 
-func (h *Host) timerFired() {
-	if h.queueTimer() {
-		h.reside()
+// timerFired is the callback of Host.timer.
+func (r *resident) timerFired() {
+	if r.queueTimer() {
+		r.run()
 	}
 }
 
 // wake makes a step that has no input of its own, for example before monitoring looks at the engine.
-func (h *Host) wake() {
-	h.mu.Lock()
+func (r *resident) wake() {
+	r.host.mu.Lock()
 	in := event.Input{Kind: event.Woke}
-	if h.timerWaits.Load() {
+	if r.timerWaits.Load() {
 		in.Kind = event.Flushed // without a connection this changes nothing, and leaves leftover work to the timer
 	}
-	h.stepLocked(0, in)
-}
-
-// operationsOf returns the number of operations or packets in the input of a client.
-func operationsOf(in *event.Input) int { return len(in.Ops) + len(in.Packets) }
-
-// keepFirst cuts the input of a client to n operations or packets.
-func keepFirst(in *event.Input, n int) {
-	if in.Kind == event.Packets {
-		in.Packets = in.Packets[:n]
-	} else {
-		in.Ops = in.Ops[:n]
-	}
+	r.host.stepLocked(0, in)
 }

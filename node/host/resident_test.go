@@ -57,9 +57,9 @@ func TestWaitingClientsShareAStep(t *testing.T) {
 
 // queued returns the number of inputs in a lane.
 func (h *Host) queued(l inputLane) int {
-	h.queue.mu.Lock()
-	defer h.queue.mu.Unlock()
-	return len(h.queue.lanes[l])
+	h.resident.queue.mu.Lock()
+	defer h.resident.queue.mu.Unlock()
+	return len(h.resident.queue.lanes[l])
 }
 
 func (s *schedule) awaitQueued(l inputLane, n int) {
@@ -71,8 +71,8 @@ func (s *schedule) awaitQueued(l inputLane, n int) {
 func (s *schedule) whileBusy(do func()) {
 	s.host.mu.Lock()
 	defer s.host.mu.Unlock()
-	go s.host.timerFired()
-	s.await("the queue to be served", s.host.queue.served.Load)
+	go s.host.resident.timerFired()
+	s.await("the queue to be served", s.host.resident.queue.served.Load)
 	do()
 }
 
@@ -91,7 +91,7 @@ func TestTheEndOfAConnectionFollowsItsQueuedInput(t *testing.T) {
 	f := newFleet(t, fleetKind{messages: 1}, fleetSize)
 	f.whileBusy(func() {
 		f.queueBulk()
-		for _, q := range f.host.queue.lanes[bulkLane] {
+		for _, q := range f.host.resident.queue.lanes[bulkLane] {
 			f.host.conns[q.inputs[0].Conn].Abandon(wire.WriteError)
 		}
 	})
@@ -115,7 +115,7 @@ func TestSmallClientAndRouteOvertakeBulkPublishers(t *testing.T) {
 	f.whileBusy(func() {
 		f.queueBulk()
 		f.admin.say("PONG\r\n" + pubOf("S", "answer", ""))
-		go f.host.passFrames(&event.Input{Kind: event.FromPeer}, func(*event.Input) bool {
+		go f.host.resident.passFrames(&event.Input{Kind: event.FromPeer}, func(*event.Input) bool {
 			bulkAhead <- fleetSize - f.host.queued(bulkLane)
 			return false
 		})
@@ -136,7 +136,7 @@ func TestTimerIsQueuedOnce(t *testing.T) {
 	f.whileBusy(func() {
 		f.awaitQueued(timerLane, 1)
 		for range 3 {
-			f.host.timerFired()
+			f.host.resident.timerFired()
 		}
 		if n := f.host.queued(timerLane); n != 1 {
 			t.Errorf("a request would wait for %d steps of the timer", n)
@@ -223,7 +223,7 @@ func TestShutdownEmptiesTheQueueWithoutSteppingIt(t *testing.T) {
 		f.queueBulk()
 		f.host.stopPhase.Store(uint32(step.Sealed))
 	})
-	f.await("the resident to end", func() bool { return !f.host.queue.served.Load() })
+	f.await("the resident to end", func() bool { return !f.host.resident.queue.served.Load() })
 
 	f.host.stopPhase.Store(0) // for an orderly end
 	if n := subscriber.countUntilPong("S"); n > 0 {

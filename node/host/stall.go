@@ -19,10 +19,10 @@ func (h *Host) watched(queue event.DiskQueue, call func()) {
 	returned := make(chan struct{})
 	report := time.AfterFunc(slowCall, func() {
 		h.View(func(e *engine.Engine, now event.Time) { e.DiskCallBegan(now, queue) })
-		h.wake()
+		h.resident.wake()
 		<-returned
 		h.View(func(e *engine.Engine, now event.Time) { e.DiskCallEnded(now, queue) })
-		h.wake()
+		h.resident.wake()
 	})
 
 	call()
@@ -56,7 +56,7 @@ func (p *storeProgress) Advance(queue event.DiskQueue) {
 			e.DiskCallBegan(now, queue)
 			e.DiskCallEnded(now, queue)
 		})
-		h.wake()
+		h.resident.wake()
 	}()
 }
 

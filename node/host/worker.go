@@ -323,7 +323,7 @@ func (w *worker) execute(batch []event.Op) (unflushed touched) {
 		for i := range completions {
 			inputs = append(inputs, event.Input{Kind: event.Done, Done: completions[i]})
 		}
-		conns := h.passCompletions(inputs)
+		conns := h.resident.passCompletions(inputs)
 		h.unfinished.end(n)
 
 		if isLog && len(batch) == 0 {
