@@ -18,6 +18,9 @@ import (
 // Version is the first byte of every batch. A change of the layout raises it and keeps a reader for the old form. See also Stamp.
 const Version = 1
 
+// versionWaited takes the place of Version in a batch that ends with the 8 bytes of SetWaited.
+const versionWaited = 2
+
 // HeaderSize is the number of bytes in front of the first command of a batch.
 //
 //	+---------+---------------+----------------+-----------------+
@@ -242,6 +245,16 @@ func Stamp(batch []byte, v rules.Version) {
 // SetTime overwrites the timestamp of a batch that AppendHeader started.
 func SetTime(batch []byte, time int64) {
 	binary.LittleEndian.PutUint64(batch[1:9], uint64(time))
+}
+
+// SetWaited notes in a complete batch for how many nanoseconds its commands have waited at the leader before they got their timestamp. It
+// returns the batch, which may have grown. It needs rules.WindowsCountToArrival.
+func SetWaited(batch []byte, nanos int64) []byte {
+	if batch[0] == versionWaited {
+		batch = batch[:len(batch)-8]
+	}
+	batch[0] = versionWaited
+	return binary.LittleEndian.AppendUint64(batch, uint64(nanos))
 }
 
 // Token returns the token of a batch that AppendHeader started.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -183,4 +184,23 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestWaitOfABatchIsNoPartOfItsCommands(t *testing.T) {
+	batch := AppendPublish(AppendHeader(nil, 1, 77), []byte("a"), nil, []byte("x"))
+	size := len(batch)
+	for _, waited := range []int64{5, 1 << 40} { // a batch is proposed again if Raft has dropped it
+		batch = SetWaited(batch, waited)
+		var c Command
+		r, err := Read(batch)
+		if err != nil || r.Waited() != waited || Token(batch) != 77 || !r.Next(&c) || string(c.Payload) != "x" || r.Len() != 0 || len(batch) != size+8 {
+			t.Errorf("the batch %x has waited %d, and is read as %+v: %v", batch, r.Waited(), c, err)
+		}
+	}
+
+	for name, bad := range map[string][]byte{"cut off": batch[:HeaderSize+7], "negative": SetWaited(AppendHeader(nil, 1, 77), -1)} {
+		if _, err := Read(bad); !errors.Is(err, ErrMalformed) {
+			t.Errorf("a wait that is %s is read with the error %v", name, err)
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 type Reader struct {
 	rest    []byte
 	time    int64
+	waited  int64
 	stamp   rules.Version // or 0
 	ordinal int
 	err     error
@@ -22,19 +23,22 @@ func Read(batch []byte) (Reader, error) {
 	if len(batch) < HeaderSize {
 		return Reader{}, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(batch))
 	}
-	var stamp rules.Version
-	if batch[0] != Version {
-		stamp = rules.Version(batch[0] ^ stampMark)
-		if stamp < rules.V1 || stamp >= rules.Base {
+	r := Reader{rest: batch[HeaderSize:], time: int64(binary.LittleEndian.Uint64(batch[1:9])), ordinal: -1}
+	switch batch[0] {
+	case Version:
+	case versionWaited:
+		end := len(r.rest) - 8
+		if end < 0 || int64(binary.LittleEndian.Uint64(r.rest[end:])) < 0 {
+			return Reader{}, fmt.Errorf("%w: bad time of waiting", ErrMalformed)
+		}
+		r.rest, r.waited = r.rest[:end], int64(binary.LittleEndian.Uint64(r.rest[end:]))
+	default:
+		r.stamp = rules.Version(batch[0] ^ stampMark)
+		if r.stamp < rules.V1 || r.stamp >= rules.Base {
 			return Reader{}, fmt.Errorf("%w: unknown version %d", ErrMalformed, batch[0])
 		}
 	}
-	return Reader{
-		rest:    batch[HeaderSize:],
-		time:    int64(binary.LittleEndian.Uint64(batch[1:9])),
-		stamp:   stamp,
-		ordinal: -1,
-	}, nil
+	return r, nil
 }
 
 // Stamp returns the version of the rules that the batch was stamped with, or 0 if it goes by the version in force.
@@ -42,6 +46,9 @@ func (r *Reader) Stamp() rules.Version { return r.stamp }
 
 // Time is the leader's timestamp of the batch in Unix nanoseconds.
 func (r *Reader) Time() int64 { return r.time }
+
+// Waited returns the argument of SetWaited, or 0.
+func (r *Reader) Waited() int64 { return r.waited }
 
 // Len returns the number of bytes after the current command.
 func (r *Reader) Len() int { return len(r.rest) }

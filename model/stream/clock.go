@@ -126,6 +126,7 @@ func (m *Machine) checkProbation() {
 
 // stepTimers corrects all that waits for a span of time, except for the ages of messages.
 func (m *Machine) stepTimers(step deadline.Step) {
+	m.window.Waited = 0                               // it was measured by the clock that has stepped
 	m.window.Evict(m.previousClock, dedup.EntriesMax) // whether an ID holds again must not depend on how lazily it is evicted
 	m.window.StepClock(step)
 	m.fast.StepClock(step)

@@ -44,6 +44,7 @@ type Batch struct {
 	storing    uint64    // sum of Published.Size
 	work       cost.Work // sum of Estimator.EstimateWork
 	pause      int64     // see Proposals.MarkSlow
+	openedAt   int64     // by Config.Timestamp, or 0 without that
 	proposedAt int       // by pace.now
 	endedTerm  uint64    // term of the proposal, set when the proposer loses leadership
 

@@ -101,7 +101,8 @@ func (s *Stream) limitAges(latest int64) {
 
 // moveWaits gives every wait a new start, and keeps its length.
 func (s *Stream) moveWaits(move func(start int64) int64) {
-	s.seen = slices.DeleteFunc(s.seen, func(id seenID) bool { return s.times.previous-id.time >= int64(s.Config.DuplicateWindow) })
+	s.Waited = 0
+	s.seen = slices.DeleteFunc(s.seen, func(id seenID) bool { return s.forgets(s.times.previous, id) })
 	for i := range s.seen {
 		s.seen[i].time = move(s.seen[i].time)
 	}

@@ -23,12 +23,17 @@ type seenID struct {
 	time         int64
 }
 
+// forgets reports whether a message had left the duplicate window when the commands that are applied at now arrived.
+func (s *Stream) forgets(now int64, seen seenID) bool {
+	return now-s.Waited-seen.time >= int64(s.Config.DuplicateWindow)
+}
+
 // original returns the sequence of the message within the duplicate window that a new one repeats, or 0 if there is none.
 func (s *Stream) original(now int64, m Identity) uint64 {
 	copied := m.Copied && s.Version.Has(rules.CopiesComparePayloads)
 	var direct, ofCopy uint64
 	for _, seen := range s.seen {
-		if m.ID == "" || seen.ID != m.ID || now-seen.time >= int64(s.Config.DuplicateWindow) {
+		if m.ID == "" || seen.ID != m.ID || s.forgets(now, seen) {
 			continue
 		}
 		samePayload := seen.knowsPayload && seen.Payload == m.Payload

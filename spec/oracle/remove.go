@@ -167,7 +167,7 @@ func (s *Stream) Purge(filter string, seq, keep uint64) (removed uint64, err *js
 func (s *Stream) Update(config *jsapi.StreamConfig) {
 	changed := config.Retention != s.Config.Retention
 	// A longer duplicate window does not bring back ids that had left the old one.
-	s.seen = slices.DeleteFunc(s.seen, func(id seenID) bool { return s.Clock-id.time >= int64(s.Config.DuplicateWindow) })
+	s.seen = slices.DeleteFunc(s.seen, func(id seenID) bool { return s.forgets(s.Clock, id) })
 	s.rememberSources()
 	s.Config = config
 	if config.Mirror == nil {

@@ -75,7 +75,7 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 		return err
 	}
 	s.stream.BeginEntry(batch.Time())
-	s.clock = s.stream.Clock
+	s.clock, s.stream.Waited = s.stream.Clock, batch.Waited()
 	var last command.Command
 	s.expected.reset(s.stream)
 	for c := (command.Command{}); batch.Next(&c); {
@@ -92,7 +92,7 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 			return nil
 		}
 	}
-	s.stream.Republished = nil
+	s.stream.Republished, s.stream.Waited = nil, 0
 	if diff := cmp.Or(s.compare(m), s.compareEffects(m, effects)); diff != "" {
 		return fmt.Errorf("after entry %d, which ends with %s: %s", s.applied, last.Describe(s.expected.ordinal), diff)
 	}

@@ -60,6 +60,9 @@ type Window struct {
 	Capacity uint64
 	// LastID is the ID of the last stored message, or empty if it had none. It is kept even if the window is disabled.
 	LastID string
+	// Waited is for how long the commands of the entry that is being applied have waited at the leader. IDs hold that much longer for
+	// them, so that a retry is judged by the time of its arrival. It is 0 between entries, and so is no part of the state.
+	Waited int64
 
 	duration int64
 	// chunks[i] holds the ordinals from (firstChunk+i)*chunkLen.
@@ -122,11 +125,13 @@ func (w *Window) Find(m Identity, now int64) (seq uint64, ok bool) {
 // unexpired returns the newest entry in a slot of the index, or nil if there is none within the window.
 func (w *Window) unexpired(slot Key, now int64) *record {
 	ordinal, ok := w.index[slot]
-	if !ok || now-w.at(ordinal).time >= w.duration {
+	if !ok || w.expired(w.at(ordinal), now) {
 		return nil
 	}
 	return w.at(ordinal)
 }
+
+func (w *Window) expired(entry *record, now int64) bool { return now-w.Waited-entry.time >= w.duration }
 
 // isIndexed reports whether a slot of the index leads to the entry with an ordinal.
 func (w *Window) isIndexed(slot Key, ordinal uint64) bool {
@@ -214,7 +219,7 @@ func (w *Window) Evict(now int64, limit int) int {
 	count := 0
 	for ; count < limit && w.first < w.next; count++ {
 		entry := w.at(w.first)
-		if now-entry.time < w.duration {
+		if !w.expired(entry, now) {
 			break
 		}
 		w.sum -= entry.hash(w.first)
