@@ -176,6 +176,11 @@ var tamperings = map[string]tampering{
 		s.entries = append(s.entries, &entry{life: moment(l.faults[0].to.Add(-time.Millisecond))})
 	}},
 	"restart-brings-acked-job-back": {"removed", forgetBreaks},
+	"emptied-mirror-copies-newest-again": {"kept", func(l *ledger) {
+		for id, entries := range l.streams[1].copies {
+			l.streams[1].copies[id] = entries[:1]
+		}
+	}},
 	"purge-overtakes-resting-source": {"copied", func(l *ledger) {
 		l.streams[1].declared[1] = moment(l.judged.Add(-time.Hour))
 	}},

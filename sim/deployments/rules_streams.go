@@ -635,10 +635,19 @@ func (v *verdict) rolledUpUnstored(s *stream, e *entry) bool {
 // forgotten reports whether a restore or a restart has taken an entry away. Under persist_mode, a restart takes only the newest entries.
 func (v *verdict) forgotten(s *stream, e *entry) bool {
 	outlived := slices.ContainsFunc(s.entries, func(newer *entry) bool {
-		return newer.seq > e.seq && newer.life.from.After(e.life.from) && s.stillHolds(newer) &&
+		return newer.seq > e.seq && newer.life.from.After(e.life.from) && s.stillHolds(newer) && !v.storedAgain(s, newer) &&
 			v.outages(s.site, s.site).calm(period{e.life.from, newer.life.from})
 	})
 	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
+}
+
+// storedAgain reports whether a stream has stored the message of an entry under the same sequence both before and after a restart that has
+// made it forget. It has then taken the message from its origin again. Neither an ack nor the survey tells the two entries apart.
+func (v *verdict) storedAgain(s *stream, e *entry) bool {
+	return slices.ContainsFunc(s.copies[e.message.id], func(other *entry) bool {
+		between := period{earliest(e.life.from, other.life.from), latest(e.life.from, other.life.from)}
+		return other != e && other.seq == e.seq && v.mayForget(s, between)
+	})
 }
 
 // mayForget reports whether a stream in memory has been through a restart in a period, or one that does not sync has stopped
@@ -672,13 +681,8 @@ func (v *verdict) judgeRemoval(s *stream, e *entry) {
 		}
 	}
 	purged := slices.ContainsFunc(s.purges, func(p purge) bool { return p.confirmed && p.from.After(e.life.from) })
-	// A stream that a restart has emptied takes a job from its origin again. An ack names only the sequence, which both entries share.
-	storedAgain := slices.ContainsFunc(s.copies[m.id], func(other *entry) bool {
-		between := period{earliest(e.life.from, other.life.from), latest(e.life.from, other.life.from)}
-		return other != e && other.seq == e.seq && v.mayForget(s, between)
-	})
 	// A job stays until each mirror and source of its queue has it too.
-	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 && !storedAgain &&
+	finished := s.everRetains("workqueue") && len(v.copiesOf(s))+len(s.feeds) == 0 && !v.storedAgain(s, e) &&
 		slices.ContainsFunc(s.readers, func(w *receiver) bool { return w.confirmed[storedMessage{m, e.seq}] > 0 })
 
 	gone := func(why string, applies bool) {
