@@ -329,7 +329,7 @@ func (f *Fanout) deliverToGroup(g *Group) (served bool) {
 	r, m := f.router, &f.message
 	base := len(r.selected)
 	f.sorted.upstream = f.upstream
-	if f.arrival == nil && r.routeToQueue(f.sorted, g, m) || f.arrival != nil && r.routeToLocalQueue(g, &f.arrival.Outgoing) {
+	if f.arrival == nil && r.routeToQueue(f.sorted, g, m) || f.arrival != nil && r.routeToLocalQueue(nil, g, &f.arrival.Outgoing) {
 		f.taken++
 		return true
 	}

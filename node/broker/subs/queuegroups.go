@@ -74,9 +74,9 @@ func (r *router) routeToMember(g *Group, m *Message) bool {
 		return r.routeElsewhere(g, m)
 	case r.routeToLinks(g, m, false):
 		return true
-	case len(g.Remotes) > 0 && m.Chosen:
+	case m.Near && m.Chosen:
 		// The hub has named the group to this server alone, whose members have left meanwhile or may not have the message.
-		return r.routeElsewhere(g, m)
+		return r.passOn(g, &Outgoing{To: m.To, Message: m})
 	}
 	return false
 }
@@ -143,37 +143,68 @@ func (r *router) drawRemote(g *Group, m *Message) *Sub {
 	return nil
 }
 
-// routeToLocalQueue is routeToQueue for a message from another server.
-func (r *router) routeToLocalQueue(g *Group, in *Outgoing) bool {
+// routeToLocalQueue is routeToQueue for a message from another server. result has all its matches, or is nil if they are too many.
+func (r *router) routeToLocalQueue(result *Result, g *Group, in *Outgoing) bool {
 	if r.routeToGroup(g.Members, in.Message) {
 		return true
 	}
-	// A message that was passed on may have crossed these links already, and the plain subscriptions behind them would get it twice.
-	if in.Hops == 0 && r.routeToLinks(g, in.Message, true) {
-		return true
+	linked := g
+	if in.Hops > 0 {
+		linked = &Group{Name: g.Name, Links: r.linksForGroupsOnly(result, g)}
 	}
-	return r.passOn(g, in)
+	return r.routeToLinks(linked, in.Message, true) || r.passOn(g, in)
 }
 
-// passOn sends a message that no member here has taken to another server with members. So a worker that leaves does not take with it
-// what was on its way. The message goes round the servers in the order of their IDs, so that each gets its turn before it is dropped.
+// linksForGroupsOnly returns the members behind those links of this server that no plain subscription takes the message across. A message
+// that was passed on has crossed the others already, and the plain subscriptions behind them would get it twice.
+func (r *router) linksForGroupsOnly(result *Result, g *Group) (links []*Sub) {
+	if result == nil {
+		return nil
+	}
+	for _, link := range g.Links {
+		if link.remote != nil {
+			continue
+		}
+		r.work += uint64(len(result.Plain))
+		if !slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.Conn == link.Conn }) {
+			links = append(links, link)
+		}
+	}
+	return links
+}
+
+// passOn sends a message that no member here has taken to another server with members, which may be behind its links. So a worker that
+// leaves, or a link that is denied the subject, does not take with it what was on its way. The message goes round the servers in the order
+// of their IDs, so that each gets its turn before it is dropped.
 func (r *router) passOn(g *Group, in *Outgoing) bool {
 	c := r.cluster
-	ofServers := g.Name == HomeGroup || g.Name == HubGroup
-	if ofServers || len(g.Remotes) == 0 || in.Hops >= uint64(len(c.peers)) {
+	if !ofClients(g.Name) || in.Hops >= uint64(len(c.peers)) {
 		return false
 	}
 
-	candidates := r.heardAmong(g.Remotes)
-	if len(candidates) == 0 {
-		candidates = g.Remotes
+	var next *Sub
+	for _, members := range [...][]*Sub{g.Remotes, g.Links} {
+		r.work += uint64(len(members))
+		for _, s := range members {
+			reachable := s.remote != nil && (s.Origin == "" || !in.Message.barredFrom(s))
+			if reachable && (next == nil || c.comesBefore(s, next)) {
+				next = s
+			}
+		}
 	}
+	if next == nil {
+		return false
+	}
+	queues := [][]byte{NameFor(in.Message, next.remote.queue)}
+	return c.mesh.Forward(next.remote.peer, &Outgoing{To: in.To, Queues: queues, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
+}
 
-	// The differences wrap around.
-	next := slices.MinFunc(candidates, func(a, b *Sub) int { return cmp.Compare(a.remote.peer-c.Self, b.remote.peer-c.Self) }).remote
-	r.work += uint64(len(g.Remotes))
-	queues := [][]byte{NameFor(in.Message, next.queue)}
-	return c.mesh.Forward(next.peer, &Outgoing{To: in.To, Queues: queues, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
+// comesBefore orders the interests of other servers for passOn. Those of silent servers come last.
+func (c *ClusterInterest) comesBefore(a, b *Sub) bool {
+	if silent := c.onSilentServer(a); silent != c.onSilentServer(b) {
+		return !silent
+	}
+	return a.remote.peer-c.Self < b.remote.peer-c.Self // the differences wrap around
 }
 
 // routeToGroup hands m to one member: the first that takes it, from a random one on.

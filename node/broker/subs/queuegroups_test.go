@@ -111,7 +111,7 @@ func TestQueueMembersInAClusterAreEquallyLikely(t *testing.T) {
 		{"no local member", []int{0, 4, 1}, Message{From: 7}, 0, "[0 80 20]"},
 		{"more than a slice", []int{GroupsMax, 3 * GroupsMax, GroupsMax}, Message{From: 7}, 0, "[20 60 20]"},
 		{"a hub has chosen the server", []int{1, 3, 1}, Message{From: 7, Near: true}, 0, "[100 0 0]"},
-		{"the members that it has chosen have left", []int{0, 4, 1}, Message{From: 7, Near: true, Chosen: true, Groups: []byte("q")}, 0, "[0 80 20]"},
+		{"the members that it has chosen have left", []int{0, 4, 1}, Message{From: 7, Near: true, Chosen: true, Groups: []byte("q")}, 0, "[0 100 0]"},
 		{"it has not chosen the group here", []int{0, 4, 1}, Message{From: 7, Near: true, Chosen: true}, 0, "[0 0 0]"},
 		{"a client waits for a full route", []int{1, 3, 1}, Message{From: 7}, id(1), "[20 60 20]"},
 		{"the server avoids it", []int{2, 5, 3}, Message{}, id(1), "[40 0 60]"},
@@ -275,5 +275,70 @@ func TestAvoidingASilentServerAllocatesNothing(t *testing.T) {
 	to, m := []byte("a"), &Message{From: 7}
 	if n := testing.AllocsPerRun(100, func() { table.Route(to, m) }); n != 0 {
 		t.Errorf("%v allocations for each message", n)
+	}
+}
+
+// linkWithMember gives a server a link with a member of the group "q", which the link passes on only if it is allowed.
+func (s *server) linkWithMember(allowed bool) *Sub {
+	member := &Sub{Conn: 9, Receiver: forbidden{}, Pattern: "a", Queue: "q", Link: true, Origin: fmt.Sprint("spoke", s.number)}
+	if allowed {
+		member.Receiver = s
+	}
+	s.table.Subscribe(member)
+	return member
+}
+
+func TestRefusedMessageFindsTheOnlyLinkThatTakesIt(t *testing.T) {
+	for willing := range 4 {
+		c := meshedCluster(4, 1)
+		for i, s := range c.servers {
+			s.linkWithMember(i == willing)
+		}
+		if c.shares(Message{From: 7}); len(c.servers[willing].got) != 250 {
+			t.Errorf("the link of server %d gets %d of 250 messages", willing, len(c.servers[willing].got))
+		}
+	}
+
+	c := meshedCluster(4, 1)
+	for _, s := range c.servers {
+		s.linkWithMember(false)
+	}
+	if c.publish(0, "a"); c.frames > 4 {
+		t.Errorf("a message that no link takes needs %d frames, want at most 4", c.frames)
+	}
+}
+
+func TestRefusedMessageDoesNotReturnToItsSpoke(t *testing.T) {
+	c := meshedCluster(3, 1)
+	c.servers[1].linkWithMember(false)
+	c.servers[2].linkWithMember(true)
+	if got := c.shares(Message{From: 7, Origin: []byte("spoke2")}); got != "[0 0 0]" {
+		t.Errorf("shares of %s%%, want none", got)
+	}
+}
+
+// The far end of a link gives each copy to its plain subscriptions, whichever groups the copy names.
+func TestMessageThatIsPassedOnDoesNotCrossALinkTwice(t *testing.T) {
+	for name, m := range map[string]Message{
+		"of a client": {From: 7},
+		"of the hub":  {From: 7, Near: true, Chosen: true, Groups: []byte("q")},
+	} {
+		c := meshedCluster(3, 1)
+		for _, s := range c.servers[1:] {
+			s.table.Subscribe(&Sub{Conn: 1, Receiver: forbidden{}, Pattern: "a", Queue: "q"})
+		}
+		last := c.servers[2]
+		member := last.linkWithMember(true)
+		last.table.Subscribe(&Sub{Conn: member.Conn, Receiver: last, Pattern: "a", Link: true, Origin: member.Origin})
+
+		for range 50 {
+			c.publish(0, "nothing") // clears what the servers got
+			c.servers[0].table.Route([]byte("a"), new(m))
+			// The first frame serves both subscriptions with one copy. The hub sends the plain copy over the server's own link.
+			inFirstFrame := !m.Near && c.frames == 1
+			if slices.Contains(last.got, member) && !inFirstFrame {
+				t.Fatalf("a message %s crosses the link for the group in a copy of its own, after %d frames", name, c.frames)
+			}
+		}
 	}
 }

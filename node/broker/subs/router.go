@@ -151,7 +151,7 @@ func (r *router) deliverLocal(result *Result, in *Outgoing) int {
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(g, in) {
+		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(result, g, in) {
 			taken++
 		}
 	}

@@ -1,5 +1,5 @@
-# A server of the hub passes a message for a queue group to another server, whose members are all behind links. If they have just left, or
-# their links are denied the subject, that server drops the message, although a third server has a link with members that may get it.
+# A server of the hub passes on a message for a queue group whose members behind its own links have just left, or are denied the subject.
+# If the other links with members have carried the message for a plain subscriber already, it cannot cross them again, and is dropped.
 breaks heard-by-group
 needs site servers=3 name=hub
 needs listen|site leave|link.subscribe.deny|remote.deny_imports
@@ -12,3 +12,4 @@ site depot link.subscribe.deny=[b.x] servers=3
 publish b.x count=25 every=1s
 device D0 at=shop share subject=*.x
 device D1 at=depot server=1 share subject=*.x
+listen b.x at=shop
