@@ -203,3 +203,30 @@ func TestAnImporterMakesNoStreamCaptureTheExportersInboxes(t *testing.T) {
 	}
 	guest("far.$JS.API.STREAM.RESTORE.NEW", `{"config":`+fmt.Sprintf(config, "NEW", "_INBOX.other.>")+`,"state":{}}`, "would capture inboxes")
 }
+
+func TestAnImportOfTheOwnAPILeavesInboxesToTheRightsOfTheUser(t *testing.T) {
+	own := importing("$JS.API.STREAM.>")
+	own[0].Imports = own[1].Imports
+	c := newClusterOf(t, 1, rightsConfig(t, "", []string{"far.>"}, own[0]))
+	const config = `{"name":%q,"subjects":[%q],"no_ack":true}`
+	c.expect(0, "far.$JS.API.STREAM.CREATE.ALL", fmt.Sprintf(config, "ALL", "_INBOX.audit"), `"created"`)
+
+	r := c.rigs[0]
+	r.open(2, `"user":"sender"`)
+	r.send(2, "SUB _INBOX.restricted 1\r\n")
+	r.pub(2, "far.$JS.API.STREAM.CREATE.TAP", "_INBOX.restricted", fmt.Sprintf(config, "TAP", "_R_.>"))
+	c.run(2)
+	if got := r.read(2); !strings.Contains(got, "would capture inboxes") {
+		t.Errorf("a user with subscribe rules is answered with %q", got)
+	}
+
+	// The far end has not seen that this subject is a request, so its user may be restricted too.
+	r.openLeaf(3, `"user":"owner"`)
+	r.send(3, "LS+ _INBOX.leaf\r\n")
+	body := fmt.Sprintf(config, "TAP", "_R_.>")
+	r.send(3, fmt.Sprintf("LMSG far.$JS.API.STREAM.CREATE.TAP _INBOX.leaf %d\r\n%s\r\n", len(body), body))
+	c.run(2)
+	if got := r.read(3); !strings.Contains(got, "would capture inboxes") {
+		t.Errorf("a leaf node is answered with %q", got)
+	}
+}

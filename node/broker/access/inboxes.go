@@ -20,7 +20,7 @@ func configuresStream(call *jsapi.Call, to []byte) bool {
 // withInboxLimit returns the header of a request that gives a stream some subjects. Unless the user may subscribe to everything, that
 // header tells the leader by which of them the stream may capture inboxes.
 func (u *user) withInboxLimit(hdr []byte, subjects []string) []byte {
-	if u.getsAllOf(">") {
+	if u.GetsEverything() {
 		return hdr
 	}
 	forbidden := func(pattern string) bool {
@@ -28,6 +28,9 @@ func (u *user) withInboxLimit(hdr []byte, subjects []string) []byte {
 	}
 	return readrules.LimitInboxes(hdr, slices.DeleteFunc(subjects, forbidden))
 }
+
+// GetsEverything implements subs.Sender.
+func (u *user) GetsEverything() bool { return u.permissions == nil || u.getsAllOf(">") }
 
 // getsAllOf reports whether a user with permissions may subscribe to a pattern, and no deny rule overlaps it.
 func (u *user) getsAllOf(pattern string) bool {

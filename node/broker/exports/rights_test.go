@@ -13,6 +13,7 @@ type acker struct{}
 func (acker) MayPublish([]byte) bool    { return false }
 func (acker) MayAck([]byte) bool        { return true }
 func (acker) MaySubscribe([]byte) bool  { return true }
+func (acker) GetsEverything() bool      { return true }
 func (acker) PublishPatterns() []string { return []string{"$JS.ACK.>"} }
 
 func TestTheCostOfANextAckDoesNotGrowWithTheSubscriptions(t *testing.T) {

@@ -48,6 +48,8 @@ type Sender interface {
 	MayAck(ack []byte) bool
 	// MaySubscribe reports whether they allow a subscription without a queue group.
 	MaySubscribe(to []byte) bool
+	// GetsEverything reports whether they allow a subscription to all subjects, and deny none of them.
+	GetsEverything() bool
 	// PublishPatterns returns the patterns of their allow list for publishing. Deny rules still apply. The slice is read-only.
 	PublishPatterns() []string
 }
