@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -10,7 +9,9 @@ import (
 	"strings"
 
 	"weir/model/fields"
+	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/node/admin/importer"
 	"weir/node/admin/points"
 )
 
@@ -64,30 +65,35 @@ func (r *Restore) nameOutputs(ctx context.Context, p *points.Point) {
 	}
 }
 
-// nameUndoneResults names the restored streams that have taken inputs after the point p from a stream that the restore has left alone. The
-// consumers of that stream have acknowledged those inputs, so nothing would produce the results again.
+// nameUndoneResults names the restored streams that take inputs from a stream that the restore has left alone. The consumers of that stream
+// have acknowledged the inputs since the point p, so nothing would produce the results again. No point shows whether there were any after
+// the newest one, so the warning does not depend on that.
 func (r *Restore) nameUndoneResults(ctx context.Context, p, newest *points.Point) {
 	for _, output := range r.restored {
-		then, now := p.Stream(output), newest.Stream(output)
-		if then == nil || now == nil {
+		saved := cmp.Or(newest.Stream(output), p.Stream(output))
+		if saved == nil {
 			continue
 		}
-		headThen, errThen := r.Repository.Head(ctx, then)
-		headNow, errNow := r.Repository.Head(ctx, now)
-		if err := cmp.Or(errThen, errNow); err != nil {
+		head, err := r.Repository.Head(ctx, saved)
+		if err != nil {
 			r.Out.say("%s: cannot tell whether it lacks results of workers: %v", output, err)
 			continue
 		}
-		if bytes.Equal(headThen.State.Once, headNow.State.Once) {
-			continue
-		}
-		for _, input := range inputStreams(headNow.State.Once) {
-			if !slices.Contains(r.restored, input) && !slices.Contains(r.restoredBefore, input) {
+		for _, input := range inputStreams(head.State.Once) {
+			if !slices.Contains(r.restored, input) && !slices.Contains(r.restoredBefore, input) && r.mayExist(ctx, input) {
 				r.Out.say("%s: LACKS THE RESULTS that workers have written since point %d. To get them again, reset their consumers of %s to "+
 					"sequence 1 with `nats consumer reset`", output, p.Number, input)
 			}
 		}
 	}
+}
+
+// mayExist reports false if the server says that it has no stream of a name.
+func (r *Restore) mayExist(ctx context.Context, name string) bool {
+	permitted, stop := r.Server.UntilDenied(ctx)
+	defer stop()
+	_, err := streamInfo(permitted, r.Server, name)
+	return !importer.Refused(err, jsapi.CodeStreamNotFound)
 }
 
 // outputsByInput lists, by the names of their inputs, the streams of a point that the restore has not found or left in the selected state.

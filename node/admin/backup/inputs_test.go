@@ -49,3 +49,31 @@ $it's: is not in point 1`)
 		s.expect(t, "COPY: what its sources or schedules produce again is a NEW INPUT for Weir-Once")
 	})
 }
+
+// No restore point shows what the workers have written since the newest one.
+func TestRestoreOfTheNewestPointNamesTheResultsThatItLacks(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		work := func() {
+			s.store("ORDERS")
+			s.store("INVOICES", "Weir-Once", must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT.ORDERS.w", []byte("1"), time.Minute)).Reply)
+		}
+		s.create("ORDERS", `"max_msgs":9`)
+		s.create("INVOICES", `"max_msgs":9`)
+		check(s.call("CONSUMER.CREATE.ORDERS.w", `{"stream_name":"ORDERS","config":{"durable_name":"w","ack_policy":"explicit"}}`))
+		work()
+		check(s.backup(r, 0))
+
+		work()
+		for _, selected := range [][]string{{"INVOICES"}, nil} {
+			s.lose("INVOICES")
+			_ = s.restore(r, 1, "", selected...) // a restore of all streams fails for ORDERS, which differs
+			s.expect(t, "INVOICES: LACKS THE RESULTS that workers have written since point 1. To get them again, reset their consumers of ORDERS")
+		}
+
+		s.lose("ORDERS", "INVOICES")
+		check(s.restore(r, 1, "", "INVOICES"))
+		if text := s.log.String(); strings.Contains(text, "LACKS") {
+			t.Errorf("there is no consumer to reset:\n%s", text)
+		}
+	})
+}
