@@ -72,3 +72,12 @@ func TestSuggestedCommandsHoldNoSecret(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestBackupNamesItsAccountWithoutAViolation(t *testing.T) {
+	const users = `jetstream {}, authorization { users: [{user: backup, password: p, permissions: {publish: ["$JS.>"]}}] }`
+	server := startLeafServer(t, true, users)
+	out, code := command(t, "backup", "--server", strings.Replace(server.url, "//", "//backup:p@", 1), "--to", t.TempDir())
+	if !strings.Contains(out, "using account $G at ") {
+		t.Errorf("the backup ends with %d and prints:\n%s", code, out)
+	}
+}

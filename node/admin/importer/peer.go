@@ -23,9 +23,21 @@ func (c Client) Account(ctx context.Context) string {
 		return "" // behind a leaf link or an import it is not that of the user
 	}
 
-	// A user who may not ask gets no answer.
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
+
+	// A server names the account in an INFO behind its first PONG, so that INFO has arrived before its second PONG. If something in
+	// between has answered the PING of the handshake, that takes two more PINGs.
+	for pings := 0; pings < 2 && c.api.nc.RemoteAccount() == ""; pings++ {
+		if c.api.nc.FlushWithContext(ctx) != nil {
+			return ""
+		}
+	}
+	if name := c.api.nc.RemoteAccount(); name != "" {
+		return name
+	}
+
+	// Older releases of nats-server have to be asked. A user who may not ask gets no answer, and the server logs a violation.
 	var info struct{ Data struct{ Account string } }
 	if answer, err := c.api.nc.RequestWithContext(ctx, "$SYS.REQ.USER.INFO", nil); err != nil || json.Unmarshal(answer.Data, &info) != nil {
 		return ""
