@@ -70,3 +70,39 @@ func TestDamagedTableDoesNotHideAMissingSegment(t *testing.T) {
 	succeed(t, fs.Remove("wal/"+segmentName(missing)), fs.Damage("wal/"+segmentName(l.id), memfs.RotBit, table))
 	expectDamaged(t, fs, 1)
 }
+
+// An append frame lists only the groups of the newest appends, so it explains only the end of a long damaged range.
+func TestAppendFrameExplainsOnlyTheRangeThatItLists(t *testing.T) {
+	const idle, busy = 1, 2
+	for _, reachesBack := range []bool{true, false} {
+		fs := memfs.New(memfs.Options{})
+		l, _, err := Open(fs, "wal", Options{})
+		succeed(t, err)
+		appendEach(t, l, 1, 100, idle, busy)
+		frames := []int64{l.off}
+		appendEach(t, l, 2, 100, idle)
+		_, err = Scan(fs, "wal", func(at record.Place, w Write) {
+			if w.Group == idle && w.Entries[0].Index == 2 {
+				frames = append(frames, at.Offset)
+			}
+		})
+		succeed(t, err)
+		for index := range uint64(4) {
+			frames = append(frames, l.off)
+			appendEach(t, l, 2+index, windowBytes/2, busy)
+		}
+		appendEach(t, l, 6, 100, busy)
+
+		if !reachesBack {
+			frames = frames[len(frames)-1:]
+		}
+		for _, at := range frames {
+			succeed(t, fs.Damage("wal/"+segmentName(l.id), memfs.RotBit, at))
+		}
+		if reachesBack {
+			expectDamaged(t, fs, idle)
+		} else if found, err := Scan(fs, "wal", nil); err != nil || len(found.Damaged) > 0 {
+			t.Errorf("no record is lost, but %v are damaged: %v", found.Damaged, err)
+		}
+	}
+}

@@ -170,3 +170,15 @@ func TestElectionsOfDeletedStreamsAreKeptUntilTheTableIsFull(t *testing.T) {
 	s.keeper.Save()
 	wantSaved("after that", live.ID)
 }
+
+// The ID of a group can stand for another stream later. What the log of the former stream has reached says nothing about the new log.
+func TestOnlyThePositionOfTheSameStreamCounts(t *testing.T) {
+	g := newServer(1).create(t)
+	reached := replica.Position{Term: 3, Index: 7}
+	for earlierBy, want := range map[int64]replica.Position{0: reached, 1: {}, -1: {}} {
+		reported := map[ident.Group]event.Position{g.ID: {Created: g.Entry.Created - earlierBy, Term: reached.Term, Index: reached.Index}}
+		if got := g.positionIn(reported); got != want {
+			t.Errorf("the position of a stream that was created %d ns earlier counts as %v, want %v", earlierBy, got, want)
+		}
+	}
+}
