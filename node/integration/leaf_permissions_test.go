@@ -85,14 +85,19 @@ func (f *linkedSites) addSite(server int, users *auth.Authenticator, uplink even
 	return site
 }
 
-// open opens a leaf connection at both ends.
+// open opens a leaf connection, and carries its handshake.
 func (f *linkedSites) open(w leafWire, uplink event.Uplink) {
+	f.openEnds(w, uplink)
+	f.settle()
+}
+
+// openEnds opens a leaf connection at both ends.
+func (f *linkedSites) openEnds(w leafWire, uplink event.Uplink) {
 	uplink.Account, uplink.Password = "$G", "p"
 	for r, remote := range map[*rig]*event.Uplink{w.hub: nil, w.site: &uplink} {
 		r.parsers[w.conn], r.out[w.conn] = wire.NewLeafParser(wire.Limits{ControlLineBytes: 1 << 16, PayloadBytes: 1 << 20}), &strings.Builder{}
 		r.node.Step(event.Input{Kind: event.Opened, Conn: w.conn, Text: "127.0.0.1:5000", ConnType: auth.LeafNode, Uplink: remote})
 	}
-	f.settle()
 }
 
 // settle carries bytes over routes and links until none are left.

@@ -69,6 +69,9 @@ type link struct {
 	// farSystemID is the id of the first system that the far end has named, or crossing.UnknownSystem. Later greetings
 	// must not name another.
 	farSystemID uint64
+	// farAPIs are the API prefixes of sources to which the link has led (sourcingstreams.go). Whenever one is added,
+	// those that no stream of the account names any more are removed.
+	farAPIs []string
 
 	// knownQueue says whether a queue is collecting messages for the far end. If none is, the link sends messages
 	// directly.

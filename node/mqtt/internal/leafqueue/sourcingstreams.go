@@ -1,6 +1,10 @@
 package leafqueue
 
 import (
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/broker/subs"
 	"weir/node/multiraft"
 )
@@ -23,15 +27,42 @@ import (
 // StreamUsesQueue decides about the live message, and receiver.routeToStreams about the queued one. Both ask
 // sourcesFromFarEnd, so that a stream stores exactly one of the two. A mirror needs no check, because it captures no
 // subjects.
+//
+// The two questions are asked at different times, so the answer must not change in between. The far end's subscriptions
+// show which APIs it leads to, but they end when the link closes, when a leaf cluster changes its primary, or when a
+// further link fails. A link therefore remembers each API to which it has led.
 
 // sourcesFromFarEnd reports whether a stream has a source at the far end of the link, or beyond it.
 func (l *link) sourcesFromFarEnd(stream *multiraft.Group) bool {
 	for _, source := range stream.Entry.Config.Sources {
-		if source.External != nil && l.conn.Serves(source.External.APIPrefix) {
+		if source.External != nil && l.leadsTo(source.External.APIPrefix) {
 			return true
 		}
 	}
 	return false
+}
+
+// leadsTo reports whether the JetStream API with a prefix is beyond the link, or has been.
+func (l *link) leadsTo(apiPrefix string) bool {
+	if slices.Contains(l.farAPIs, apiPrefix) {
+		return true
+	}
+	if !l.conn.Serves(apiPrefix) {
+		return false
+	}
+	isUnused := func(known string) bool { return !l.account.hasSourceAt(known) }
+	l.farAPIs = append(slices.DeleteFunc(l.farAPIs, isUnused), apiPrefix)
+	return true
+}
+
+// hasSourceAt reports whether a stream of the account has a source with an external API prefix.
+func (a *Account) hasSourceAt(apiPrefix string) bool {
+	hasPrefix := func(source *jsapi.StreamSource) bool {
+		return source.External != nil && source.External.APIPrefix == apiPrefix
+	}
+	return slices.ContainsFunc(a.server.Groups.Catalog().Streams(a.name), func(s *meta.Stream) bool {
+		return slices.ContainsFunc(s.Config.Sources, hasPrefix)
+	})
 }
 
 // StreamUsesQueue implements session.QueueEnd. The broker calls it for each live message that will also come from the
