@@ -18,6 +18,18 @@ import "weir/model/rules"
 // Older releases did not refuse such a publish. Their log entries still have to replay with the same result, so the
 // code asks whether an entry has the rule MQTTStoresOrRefuses.
 
+// LeafQueueBytes adds up the storage of all leaf queues, with their messages in flight. A message counts once for each
+// queue that has it. Replicas may differ in the result.
+func (t *Table) LeafQueueBytes() (bytes int64) {
+	set := &t.leafQueues
+	for _, queues := range [...][]*leafQueue{set.hubs, set.leafNodes, set.parked} {
+		for _, q := range queues {
+			bytes += q.unackedBytes()
+		}
+	}
+	return bytes
+}
+
 // PlanLeafEviction chooses the oldest messages of leaf queues whose removal frees a number of bytes. Those are bytes of
 // memory if ofMemory is set, and otherwise of storage. The plan stops once the queues together hold no more than spared
 // bytes. The table does not change.

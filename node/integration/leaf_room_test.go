@@ -210,6 +210,36 @@ func TestFullSiteStoresInTheReserveOrRefuses(t *testing.T) {
 	expectStored("without storage")
 }
 
+// An abandoned session holds two fifths of a site's storage when the link fails. The link's queue still gets its third, and no more.
+func TestAbandonedSessionDoesNotShrinkTheQueueOfALink(t *testing.T) {
+	const limit, size = 20 << 20, 256 << 10
+	const room = (limit + multiraft.LinkReserveBytes) / size
+	for _, c := range []struct{ sent, least, most int }{{room / 4, room / 4, room / 4}, {room / 2, room / 4, room / 3}} {
+		users, uplink := usersNamed(t, nil), event.Uplink{User: "admin"}
+		f := newLinkedSites(t, users, 0)
+		hub, site := f.hub.rigs[0], f.addSite(0, users, uplink, limitedTo(limit))
+		f.must(hub, "STREAM.CREATE.R", `{"name":"R","subjects":["t"]}`)
+		meter := f.newCommander(site, "admin")
+		f.connectValve(site, "local")
+		site.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.DISCONNECT})
+
+		heal := f.cutLink()
+		for i := range room * 2 / 5 {
+			site.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, ID: uint16(i + 1), QoS: 1, Topic: []byte("local"), Payload: make([]byte, size)})
+			f.runFor(time.Duration(engine.TickNanosDefault))
+		}
+		for range c.sent {
+			meter.publishSized(size)
+			f.runFor(time.Duration(engine.TickNanosDefault))
+		}
+		heal(uplink)
+
+		if stored := f.stored(hub, "R"); stored < c.least || stored > c.most {
+			t.Errorf("the hub has %d of %d readings, want %d to %d:\n%s", stored, c.sent, c.least, c.most, &f.log)
+		}
+	}
+}
+
 func TestNoQueueBeginsWhileTheHubHasNoRoomForSessions(t *testing.T) {
 	users := usersNamed(t, nil)
 	f := newLinkedSites(t, users, 0, limitedTo(jsapi.NoCapacity))

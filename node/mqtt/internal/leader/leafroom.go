@@ -19,19 +19,23 @@ import (
 // that table, whose state is a ledStream, plans each eviction and proposes it as a log entry.
 //
 // The bound is a share of the room, which is the storage that is either free or taken by queued messages. Leaf queues
-// lose messages as soon as all queues together exceed a third of the room. That spares the queues of clients, which
-// count as full only once the queues take half of the room.
+// lose messages when they exceed a third of the room. They therefore cannot fill the queues of clients, which count as
+// full only once all queues take half of the room.
 //
 // For example, with a storage limit of 30 GB, leaf queues may hold 10 GB. If other streams then grow to 24 GB, the room
 // is 6 GB, and the leaf queues shrink to 2 GB.
+//
+// What the queues of clients hold does not lower the bound, because a link would then lose acknowledged messages for
+// the sake of one abandoned session. If those queues leave less than a third, the storage can fill up, and publishes
+// are refused.
 //
 // Only configured limits count. A full disk evicts nothing, because another program may have filled the disk, and would
 // take whatever the queues gave up.
 
 const (
-	// Leaf queues lose messages when all queues exceed 1/leafBoundDivisor of the room.
+	// Leaf queues lose messages when they exceed 1/leafBoundDivisor of the room.
 	leafBoundDivisor = 3
-	// Leaf queues may keep 1/leafSparedDivisor of the room, however much the queues of clients hold.
+	// No eviction takes leaf queues below 1/leafSparedDivisor of the room.
 	leafSparedDivisor = 16
 	// An eviction frees 1/leafExtraDivisor of the bound (for memory, of the room) beyond the excess, so that the next
 	// message does not need another eviction.
@@ -128,6 +132,10 @@ func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int6
 	room := max(ls.queueRoom()-parked, 0)
 
 	bound := room / leafBoundDivisor
+	if queued+incomingBytes > bound { // otherwise the leaf queues need not be visited
+		// The first term includes the queues of clients, and the second counts a message once for each queue that has it.
+		queued = min(queued, table.LeafQueueBytes()-parked)
+	}
 	over := queued + incomingBytes - bound
 	if queued <= 0 || over <= 0 {
 		return 0, 0
