@@ -42,10 +42,13 @@ func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (isFir
 	q.attach(g, conn)
 
 	// The order of these calls is the order in which messages get their turn on the link.
-	q.sendAheadOfBacklog()        // the messages of publishers that say little, such as alarms
-	q.advance()                   // the backlog
-	q.enqueueRetainedSuccessors() // the retained messages that have replaced ones in the backlog
-	q.resendRetained()            // the other retained messages that the far end has missed
+	newerSuccessors := q.sendOlderSuccessors(q.missingSuccessors())
+	q.sendAheadOfBacklog() // the messages of publishers that say little, such as alarms
+	q.advance()            // the backlog
+	for _, m := range newerSuccessors {
+		q.enqueue(m) // a retained message that has replaced one in the backlog
+	}
+	q.resendRetained() // the other retained messages that the far end has missed
 
 	isFirstSinceRestore = q.restored
 	q.restored = false

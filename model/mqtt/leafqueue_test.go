@@ -11,6 +11,7 @@ import (
 
 	"weir/model/marks"
 	"weir/model/mqtt/internal/retained"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -51,6 +52,28 @@ func (f *fixture) drainLeaf(conn ident.Conn) (subjects []string) {
 		f.do(Op{Kind: AckLeaf, Conn: conn, Leaf: &LeafArgs{AckedThrough: offered[len(offered)-1].Number, WindowBytes: 2 * LeafWindowBytesMax}})
 	}
 	return subjects
+}
+
+// The queue drops the latest value of "status" during an outage, and keeps the outdated one, which is in flight.
+func TestDroppedSuccessorPrecedesTheBacklog(t *testing.T) {
+	f := fixtureAt(rules.Latest)
+	f.queues.LengthMax = 2
+	durable := func(to string) Op {
+		op := retainOp(to, "value")
+		op.Message.QoS = 1
+		return op
+	}
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "*", Want: WantedByStream}))
+	f.do(durable("status"), publishOp(deviceConn, "large", 1, LeafWindowBytesMin), awayOp(hubConn))
+	f.do(durable("status"), durable("a"), durable("b"))
+
+	// The window is full, so a further message overflows the queue again before the successor is sent.
+	f.do(openOp(hubConn), durable("c"))
+	f.reload(t)
+	got := f.drainLeaf(hubConn)
+	if want := []string{"status", "large", "status", "b", "c"}; len(got) < len(want) || !slices.Equal(got[:len(want)], want) {
+		t.Errorf("the hub gets %v, want %v first", got, want)
+	}
 }
 
 func TestWhichLeafQueuesTakeAMessage(t *testing.T) {

@@ -22,12 +22,16 @@ import (
 // The other system would get "Offline" last, and believe that the device is gone. After an outage the queue does resend
 // the latest retained message of each topic, but streams ignore resent messages, because nobody has just published
 // them. So when the link comes up, the successor is queued as an ordinary message, behind the one that it has replaced.
+//
+// A queue that overflows can drop a successor too. It drops its oldest waiting messages, and keeps those in flight,
+// among which the outdated message may be. That successor is older than all messages that still wait, so it goes before
+// them.
 
-// enqueueRetainedSuccessors queues the latest retained message of each topic whose last retained message in the queue
-// has been replaced. It is called when the link comes up.
-func (q *leafQueue) enqueueRetainedSuccessors() {
+// missingSuccessors returns the latest retained message of each topic whose last retained message in the queue has been
+// replaced, the oldest first. It is called when the link comes up.
+func (q *leafQueue) missingSuccessors() (successors []Queued) {
 	if !q.session.table.has(rules.MQTTSuccessorsFollow) {
-		return // the log entries of older releases have to replay as they did then
+		return nil // the log entries of older releases have to replay as they did then
 	}
 
 	lastQueuedSeq := q.lastQueuedRetained()
@@ -35,9 +39,24 @@ func (q *leafQueue) enqueueRetainedSuccessors() {
 		origin := Origin(latest.Origin)
 		// Where a message has come from may forbid this link. For example, no message goes from one hub to another.
 		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) {
-			q.enqueue(Queued{Seq: latest.Seq, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(origin))})
+			successors = append(successors, Queued{Seq: latest.Seq, QoS: 1, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(origin))})
 		}
 	}
+	return successors
+}
+
+// sendOlderSuccessors puts those successors into the window that are older than the waiting messages, and returns the
+// others. At the front of a full queue, the next message would displace them again. The window may be full too, but
+// it grows by at most one message for each that is in flight, and advance offers the excess when there is room.
+func (q *leafQueue) sendOlderSuccessors(successors []Queued) (others []Queued) {
+	waiting := &q.session.queue
+	for i, m := range successors {
+		isOlder := waiting.Len() > 0 && m.Seq < waiting.Front().Seq
+		if !isOlder || !q.tryAddToWindow(m, inOrder) {
+			return successors[i:]
+		}
+	}
+	return nil
 }
 
 // lastQueuedRetained returns, for each topic, the sequence of its last retained message in the queue. A topic is
@@ -65,8 +84,8 @@ func (q *leafQueue) lastQueuedRetained() map[*retained.Value]uint64 {
 // which a message crosses the link, and by which the far end recognizes a repetition.
 //
 // When the link fails, the queue must keep these although they may not be durable themselves. The far end may have got
-// them already. If they were dropped, enqueueRetainedSuccessors would queue them again under new numbers, and the far
-// end would take them for new messages.
+// them already. If they were dropped, the next link would queue them again under new numbers, and the far end
+// would take them for new messages.
 func (q *leafQueue) retainedSuccessorsInFlight() map[uint64]bool {
 	if !q.session.table.has(rules.MQTTSuccessorsFollow) {
 		return nil

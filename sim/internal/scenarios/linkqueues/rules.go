@@ -11,7 +11,7 @@ import (
 //   - A backlog goes to no clean session, to no stream that has a source at the backlog's site, and not from a site to the stream of a site
 //     that is neither above nor below it. These get only what crosses while the links are up.
 //   - All sites retain the same message for a topic, also after a restore. Of an outage, a clean session gets only the latest value.
-//   - A queue drops a message only at its bound, and reports the drop. If that was the latest value of a topic, it can still come late.
+//   - A queue drops a message only at its bound, and reports the drop. If that was the latest value of a topic, a session can still get it late.
 //   - A message comes again only if a site on its path was restored.
 //   - No link makes a site refuse a sensor. Nothing crosses a link against a rule of that link, or between isolated sites;
 //     identify checks that.
@@ -84,20 +84,11 @@ func (m *message) replaces(other *message) bool {
 // overtakerOf returns one of a receiver's earlier arrivals that had to come after a message, or nil.
 func (r *run) overtakerOf(v *receiver, m *message, earlier []*message) *message {
 	for _, other := range earlier {
-		if m.precedes(other) && (other.replaces(m) || !r.mayComeAsValue(v, m) && !r.mayComeAsSuccessor(v, m, earlier)) {
+		if m.precedes(other) && (other.replaces(m) || !r.mayComeAsValue(v, m)) {
 			return other
 		}
 	}
 	return nil
-}
-
-// mayComeAsSuccessor reports whether a stream can get a retained message behind the backlog. Order is promised only if no queue overflows.
-// A queue that has dropped the latest value of a topic still sends that value, if the stream would otherwise be left with an older one.
-func (r *run) mayComeAsSuccessor(v *receiver, m *message, earlier []*message) bool {
-	isOlderValue := func(other *message) bool { return other.retain && m.replaces(other) }
-	reportsDrop := func(h hop) bool { return h.from.droppedSince > 0 }
-	return v.kind == plainStream && slices.ContainsFunc(earlier, isOlderValue) &&
-		r.mayBeDropped(m, v.place) && slices.ContainsFunc(m.origin().pathTo(v.place), reportsDrop)
 }
 
 // mayComeAsValue reports whether a session can get a message only because it is the retained value of its topic when a link returns. Like
