@@ -119,8 +119,9 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	// A work queue makes room in a subject by itself. Under the policy limits, the subject can be full for ever.
 	underLimits := slices.ContainsFunc(v.configsDuring(s, waiting), func(c step) bool { return !c.removesOnAck() })
 	refuses := v.neverTakes(s, m, waiting) || (m.site != s.site && underLimits && v.subjectFull(s, m, waiting))
-	// No ack covers a will or the stream of another account, so nothing waits for room there. Only a link waits for a stream with no_ack.
-	unanswered := s.ever("no_ack") && m.site == s.site
+	// No ack covers a will or the stream of another account, so nothing waits for room there. Nor does a post wait for a stream with
+	// no_ack, and no message does so before the upgrade is finalized.
+	unanswered := s.ever("no_ack") && m.site == s.site && (m.has("post") || v.pinnedSince(s.site, m.sent))
 	unrefusable := m.has("will") || unanswered || s.account() != m.account()
 	heldBack, arriving := m.site != s.site && v.heldBack(m, s.site, way), soonAfter(m.underWay())
 	if heldBack {

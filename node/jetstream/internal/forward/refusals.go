@@ -91,7 +91,7 @@ func (fw *Forwarder) refuseRequest(a *multiraft.Account, m *Message) {
 }
 
 // Answers reports whether a stream answers a publish with a reply subject. The option no_ack leaves the answer to the subscribers of the
-// message. But a message from the queue of a link goes to the stream alone, and its sender may delete it only when it has been stored.
+// message. But an MQTT gateway hands a message to the stream alone, and may acknowledge it only when it has been stored.
 func Answers(config *jsapi.StreamConfig, reply []byte) bool {
 	return len(reply) > 0 && (!config.NoAck || bytes.HasPrefix(ClientReply(reply), []byte(mqtt.InboxPrefix)))
 }

@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/broker"
 	"weir/node/multiraft"
 )
@@ -39,6 +40,12 @@ func StreamOf(groups *multiraft.Groups, a *broker.Account, to []byte) *multiraft
 	}
 	// The routes lack subjects of a stream whose replica here is stopped, or has yet to apply an update.
 	return groups.Get(groups.Catalog().StreamOf(a.Name(), to))
+}
+
+// WillAnswer reports whether a stream answers a message whose reply subject is the inbox of a gateway. Even a stream with no_ack does so,
+// once all servers are upgraded.
+func WillAnswer(groups *multiraft.Groups, g *multiraft.Group) bool {
+	return !g.Entry.Config.NoAck || groups.Version().Has(rules.MQTTAwaitsNoAckStreams)
 }
 
 //go:generate go tool stringer -type=Verdict -output=enum_string.go

@@ -66,7 +66,7 @@
 //
 // These destinations can miss a message without a report:
 //
-//   - A stream with no_ack, until the cluster is upgraded to rules.MQTTSendersKeepOverflow. It confirms nothing, so a
+//   - A stream with no_ack, until the cluster is upgraded to rules.MQTTAwaitsNoAckStreams. It confirms nothing, so a
 //     message counts as committed once it is sent (streamPipeline.publishWithoutAnswer).
 //   - A stream that is deleted, or no longer captures the subject, while the message waits for it
 //     (streamPipeline.dropBatch, parkedReader.moveMessages).
