@@ -73,7 +73,7 @@ type Machine struct {
 
 // New returns an empty catalog.
 func New() *Machine {
-	return &Machine{
+	m := &Machine{
 		version:   rules.Base,
 		nextGroup: FirstGroup,
 		planner:   planner{servers: make(map[ident.Server]*Server), loads: make(map[ident.Server]*load), nextReplica: firstReplica},
@@ -87,6 +87,8 @@ func New() *Machine {
 
 		directMirrors: make(copiers),
 	}
+	m.planner.version = &m.version
+	return m
 }
 
 // Applying describes the command being applied, for the report of a panic.

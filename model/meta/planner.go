@@ -23,6 +23,7 @@ type planner struct {
 	roster      []*Server                // the current members, in order of registration
 	loads       map[ident.Server]*load
 	nextReplica uint64
+	version     *rules.Version // that of the Machine
 }
 
 // put adds or replaces a server.

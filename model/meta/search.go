@@ -272,7 +272,7 @@ func (s *Server) HasTag(tag string) bool {
 
 // distinctTags enforces unique_tag. It drops the candidates that have no zone, or share it with a kept replica or a better candidate.
 func (s *search) distinctTags(found []candidate) []candidate {
-	prefix := s.view.zonePrefix(s.config)
+	prefix := s.planner.zonePrefix(s.config, s.view)
 	if prefix == "" || !s.clustered {
 		return found
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -13,13 +14,28 @@ import (
 // zone, as nothing says that they fail independently.
 
 // zonePrefix returns the prefix of the tags in which the servers of a stream must differ, or "" if there is no such rule. A stream whose
-// placement itself names such a tag is exempt.
-func (v *View) zonePrefix(config *jsapi.StreamConfig) string {
-	namesZone := func(tag string) bool { return strings.HasPrefix(strings.TrimPrefix(tag, "!"), v.UniqueTag) }
-	if config.Placement != nil && slices.ContainsFunc(config.Placement.Tags, namesZone) {
-		return ""
+// placement itself names such a tag is exempt, unless the placement leaves it a zone for each of several replicas.
+func (pl *planner) zonePrefix(config *jsapi.StreamConfig, view *View) string {
+	namesZone := func(tag string) bool { return strings.HasPrefix(strings.TrimPrefix(tag, "!"), view.UniqueTag) }
+	if view.UniqueTag == "" || config.Placement == nil || !slices.ContainsFunc(config.Placement.Tags, namesZone) {
+		return view.UniqueTag
 	}
-	return v.UniqueTag
+	if pl.version.Has(rules.ExclusionKeepsZones) && config.Replicas > 1 && pl.allowedZones(config, view) >= config.Replicas {
+		return view.UniqueTag
+	}
+	return ""
+}
+
+// allowedZones counts the zones with a member that a stream's placement allows.
+func (pl *planner) allowedZones(config *jsapi.StreamConfig, view *View) int {
+	s := search{config: config, view: view, clustered: true}
+	zones := make(map[string]bool)
+	for _, server := range pl.roster {
+		if zone := server.zone(view.UniqueTag); zone != "" && s.suits(server) {
+			zones[zone] = true
+		}
+	}
+	return len(zones)
 }
 
 // zone returns the server's first tag with the prefix, or "".
@@ -32,9 +48,17 @@ func (s *Server) zone(prefix string) string {
 	return ""
 }
 
+// Zone returns the first tag of a server that begins with uniqueTag, or "" if it has none or has never registered.
+func (m *Machine) Zone(id ident.Server, uniqueTag string) string {
+	if s := m.Server(id); s != nil {
+		return s.zone(uniqueTag)
+	}
+	return ""
+}
+
 // replicasInZoneOf counts the replicas that a stream has on the members in a server's zone. It returns 0 if zones do not apply.
 func (pl *planner) replicasInZoneOf(s *Stream, server ident.Server, view *View) (n int) {
-	prefix := view.zonePrefix(s.Config)
+	prefix := pl.zonePrefix(s.Config, view)
 	if prefix == "" {
 		return 0
 	}

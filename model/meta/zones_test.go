@@ -67,3 +67,25 @@ func TestAStreamThatNamesItsZoneStaysThere(t *testing.T) {
 		t.Errorf("%d replicas are reported, and the stream is on %v", replicas, f.on("S"))
 	}
 }
+
+func TestAStreamThatExcludesAZoneStillSpreads(t *testing.T) {
+	for _, c := range []struct {
+		zones   string
+		version rules.Version
+		spread  int
+	}{
+		{zones: "aaabcd", version: rules.Latest, spread: 3},
+		{zones: "aaabcd", version: rules.Previous, spread: 1},
+		{zones: "aaabd", version: rules.Latest, spread: 1}, // too few zones remain, and the stream is not refused for that
+	} {
+		f := zoned(t, c.version, c.zones, -1)
+		f.must(f.create(jsapi.StreamConfig{Name: "S", Replicas: 3, Placement: &jsapi.Placement{Tags: []string{"!az:d"}}}))
+		zones := map[string]bool{}
+		for _, r := range f.stream("S").Replicas {
+			zones[f.m.Zone(r.Server, "az:")] = true
+		}
+		if len(zones) != c.spread || zones["az:d"] {
+			t.Errorf("%+v: the stream is in the zones %v", c, zones)
+		}
+	}
+}

@@ -139,6 +139,9 @@ func (h *host) flush() {
 
 // resize tries a change of the membership; most are refused.
 func (w *world) resize(h *host) {
+	if w.options.joint && w.switchVotes(h) {
+		return
+	}
 	members := h.replica.Members()
 	m := members[w.rng.IntN(len(members))]
 	c := Change{Kind: Remove, Member: m}
@@ -200,6 +203,7 @@ func (w *world) heal() {
 			if round%3 == 0 {
 				h.tick()
 			}
+			h.leaveJoint()
 		}
 		if round > 200 && w.settled() {
 			return

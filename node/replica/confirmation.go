@@ -74,7 +74,7 @@ func (r *Replica) provesLeadership(c Confirmation) bool {
 
 	follower, known := r.Member(c.Replica)
 	twoVoters := known && !follower.Learner && follower.ID != r.config.ID && r.Votes()
-	twoAreMajority := r.members.voters() <= 3
+	twoAreMajority := r.members.voters() <= 3 && !Joint(r.members.list)
 	return twoVoters && twoAreMajority
 }
 

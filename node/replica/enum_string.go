@@ -31,14 +31,17 @@ func _() {
 	_ = x[AddLearner-1]
 	_ = x[Promote-2]
 	_ = x[Remove-3]
+	_ = x[EnterJoint-4]
+	_ = x[LeaveJoint-5]
+	_ = x[MergeJoint-6]
 }
 
-const _ChangeKind_name = "AddLearnerPromoteRemove"
+const _ChangeKind_name = "AddLearnerPromoteRemoveEnterJointLeaveJointMergeJoint"
 
-var _ChangeKind_index = [...]uint8{0, 10, 17, 23}
+var _ChangeKind_index = [...]uint8{0, 10, 17, 23, 33, 43, 53}
 
 func (i ChangeKind) String() string {
-	if i < 1 || i > 3 {
+	if i < 1 || i > 6 {
 		return "ChangeKind(" + strconv.FormatInt(int64(i), 10) + ")"
 	}
 	idx := uint64(i) - 1

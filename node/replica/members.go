@@ -20,27 +20,45 @@ type ChangeKind uint8
 
 // The kinds of changes. The values are stored in the log.
 const (
-	// AddLearner adds a member without a vote.
+	// AddLearner adds a member without a vote, or puts a learner on standby.
 	AddLearner ChangeKind = 1
 	// Promote turns a learner into a voter.
 	Promote ChangeKind = 2
 	// Remove removes a member.
 	Remove ChangeKind = 3
+
+	// EnterJoint begins a joint configuration (joint.go). This kind and those below need rules.VotesFollowZones.
+	EnterJoint ChangeKind = 4
+	// LeaveJoint ends the joint configuration. Its outgoing voters become learners on standby.
+	LeaveJoint ChangeKind = 5
+	// MergeJoint ends the joint configuration during a rescue. All its voters keep their votes, because any of them may be the last one.
+	MergeJoint ChangeKind = 6
 )
 
 // Change is one membership change.
 type Change struct {
 	Kind   ChangeKind
 	Member Member
+	// Switched are the learners that gain a vote by EnterJoint and the voters that lose theirs, in ascending order of id.
+	Switched []Member
 }
 
 func (c Change) toRaft() *pb.ConfChangeV2 {
 	kind := pb.ConfChangeAddNode
-	switch {
-	case c.Kind == AddLearner:
+	switch c.Kind {
+	case AddLearner:
 		kind = pb.ConfChangeAddLearnerNode
-	case c.Kind == Remove:
+	case Remove:
 		kind = pb.ConfChangeRemoveNode
+	case EnterJoint:
+		cc := switchVotes(c.Switched)
+		cc.Context = raftwire.AppendMembers([]byte{byte(c.Kind)}, c.Switched)
+		return cc
+	case LeaveJoint:
+		return &pb.ConfChangeV2{Context: []byte{byte(c.Kind)}}
+	case MergeJoint:
+		// The rescuer's Raft has merged its configuration already, and would refuse a change that ends a joint one.
+		return &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{}}, Context: []byte{byte(c.Kind)}}
 	}
 	return &pb.ConfChangeV2{
 		Changes: []*pb.ConfChangeSingle{{Type: kind.Enum(), NodeId: new(c.Member.ID)}},
@@ -60,8 +78,18 @@ func parseChange(data []byte) (*pb.ConfChangeV2, Change, error) {
 		return nil, Change{}, fmt.Errorf("%w: a change in %d bytes: %w", raftwire.ErrMembers, len(data), err)
 	}
 	in := fields.NewReader(cc.GetContext())
-	c := Change{Kind: ChangeKind(in.Byte()), Member: raftwire.ReadMember(&in)}
-	if in.Failed() || c.Kind < AddLearner || c.Kind > Remove {
+	c := Change{Kind: ChangeKind(in.Byte())}
+	var err error
+	switch c.Kind {
+	case AddLearner, Promote, Remove:
+		c.Member = raftwire.ReadMember(&in)
+	case EnterJoint:
+		c.Switched, err = raftwire.ParseMembers(cc.GetContext()[1:])
+	case LeaveJoint, MergeJoint:
+	default:
+		in.Fail()
+	}
+	if in.Failed() || err != nil {
 		return nil, Change{}, fmt.Errorf("%w: a change of kind %d in %d bytes", raftwire.ErrMembers, c.Kind, len(data))
 	}
 	return cc, c, nil
@@ -87,10 +115,16 @@ func (r *Replica) Votes() bool {
 	return ok && !m.Learner
 }
 
+// Joined reports whether this replica is a voter or on standby, as of the applied index.
+func (r *Replica) Joined() bool {
+	m, ok := r.Member(r.config.ID)
+	return ok && !m.Joining()
+}
+
 // MembersSettled reports whether this leader and a majority of the voters would know the current membership after a restart. Only
 // then may a removed replica be deleted; until then the others might need its vote.
 func (r *Replica) MembersSettled() bool {
-	if !r.Serving() || r.members.unsynced > 0 || r.members.pending != 0 {
+	if !r.Serving() || r.members.unsynced > 0 || r.members.pending != 0 || Joint(r.members.list) {
 		return false
 	}
 	have := 0
@@ -104,7 +138,7 @@ func (r *Replica) MembersSettled() bool {
 }
 
 // ChangeMembers proposes a membership change; Sink.Members reports when it is applied. Changes are made one at a time (Raft thesis,
-// section 4.1). The error is ErrNotLeader or ErrChangePending, or wraps ErrChange.
+// chapter 4). The error is ErrNotLeader or ErrChangePending, or wraps ErrChange.
 func (r *Replica) ChangeMembers(c Change, sink Sink) error {
 	switch {
 	case !r.Serving():
@@ -113,11 +147,14 @@ func (r *Replica) ChangeMembers(c Change, sink Sink) error {
 		return ErrChangePending
 	case r.config.Volatile:
 		return fmt.Errorf("%w: the log of the group is kept in memory", ErrChange)
+	case c.Kind >= EnterJoint && (c.Kind == MergeJoint) != r.Rescue.Active():
+		return fmt.Errorf("%w: a rescue can only merge a joint configuration, and nothing else may do that", ErrChange)
 	}
 	if err := r.members.validate(c); err != nil {
 		return err
 	}
-	if c.Kind == Promote && !r.knowsMembers(c.Member.ID) {
+	uninformed := func(m Member) bool { return m.Learner && !r.knowsMembers(m.ID) }
+	if c.Kind == Promote && !r.knowsMembers(c.Member.ID) || slices.ContainsFunc(c.Switched, uninformed) {
 		return ErrChangePending
 	}
 	r.Wake(sink)
@@ -140,10 +177,14 @@ func (r *Replica) knowsMembers(id uint64) bool {
 func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	cc, change, err := parseChange(e.GetData())
 	assert.True(err == nil, "a committed membership change can be decoded", e.GetIndex())
-	r.Rescue.changeLostVoters(Promote) // the change was validated against the logged membership
-	r.node.ApplyConfChange(cc)
+	r.Rescue.countLost() // the change was validated against the logged membership
+	if change.Kind == MergeJoint {
+		r.node.mergeJoint(r.members.list)
+	} else {
+		r.node.ApplyConfChange(cc)
+	}
 	r.members.apply(change, e.GetIndex())
-	r.Rescue.changeLostVoters(AddLearner)
+	r.Rescue.ignoreLost()
 	if change.Kind == Remove && change.Member.ID == r.transfer.successor {
 		r.transfer = leaderTransfer{} // no timeout would end it if this leaves a sole member, which does not tick
 	}

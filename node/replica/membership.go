@@ -67,6 +67,14 @@ func (s *membership) set(members []Member, index uint64) {
 func (s *membership) validate(c Change) error {
 	m, known := s.find(c.Member.ID)
 	switch {
+	case Joint(s.list) != (c.Kind == LeaveJoint || c.Kind == MergeJoint):
+		return fmt.Errorf("%w: a joint configuration allows no change but its end, and nothing else can be ended", ErrChange)
+	case c.Kind == EnterJoint:
+		return validateJoint(s.list, c)
+	case c.Kind == AddLearner && c.Member.Standing == raftwire.Standby:
+		if !known || !m.Joining() {
+			return fmt.Errorf("%w: %d is not a learner, or is on standby already", ErrChange, c.Member.ID)
+		}
 	case c.Kind == AddLearner && (known || !raftwire.ValidID(c.Member.ID) || len(s.list) >= raftwire.MembersMax):
 		return fmt.Errorf("%w: %d can not be added to %d members", ErrChange, c.Member.ID, len(s.list))
 	case c.Kind == Promote && (!known || !m.Learner):
@@ -79,10 +87,20 @@ func (s *membership) validate(c Change) error {
 
 // apply applies the change that was committed at index.
 func (s *membership) apply(c Change, index uint64) {
+	switch c.Kind {
+	case EnterJoint:
+		s.set(enterJoint(s.list, c), index)
+		return
+	case LeaveJoint, MergeJoint:
+		s.set(leaveJoint(s.list, c.Kind), index)
+		return
+	}
 	m := c.Member
 	members := slices.DeleteFunc(slices.Clone(s.list), func(o Member) bool { return o.ID == m.ID })
 	if c.Kind != Remove {
-		m.Learner = c.Kind == AddLearner
+		if m.Learner = c.Kind == AddLearner; !m.Learner {
+			m.Standing = raftwire.Regular
+		}
 		at, _ := slices.BinarySearchFunc(members, m.ID, func(o Member, id uint64) int { return cmp.Compare(o.ID, id) })
 		members = slices.Insert(members, at, m)
 	}
@@ -133,11 +151,18 @@ func (s *membership) locate(id uint64) (Member, bool) {
 // confState converts members to Raft's representation.
 func confState(members []Member) *pb.ConfState {
 	cs := &pb.ConfState{}
+	joint := Joint(members)
 	for _, m := range members {
-		if m.Learner {
+		switch {
+		case m.Learner:
 			cs.Learners = append(cs.Learners, m.ID)
-		} else {
+		case m.Standing == raftwire.Outgoing:
+			cs.LearnersNext = append(cs.LearnersNext, m.ID)
+		default:
 			cs.Voters = append(cs.Voters, m.ID)
+		}
+		if joint && !m.Learner && m.Standing != raftwire.Incoming {
+			cs.VotersOutgoing = append(cs.VotersOutgoing, m.ID)
 		}
 	}
 	return cs

@@ -22,17 +22,20 @@ type Rescue struct {
 // surviving voter with the most recent log of the survivors, and no other replica may be rescuing the group.
 func (r *Rescue) Begin(survivors []ident.Server) {
 	r.survivors = survivors
-	r.changeLostVoters(AddLearner)
+	r.ignoreLost()
 }
 
 // End returns to the logged membership.
 func (r *Rescue) End() {
-	r.changeLostVoters(Promote)
+	r.countLost()
 	r.survivors = nil
 }
 
 // Active reports whether a rescue is in progress.
 func (r *Rescue) Active() bool { return r.survivors != nil }
+
+// Rescuing is Rescue.Active.
+func (r *Replica) Rescuing() bool { return r.Rescue.Active() }
 
 // EffectiveMembers is like Members, but during a rescue the lost members are learners.
 func (r *Replica) EffectiveMembers() []Member {
@@ -52,11 +55,35 @@ func (r *Rescue) LastEntry() (term, index uint64) {
 	return term, r.log.Last()
 }
 
-// changeLostVoters applies a change to each lost voter, in Raft's configuration only.
-func (r *Rescue) changeLostVoters(kind ChangeKind) {
-	if !slices.ContainsFunc(r.members.list, func(m Member) bool { return !m.Learner && !r.lost(m.Server) }) {
-		return // a change from before the rescue has removed the last surviving voter
+// overrides reports whether Raft's configuration differs from the logged one. That is not so if a change from before the rescue has removed
+// the last surviving voter.
+func (r *Rescue) overrides() bool {
+	return r.Active() && slices.ContainsFunc(r.members.list, func(m Member) bool { return !m.Learner && !r.lost(m.Server) })
+}
+
+// ignoreLost makes the surviving voters the only ones, in Raft's configuration only.
+func (r *Rescue) ignoreLost() {
+	if !r.overrides() {
+		return
 	}
+	if Joint(r.members.list) {
+		r.node.mergeJoint(r.members.list)
+	}
+	r.changeLostVoters(AddLearner)
+}
+
+// countLost undoes ignoreLost.
+func (r *Rescue) countLost() {
+	if !r.overrides() {
+		return
+	}
+	r.changeLostVoters(Promote)
+	if Joint(r.members.list) {
+		r.node.splitJoint(r.members.list)
+	}
+}
+
+func (r *Rescue) changeLostVoters(kind ChangeKind) {
 	for _, m := range r.members.list {
 		if !m.Learner && r.lost(m.Server) {
 			r.node.ApplyConfChange(Change{Kind: kind, Member: m}.toRaft())

@@ -168,12 +168,14 @@ type world struct {
 	back     map[uint64]bool   // those that are wanted again
 	returns  int
 	drops    int
+	joints   int
 }
 
 type options struct {
 	members int
 	lossy   bool
 	resize  bool
+	joint   bool // resizing includes joint changes and standbys
 	calm    bool
 	planted bool // a failed assertion finds the planted fault
 }

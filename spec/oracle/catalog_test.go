@@ -103,7 +103,8 @@ func (r *catalogRun) change(c *jsapi.StreamConfig) {
 		c.MaxBytes = pick[int64](r, -1, 100, 200, 300, math.MaxInt64)
 		c.Compression = pick(r, jsapi.NoCompression, jsapi.NoCompression, jsapi.S2Compression)
 	case 5, 6:
-		c.Placement = &jsapi.Placement{Cluster: pick(r, "", "", "", "west"), Tags: pick(r, nil, []string{"SSD"}, []string{"!ssd"}, []string{"az:1"})}
+		c.Placement = &jsapi.Placement{Cluster: pick(r, "", "", "", "west")}
+		c.Placement.Tags = pick(r, nil, []string{"SSD"}, []string{"!ssd"}, []string{"az:1"}, []string{"!az:1"})
 	default:
 		c.Replicas = pick(r, 1, 2, 3, 3, 5)
 	}

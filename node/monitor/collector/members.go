@@ -73,7 +73,7 @@ func byName(a, b *jsapi.PeerInfo) int { return cmp.Compare(a.Name, b.Name) }
 // member describes a follower. Its progress is known only to the leader and to itself.
 func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
 	server := m.Server
-	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Learner}
+	info := &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: m.Joining()}
 	if entry != nil {
 		if _, stays := entry.Member(m.Server); !stays {
 			info.Pending = true
@@ -84,7 +84,7 @@ func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, lea
 	case server == v.env.Self().ID:
 		if g != nil && g.Replica != nil && leader != 0 {
 			info.Lag = g.Replica.Lag()
-			info.Current = !m.Learner && g.Behind == ""
+			info.Current = !m.Joining() && g.Behind == ""
 		}
 		return info
 	default:
@@ -100,8 +100,8 @@ func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, lea
 	if p, ok := g.Replica.Progress(m.ID); ok {
 		commit := g.Replica.Commit()
 		info.Lag = commit - min(p.Match, commit)
-		// A learner has no vote: to call it current would invite operators to stop a server that the majority needs.
-		info.Current = !m.Learner && !info.Offline && p.State == replica.Replicating && info.Lag <= multiraft.LagMax
+		// To call a member current before it has its vote would invite operators to stop a server that the majority needs.
+		info.Current = !m.Joining() && !info.Offline && p.State == replica.Replicating && info.Lag <= multiraft.LagMax
 	}
 	return info
 }

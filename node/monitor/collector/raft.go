@@ -65,7 +65,7 @@ func (v *Collector) describeGroup(id ident.Group, r *replica.Replica, shown *mon
 		}
 		server := m.Server
 		if server == v.env.Self().ID {
-			shown.Learning = m.Learner
+			shown.Learning = m.Joining()
 			continue
 		}
 		peer := monitor.RaftPeer{ID: server.Short(), Name: v.serverName(server)}

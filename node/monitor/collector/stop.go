@@ -3,6 +3,7 @@ package collector
 import (
 	"weir/model/meta"
 	"weir/node/monitor"
+	"weir/node/replica"
 	"weir/spec/ident"
 )
 
@@ -34,15 +35,15 @@ func (v *survey) neededBy(id ident.Group) (n monitor.Needed, needed bool) {
 	if g == nil || g.Replica == nil || g.Replica.Broken() != nil || !g.Replica.Votes() {
 		return n, false
 	}
+	remains := func(m replica.Member) bool { return m.ID != g.Replica.ID() && v.env.Dependable(m.Server, id) }
 	for _, m := range g.Replica.Members() {
 		if m.Learner {
 			continue
 		}
 		n.Voters++
-		if m.ID != g.Replica.ID() && !v.env.Dependable(m.Server, id) {
+		if m.ID != g.Replica.ID() && !remains(m) {
 			n.Missing = append(n.Missing, v.serverName(m.Server))
 		}
 	}
-	remaining := n.Voters - 1 - len(n.Missing)
-	return n, remaining <= n.Voters/2
+	return n, !replica.Quorum(g.Replica.Members(), remains)
 }

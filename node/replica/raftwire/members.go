@@ -26,7 +26,26 @@ type Member struct {
 	Server ident.Server
 	// Learner is set if the member receives the log but does not vote.
 	Learner bool
+	// Standing refines Learner.
+	Standing Standing
 }
+
+// Standing is a special state of a voter or a learner. The values are stored, and all but Regular need rules.VotesFollowZones.
+type Standing uint8
+
+// The standings.
+const (
+	// Regular is a voter, or a learner that has yet to catch up.
+	Regular Standing = 0
+	// Incoming and Outgoing are the voters of a joint configuration that belong only to its new set, and only to its old one.
+	Incoming Standing = 2
+	Outgoing Standing = 3
+	// Standby is a learner that has caught up, and is meant to do without a vote for now.
+	Standby Standing = 4
+)
+
+// Joining reports whether the member is a learner that is expected to become a voter.
+func (m *Member) Joining() bool { return m.Learner && m.Standing != Standby }
 
 // MembersMax bounds the members of a group, including those that are about to leave.
 const MembersMax = 64
@@ -45,14 +64,17 @@ func AppendMembers(dst []byte, members []Member) []byte {
 	return dst
 }
 
+// regularLearner is stored in place of the Standing of a Regular learner.
+const regularLearner = 1
+
 // AppendMember appends the encoding of one member.
 func AppendMember(dst []byte, m *Member) []byte {
 	dst = binary.AppendUvarint(dst, m.ID)
 	dst = binary.AppendUvarint(dst, uint64(m.Server))
-	if m.Learner {
-		return append(dst, 1)
+	if m.Learner && m.Standing == Regular {
+		return append(dst, regularLearner)
 	}
-	return append(dst, 0)
+	return append(dst, byte(m.Standing))
 }
 
 // ParseMembers decodes the output of AppendMembers. The error wraps ErrMembers.
@@ -80,9 +102,12 @@ func ParseMembers(data []byte) ([]Member, error) {
 func ReadMember(r *fields.Reader) Member {
 	m := Member{ID: r.Uvarint(), Server: ident.Server(r.Uvarint())}
 	flag := r.Byte()
-	if !ValidID(m.ID) || flag > 1 {
+	if !ValidID(m.ID) || Standing(flag) > Standby {
 		r.Fail()
 	}
-	m.Learner = flag == 1
+	if flag != regularLearner {
+		m.Standing = Standing(flag)
+	}
+	m.Learner = flag == regularLearner || m.Standing == Standby
 	return m
 }

@@ -60,8 +60,10 @@ func AppendMessage(dst []byte, m *pb.Message) []byte {
 	if s := m.Snapshot; s != nil {
 		dst = binary.AppendUvarint(dst, s.GetMetadata().GetIndex())
 		dst = binary.AppendUvarint(dst, s.GetMetadata().GetTerm())
-		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetVoters())
-		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetLearners())
+		// The receiver takes the old set of a joint configuration from the members in the data.
+		members := s.GetMetadata().GetConfState()
+		dst = appendIDs(dst, members.GetVoters())
+		dst = appendIDs(dst, slices.Concat(members.GetLearners(), members.GetLearnersNext()))
 		dst = appendBytes(dst, s.GetData())
 	}
 	return dst

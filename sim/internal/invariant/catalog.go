@@ -335,10 +335,19 @@ func (m *Monitor) checkChange(group ident.Group, e *wal.Entry) {
 		m.checker.Violate("malformed-change", "group %d: entry %d on node %d: %v", group, e.Index, m.Index, err)
 		return
 	}
-	if c.Kind == replica.Remove {
-		return
+	if c.Kind == replica.AddLearner || c.Kind == replica.Promote {
+		m.checkJoin(group, c, before)
 	}
-	if d.left[replicaKey{group, c.Member.ID}] {
+	for _, member := range c.Switched {
+		if member.Learner {
+			m.checkJoin(group, replica.Change{Kind: replica.Promote, Member: member}, before)
+		}
+	}
+}
+
+// checkJoin checks a change that adds a member or gives it a vote. before is the change that precedes it.
+func (m *Monitor) checkJoin(group ident.Group, c replica.Change, before changeAt) {
+	if m.checker.decisions.left[replicaKey{group, c.Member.ID}] {
 		m.checker.Violate("brought-back", "group %d: node %d makes replica %d a member, which has been told to leave", group, m.Index, c.Member.ID)
 	}
 	id := c.Member.Server

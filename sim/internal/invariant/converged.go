@@ -80,7 +80,7 @@ func (ch *Checker) unconvergedGroup(group ident.Group, all []hosted) string {
 			return fmt.Sprintf("group %d has a member that left for good", group)
 		case ch.machines[node].ID != m.Server:
 			return fmt.Sprintf("group %d has a member on a disk of node %d that was wiped", group, node)
-		case m.Learner:
+		case m.Joining():
 			return fmt.Sprintf("the replica of group %d on node %d is a learner; %s; the leader knows %+v", group, node, describe(leader),
 				progress(leader, m.ID))
 		}

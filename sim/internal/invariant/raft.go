@@ -283,13 +283,11 @@ func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.
 	if e == nil {
 		return
 	}
+	holds := func(member replica.Member) bool { return ch.holds(at, e.term, member) }
+	if replica.Quorum(ch.deciding(r), holds) || replica.Quorum(before, holds) {
+		return
+	}
 	copies, voters := ch.copies(at, e.term, ch.deciding(r))
-	if copies > voters/2 {
-		return
-	}
-	if copies, voters := ch.copies(at, e.term, before); copies > voters/2 {
-		return
-	}
 	ch.Violate("committed-before-durable", "group %d: node %d commits entry %d of term %d with %d copies on disk, the voters are %d:%s",
 		at.group, m.Index, at.index, e.term, copies, voters, ch.describeCopies(at, r.Members()))
 }
@@ -323,18 +321,21 @@ func (ch *Checker) describeCopies(at applied, members []replica.Member) string {
 	return text
 }
 
-// copies counts the voters and how many of them have an entry on disk. A wiped disk still counts, because its
-// acknowledgement may arrive after the wipe.
+// holds reports whether a member has an entry on disk. A wiped disk still counts, because its acknowledgement may arrive after the wipe.
+func (ch *Checker) holds(at applied, term uint64, member replica.Member) bool {
+	key := ledgerKey{ch.servers[member.Server], ch.disks[member.Server], at.group}
+	l, gone := ch.ledgers.logs[key], ch.ledgers.dropped[key]
+	return l != nil && l.holds(at.index, term) || gone != nil && gone.holds(at.index, term)
+}
+
+// copies counts the voters and how many of them have an entry on disk.
 func (ch *Checker) copies(at applied, term uint64, members []replica.Member) (copies, voters int) {
 	for i := range members {
 		if members[i].Learner {
 			continue
 		}
 		voters++
-		id := members[i].Server
-		key := ledgerKey{ch.servers[id], ch.disks[id], at.group}
-		l, gone := ch.ledgers.logs[key], ch.ledgers.dropped[key]
-		if l != nil && l.holds(at.index, term) || gone != nil && gone.holds(at.index, term) {
+		if ch.holds(at, term, members[i]) {
 			copies++
 		}
 	}

@@ -95,7 +95,7 @@ func (c *Catalog) Destination(s *meta.Stream, from ident.Server, view *meta.View
 	if !drains && !c.Rebalance.Running() {
 		return 0
 	}
-	separates := hasZones(s.Config, view) && c.sharesZone(from, without(on, from), view)
+	separates := c.hasZones(s.Config, view) && c.sharesZone(from, without(on, from), view)
 	barred := append(c.tooSmall(s, view), on...)
 	if !drains && !separates {
 		barred = append(barred, c.Rebalance.Relieved...)

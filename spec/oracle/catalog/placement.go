@@ -37,7 +37,7 @@ func (c *Catalog) qualifies(id ident.Server, config *jsapi.StreamConfig, beside 
 	if slices.Contains(beside, id) || !c.allowed(id, config, view) || !c.hasCapacity(id, config.Storage, config.MaxBytes) {
 		return false
 	}
-	return !hasZones(config, view) || zone(c.Server(id).Tags, view) != "" && !c.sharesZone(id, beside, view)
+	return !c.hasZones(config, view) || zone(c.Server(id).Tags, view) != "" && !c.sharesZone(id, beside, view)
 }
 
 // zone returns the first of the tags that names a zone, or "".
@@ -46,8 +46,15 @@ func zone(tags []string, view *meta.View) string {
 }
 
 // hasZones reports whether the replicas of a stream belong in different zones.
-func hasZones(config *jsapi.StreamConfig, view *meta.View) bool {
-	return view.UniqueTag != "" && (config.Placement == nil || zone(config.Placement.Tags, view) == "")
+func (c *Catalog) hasZones(config *jsapi.StreamConfig, view *meta.View) bool {
+	var allowed []string
+	for _, server := range c.Servers {
+		if own := zone(server.Tags, view); own != "" && c.allowed(server.ID, config, view) && !slices.Contains(allowed, own) {
+			allowed = append(allowed, own)
+		}
+	}
+	enough := config.Replicas > 1 && len(allowed) >= config.Replicas
+	return view.UniqueTag != "" && (config.Placement == nil || zone(config.Placement.Tags, view) == "" || enough)
 }
 
 func (c *Catalog) sharesZone(id ident.Server, others []ident.Server, view *meta.View) bool {

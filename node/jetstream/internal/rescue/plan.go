@@ -60,7 +60,7 @@ func (r *Rescuer) Plan(offset int, done func(*jsapi.RescuePlanResponse)) {
 // describeCatalog fills in all but the streams. It returns false if this server cannot know the members of the cluster.
 func (r *Rescuer) describeCatalog(plan *jsapi.RescuePlan, online []ident.Server) bool {
 	g := r.Groups.Get(meta.Group)
-	if g == nil || g.Replica == nil || g.Replica.Broken() != nil || !g.Replica.Votes() {
+	if g == nil || g.Replica == nil || g.Replica.Broken() != nil || !g.Replica.Joined() {
 		return false
 	}
 	plan.CatalogLeader = r.Groups.Leader(meta.Group) != 0

@@ -28,11 +28,11 @@ func (c *Controller) Converged(group ident.Group) bool {
 	want := c.wanted(group, c.spare[:0])
 	c.spare = want
 	have := c.env.Replica(group).Members()
-	if len(have) != len(want) {
+	if len(have) != len(want) || replica.Joint(have) {
 		return false
 	}
 	for _, m := range have {
-		if m.Learner || !replica.HasMember(want, m.ID) {
+		if m.Joining() || !replica.HasMember(want, m.ID) || m.Learner == votes(want, m.ID) {
 			return false
 		}
 	}
@@ -45,7 +45,11 @@ func (c *Controller) wanted(group ident.Group, dst []replica.Member) []replica.M
 		for _, s := range c.env.Catalog().Servers() {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: s.ID})
 		}
-		return c.leaving(dst)
+		dst = c.leaving(dst)
+		if zones := c.zones(); zones != nil {
+			zones.limitVotes(dst)
+		}
+		return dst
 	}
 	for _, r := range c.env.Catalog().ByGroup(group).Replicas {
 		dst = append(dst, replica.Member{ID: r.ID, Server: r.Server})
@@ -105,12 +109,18 @@ func (c *Controller) changeMembers(group ident.Group) {
 	m.Since = c.callRoll(group, want)
 	switch step := m.Next(); step.Kind {
 	case Wait:
-	case Add:
+	case Add, StandBy:
 		c.env.Change(group, replica.Change{Kind: replica.AddLearner, Member: step.Member})
 	case Promote:
 		c.env.Change(group, replica.Change{Kind: replica.Promote, Member: step.Member})
 	case Remove:
 		c.env.Change(group, replica.Change{Kind: replica.Remove, Member: step.Member})
+	case EnterJoint:
+		c.env.Change(group, replica.Change{Kind: replica.EnterJoint, Switched: step.Switched})
+	case LeaveJoint:
+		c.env.Change(group, replica.Change{Kind: replica.LeaveJoint})
+	case MergeJoint:
+		c.env.Change(group, replica.Change{Kind: replica.MergeJoint})
 	case HandOver:
 		c.env.HandOver(group)
 	case Done:
@@ -124,10 +134,10 @@ type rollCall struct {
 	index uint64
 }
 
-// callRoll returns Membership.Since, and has that entry appended if a member has to leave.
+// callRoll returns Membership.Since, and has that entry appended if a member has to give up its vote.
 func (c *Controller) callRoll(group ident.Group, want []replica.Member) uint64 {
 	own, roll := c.env.Replica(group), c.rolls[group]
-	if !slices.ContainsFunc(own.Members(), func(m replica.Member) bool { return !m.Learner && !replica.HasMember(want, m.ID) }) {
+	if !slices.ContainsFunc(own.Members(), func(m replica.Member) bool { return !m.Learner && !votes(want, m.ID) }) {
 		delete(c.rolls, group)
 		return 0
 	}
@@ -153,6 +163,7 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 			s := c.env.Catalog().Server(id)
 			return s != nil && !s.Removed
 		},
+		Zones: c.zones(), Rescuing: own.Rescuing(),
 	}
 	if group == catalog {
 		m.Bootstrap = &Formation{Formed: c.env.Catalog().Formed(), Founders: c.Bootstrap.founders()}
@@ -207,5 +218,8 @@ func (c *Controller) Outgoing(group ident.Group, member uint64) bool {
 		return false
 	}
 	m := c.membership(group, c.wanted(group, nil))
+	if replica.Joint(m.Have) {
+		return m.outgoing(member) && !m.AllDamaged
+	}
 	return !replica.HasMember(m.Want, member) && m.mayShrink()
 }

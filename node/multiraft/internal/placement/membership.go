@@ -33,6 +33,10 @@ type Membership struct {
 	AllDamaged bool
 	// MayReturn reports whether a server that is offline is still in the cluster. If it is nil, none is.
 	MayReturn func(server ident.Server) bool
+	// Zones is nil unless votes depend on zones; see zones.go.
+	Zones Zones
+	// Rescuing says that the leader ignores the votes of lost servers.
+	Rescuing bool
 }
 
 // Formation says how far the bootstrap of the catalog has got.
@@ -56,25 +60,38 @@ const (
 	Promote
 	// Remove takes Member out of the group.
 	Remove
-	// HandOver says that the leader itself has to leave, and another member to lead first.
+	// EnterJoint begins to change the votes of Switched. LeaveJoint completes that, and MergeJoint gives it up.
+	EnterJoint
+	LeaveJoint
+	MergeJoint
+	// StandBy tells Member, a learner that has caught up, that it gets no vote for now.
+	StandBy
+	// HandOver says that the leader itself has to give up its vote, and another member to lead first.
 	HandOver
 	// Done says that the group has the members that it should have.
 	Done
 )
 
-var kinds = [...]string{Wait: "wait", Add: "add", Promote: "promote", Remove: "remove", HandOver: "hand over", Done: "done"}
+var kinds = [...]string{
+	Wait: "wait", Add: "add", Promote: "promote", Remove: "remove", EnterJoint: "switch", LeaveJoint: "leave the joint configuration",
+	MergeJoint: "merge the joint configuration", StandBy: "stand by", HandOver: "hand over", Done: "done",
+}
 
 // String names the kind.
 func (k StepKind) String() string { return kinds[k] }
 
 // Step is the next thing to do.
 type Step struct {
-	Kind   StepKind
-	Member replica.Member
+	Kind     StepKind
+	Member   replica.Member
+	Switched []replica.Member
 }
 
 // Next returns the next step.
 func (g *Membership) Next() Step {
+	if replica.Joint(g.Have) {
+		return g.leaveJoint()
+	}
 	if m := g.removableFirst(); m != nil {
 		return g.remove(*m)
 	}
@@ -85,19 +102,32 @@ func (g *Membership) Next() Step {
 			// Add it once its server is online.
 		case at < 0:
 			w.Learner = true
-			return Step{Add, w}
+			return Step{Kind: Add, Member: w}
 		case !g.Have[at].Learner || w.Learner:
 		case g.forming():
-		case g.caughtUp(w.ID):
-			return Step{Promote, w}
+		case g.caughtUp(w.ID) && !g.exposes(w):
+			return Step{Kind: Promote, Member: w}
 		}
 	}
+	if step, ok := g.jointStep(); ok {
+		return step
+	}
+	if m, ok := g.nextStandby(); ok {
+		return Step{Kind: StandBy, Member: m}
+	}
+	return g.shrink()
+}
+
+// shrink returns the next step of a group that cannot gain a voter now.
+func (g *Membership) shrink() Step {
 	blocked := false
 	for _, m := range g.Have {
 		switch {
 		case replica.HasMember(g.Want, m.ID), blocked && m.ID == g.Self:
 		case !g.mayShrink():
 			return Step{}
+		case g.exposes(m):
+			blocked = true
 		case m.ID == g.Self:
 			return Step{Kind: HandOver}
 		default:
@@ -154,26 +184,21 @@ func (g *Membership) needs(leaving *replica.Member) bool {
 }
 
 // remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another
-// one is gone for good. A server that died silently can still seem online, and active in a group that was at rest, so each must also have
-// answered since the removal was asked for.
+// one is gone for good.
 func (g *Membership) remove(leaving replica.Member) Step {
-	if leaving.Learner {
-		return Step{Remove, leaving}
-	}
-	voters, there := 0, 0
-	for _, m := range g.Have {
-		if m.Learner || m.ID == leaving.ID {
-			continue
-		}
-		voters++
-		if p, _ := g.Progress(m.ID); m.ID == g.Self || p.Active && p.Match >= g.Since && g.Online(m.Server) {
-			there++
-		}
-	}
-	if there <= voters/2 {
+	if !leaving.Learner && !g.answers(g.switched(leaving)) {
 		return Step{}
 	}
-	return Step{Remove, leaving}
+	return Step{Kind: Remove, Member: leaving}
+}
+
+// answers reports whether a majority of the given voters is online. A server that died silently can still seem online, and active in a group
+// that was at rest, so each must also have answered since the change was asked for.
+func (g *Membership) answers(members []replica.Member) bool {
+	return replica.Quorum(members, func(m replica.Member) bool {
+		p, _ := g.Progress(m.ID)
+		return m.ID == g.Self || p.Active && p.Match >= g.Since && g.Online(m.Server)
+	})
 }
 
 // forming reports whether the catalog's bootstrap is still waiting for servers. The founder stays the only voter until all have caught up,

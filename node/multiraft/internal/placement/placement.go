@@ -66,6 +66,8 @@ type Replica interface {
 	Members() []replica.Member
 	// EffectiveMembers is like Members, but members whose votes a rescue ignores are learners.
 	EffectiveMembers() []replica.Member
+	// Rescuing reports whether a rescue is in progress.
+	Rescuing() bool
 	// MembersSettled reports whether no change of the members is under way.
 	MembersSettled() bool
 	Commit() uint64

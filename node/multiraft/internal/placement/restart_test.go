@@ -23,7 +23,7 @@ func TestOfflineVoterStaysUntilItsSuccessorHasCaughtUp(t *testing.T) {
 	}
 
 	match[4] = 100
-	if got := m.Next(); got != (Step{Remove, have[2]}) {
+	if got := m.Next(); got.Kind != Remove || got.Member != have[2] {
 		t.Errorf("once it has caught up: %+v", got)
 	}
 }
