@@ -68,6 +68,12 @@ func TestDrillFoundFailsIfServersStayApart(t *testing.T) {
 	expectWrong(t, report, "not a member of a JetStream cluster")
 }
 
+func TestDrillMachinesFailsIfAMachineIsNeeded(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	options := sabotagedServer(t, `sed -i.whole /unique_tag/d "$config"`)
+	expectWrong(t, must(drill.Machines(t.Context(), options))(t), "there is no answer from")
+}
+
 func TestDrillCatchUpFailsIfAServerFetchesEverything(t *testing.T) {
 	soak.Only(t, soak.Elections)
 	options := sabotagedServer(t, `case $config in */n3/weir.conf) rm -rf "${config%/*}/data" ;; esac`)

@@ -54,7 +54,7 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand(), mqttDrillCommand(), appsDrillCommand())
-	c.AddCommand(catchUpDrillCommand())
+	c.AddCommand(catchUpDrillCommand(), machinesDrillCommand())
 	return c
 }
 
@@ -119,6 +119,30 @@ func wipeDrillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 5, "how often each server is wiped")
 	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
 	c.Flags().BoolSliceVar(&operators, "operator", []bool{false, true}, "for each run, whether it has an operator")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	return c
+}
+
+func machinesDrillCommand() *cobra.Command {
+	o := drill.Options{Out: os.Stdout}
+	c := &cobra.Command{
+		Use:   "machines",
+		Short: "Kill whole machines of nine servers on three under load",
+		Long: "Starts nine servers whose tags assign them to three machines, and kills all servers of each machine in turn. It does so again\n" +
+			"during a rebalance onto three added servers, and after replacing a server. The exit code is 1 if a stream or the catalog does not\n" +
+			"answer while a machine is down, or if an acknowledged message is lost. See \"weir help clusters\".",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			return printDrill(drill.Machines(ctx, o))
+		},
+	}
+	c.Flags().IntVar(&o.Rounds, "rounds", 2, "how often each machine is killed in each of the three stages")
+	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
 }

@@ -57,6 +57,15 @@ func TestRolloutOnEmptyDisksWithAnOperator(t *testing.T) {
 	}
 }
 
+func TestNineServersSurviveEachOfThreeMachines(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	options := drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: *drills, Clients: 4, Out: t.Output()}
+	report, err := drill.Machines(t.Context(), options)
+	if err != nil || !report.OK() {
+		t.Fatal(report, err)
+	}
+}
+
 func TestPartialRoutesFoundOneCluster(t *testing.T) {
 	soak.Only(t, soak.Elections)
 	t.Parallel()

@@ -9,6 +9,8 @@
 // Restart, Kill and Stop end servers. Upgrade changes their binary, Wipe empties their disks, and MQTT adds devices to the workload. Leaf
 // has a workload of its own, across the link between a hub and a leaf node. LeafSpeed and Found store no messages.
 //
+// Machines kills several servers at once, as the loss of a machine that runs them does.
+//
 // CatchUp has servers miss a part of a large stream, and measures what they fetch.
 //
 // Apps compares kinds of servers. apps.go has its outages, and applications.go, appsworkers.go and appsnatsjs.go have its clients.

@@ -69,7 +69,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	defer client.Close()
 
-	replicas := len(r.cluster.Servers)
+	replicas := min(len(r.cluster.Servers), clusterSize)
 	return retry(ctx, func(ctx context.Context) error { // a new cluster has no catalog yet
 		config := jetstream.StreamConfig{Name: streamName, Subjects: []string{subjectPrefix + ">"}, Replicas: replicas}
 		if _, err := client.CreateStream(ctx, config); err != nil {
