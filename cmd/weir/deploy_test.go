@@ -182,6 +182,20 @@ func TestDeploymentFilesAreAlsoBelowTheCommand(t *testing.T) {
 	}
 }
 
+func TestTheTemplateUnitDiffersOnlyInItsPaths(t *testing.T) {
+	settings := func(name string) string {
+		_, afterHeader, _ := strings.Cut(string(must(os.ReadFile("../../deploy/"+name))(t)), "\n\n")
+		return afterHeader
+	}
+	want := strings.NewReplacer(
+		"a JetStream server\n", "a JetStream server (%i)\n", "/weir.conf", "/weir-%i.conf",
+		"StateDirectory=weir", "StateDirectory=weir-%i", "/var/lib/weir", "/var/lib/weir-%i",
+	).Replace(settings("weir.service"))
+	if got := settings("weir@.service"); got != want {
+		t.Errorf("weir@.service has\n%s\nwant\n%s", got, want)
+	}
+}
+
 // TestCronJobsAreRestricted looks for the settings that Kubernetes' policy "restricted" demands of every pod.
 func TestCronJobsAreRestricted(t *testing.T) {
 	text, err := os.ReadFile("../../deploy/backup-cronjob.yaml")

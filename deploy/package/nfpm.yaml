@@ -12,7 +12,8 @@ description: |-
 
 contents:
   - { src: "${BINARY}", dst: /usr/bin/weir, expand: true, file_info: { mode: 0755 } }
-  - { src: "${UNIT}", dst: /usr/lib/systemd/system/weir.service, expand: true }
+  - { src: "${UNITS}/weir.service", dst: /usr/lib/systemd/system/weir.service, expand: true }
+  - { src: "${UNITS}/weir@.service", dst: /usr/lib/systemd/system/weir@.service, expand: true }
   # Passwords and keys go into this file.
   - { dst: /etc/weir, type: dir }
   - src: deploy/package/weir.conf

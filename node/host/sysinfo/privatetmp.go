@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// DeletedAtStop reports whether an absolute path is in the private /tmp or /var/tmp of the unit weir.service, which systemd deletes when the
-// service stops. Other units do not count, because they may run tests, whose servers are meant to be temporary.
+// DeletedAtStop reports whether an absolute path is in the private /tmp or /var/tmp of weir.service or of an instance of weir@.service,
+// which systemd deletes when the service stops. Other units do not count, because they may run tests, whose servers are temporary.
 func DeletedAtStop(path string) bool {
 	mounts, err := procfs.GetMounts()
 	return err == nil && inPrivateTmp(mounts, path) // a system without /proc has no systemd
@@ -24,5 +24,5 @@ func inPrivateTmp(mounts []*procfs.MountInfo, path string) bool {
 		}
 	}
 	_, unit, _ := strings.Cut(holder.Root, "/systemd-private-")
-	return strings.Contains(unit, "-weir.service-")
+	return strings.Contains(unit, "-weir.service-") || strings.Contains(unit, "-weir@")
 }
