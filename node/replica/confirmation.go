@@ -68,13 +68,13 @@ func (r *Replica) provesLeadership(c Confirmation) bool {
 	if !ownTerm || !r.serving || !r.trustsTerm() {
 		return false
 	}
-	if r.members.pending != 0 {
+	if r.members.pending != 0 || Joint(r.members.list) {
 		return false // other replicas may count the new members already
 	}
 
 	follower, known := r.Member(c.Replica)
 	twoVoters := known && !follower.Learner && follower.ID != r.config.ID && r.Votes()
-	twoAreMajority := r.members.voters() <= 3 && !Joint(r.members.list)
+	twoAreMajority := r.members.voters() <= 3
 	return twoVoters && twoAreMajority
 }
 

@@ -30,6 +30,8 @@ type Member struct {
 	Standing Standing
 }
 
+//go:generate go tool stringer -type=Standing -output=enum_string.go
+
 // Standing is a special state of a voter or a learner. The values are stored, and all but Regular need rules.VotesFollowZones.
 type Standing uint8
 
@@ -40,7 +42,7 @@ const (
 	// Incoming and Outgoing are the voters of a joint configuration that belong only to its new set, and only to its old one.
 	Incoming Standing = 2
 	Outgoing Standing = 3
-	// Standby is a learner that has caught up, and is meant to do without a vote for now.
+	// Standby is a learner that has caught up, and is not waiting for a vote.
 	Standby Standing = 4
 )
 

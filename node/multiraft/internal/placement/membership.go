@@ -64,7 +64,7 @@ const (
 	EnterJoint
 	LeaveJoint
 	MergeJoint
-	// StandBy tells Member, a learner that has caught up, that it gets no vote for now.
+	// StandBy tells Member, a learner that has caught up, not to wait for a vote.
 	StandBy
 	// HandOver says that the leader itself has to give up its vote, and another member to lead first.
 	HandOver
