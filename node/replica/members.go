@@ -124,7 +124,10 @@ func (r *Replica) Joined() bool {
 // MembersSettled reports whether this leader and a majority of the voters would know the current membership after a restart. Only
 // then may a removed replica be deleted; until then the others might need its vote.
 func (r *Replica) MembersSettled() bool {
-	if !r.Serving() || r.members.unsynced > 0 || r.members.pending != 0 || Joint(r.members.list) {
+	if !r.Serving() || r.members.unsynced > 0 || r.members.pending != 0 {
+		return false
+	}
+	if Joint(r.members.list) {
 		return false
 	}
 	have := 0
