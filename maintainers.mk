@@ -34,6 +34,7 @@
 # Packages, the manual and other clients:
 #
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
+#   make pgo [WEIR=]                                     record the profile that guides the optimization of release builds again
 #   make manual                                          run the manual's commands, with those of the nats tool
 #   make pictures                                        take the pictures in docs/pictures again; needs chromium
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
@@ -88,7 +89,7 @@ WITH_NATS_SERVER = GOWORK="$(CURDIR)/spec/sidebyside/go.work"
 
 .PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz fuzz-packages coverage unreached
 .PHONY: torture upgrade apps move follow s3 guest kubernetes
-.PHONY: stage installcheck manual pictures mqtt
+.PHONY: stage pgo installcheck manual pictures mqtt
 
 check:
 	.ci/lint
@@ -199,6 +200,17 @@ stage:
 	$(STATIC) -o bin/stage/bin/weir ./cmd/weir
 	$(if $(SITE),,bin/stage/bin/weir sim --site bin/stage/site)
 	deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/stage/site)" bin/stage
+
+# The bench writes the profiles of a workload below its working directory, and keeps those of the last round. The workloads load-publish,
+# load-kv and load-consume are left out, so that they can show what the optimization gains.
+TRAIN = cd bin/pgo/$(1) && "$(abspath $(or $(WEIR),bin/weir))" bench --peer none --defaults-only --profile cpu --rounds 1 --replicas $(1)
+
+pgo: $(if $(WEIR),,build)
+	rm -rf bin/pgo && mkdir -p bin/pgo/1 bin/pgo/3
+	$(call TRAIN,1) --span 10s --only load-queue,load-consume-1k,load-get,load-publish-4k $(ARGS)
+	$(call TRAIN,1) --span 4s --only publish-async,consume,kv-put-16,core-publish-1,core-request-16,mqtt-qos1-100 $(ARGS)
+	$(call TRAIN,3) --span 8s --only load-queue $(ARGS)
+	$(GO) tool pprof -proto -output $(PGO) $$(find bin/pgo -name cpu.pprof)
 
 installcheck: $(NATS)
 	$(MAKE) release CHECK_ZONES=true PLATFORMS=linux/$$($(GO) env GOARCH)
