@@ -64,7 +64,7 @@ func TestMQTTReconnectFollowsTheLastPacketsOfTheOldConnection(t *testing.T) {
 			s.awaitConnack(old)
 
 			// The test takes the duty to serve the queue, so that inputs wait while logins can still get the engine's lock.
-			s.await("the queue to be free", func() bool { return h.queue.served.CompareAndSwap(false, true) })
+			s.await("the queue to be free", func() bool { return h.resident.queue.served.CompareAndSwap(false, true) })
 			reading := []mqttwire.Packet{{Type: mqttwire.PUBLISH, Topic: []byte("reading")}}
 			s.sendPackets(old, append(slices.Repeat(reading, c.before), mqttwire.Packet{Type: mqttwire.DISCONNECT})...)
 			s.awaitQueued(c.old, 1)
@@ -73,7 +73,7 @@ func TestMQTTReconnectFollowsTheLastPacketsOfTheOldConnection(t *testing.T) {
 			if n := h.queued(c.next); n == 0 || c.next == c.old && n != 2 {
 				t.Errorf("the CONNECT does not wait in %v", c.next)
 			}
-			h.reside()
+			h.resident.run()
 			if t.Failed() {
 				return
 			}
@@ -87,10 +87,10 @@ func TestMQTTReconnectFollowsTheLastPacketsOfTheOldConnection(t *testing.T) {
 			if wills := subscriber.countUntilPong("will"); wills > 0 {
 				t.Error("the will is published after a DISCONNECT")
 			}
-			h.queue.mu.Lock()
-			defer h.queue.mu.Unlock()
-			if len(h.queue.mqtt) > 0 {
-				t.Errorf("the queue still counts %v", h.queue.mqtt)
+			h.resident.queue.mu.Lock()
+			defer h.resident.queue.mu.Unlock()
+			if len(h.resident.queue.mqtt) > 0 {
+				t.Errorf("the queue still counts %v", h.resident.queue.mqtt)
 			}
 		})
 	}
