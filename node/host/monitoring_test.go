@@ -95,6 +95,7 @@ func TestMonitoringDoesNotRecoverFromAPanicOfTheEngine(t *testing.T) {
 	const variable = "WEIR_TEST_PANICKING_STEP"
 	if os.Getenv(variable) != "" {
 		source := &heldSource{host: &Host{}, released: make(chan struct{})} // it has no node to step
+		source.host.resident.host = source.host
 		close(source.released)
 		monitor.Ask(monitor.Question{What: "VARZ"}, source)
 		return
