@@ -80,7 +80,8 @@ func (r *Result) all(yield func(*Sub) bool) {
 
 // Spelled returns how many bytes of a reply subject its reader spells out now, for later calls of HasReader on any server. The reader is the
 // closest subscription of the connection that asks, or the closest of all if that connection has none. But outside inboxes, a
-// dispatcher may ask for workers that share a wildcard, so there every subscription but ">" can be the reader.
+// dispatcher may ask for workers that share a wildcard, so there the closest queue group comes before plain subscriptions, unless its
+// pattern is ">".
 //
 // A library that reconnects also sends the requests of fetches that it has given up meanwhile, without their subscriptions. So another
 // connection's subscription to everything, or to all inboxes, is no reader even if it is the closest, or is made only later.
@@ -92,21 +93,19 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 	}
 
 	isInbox := subject.IsInbox(reply)
-	own, most, least := -1, 0, 1
+	own, workers, most, least := -1, -1, 0, 1
 	if isInbox {
 		least = bytes.IndexByte(reply, '.') + 2 // one byte of the second token
 	}
-	widest := len(reply) + 1 // the fewest bytes that a subscription other than ">" spells out
 	for s := range result.all {
-		if s.internal() || s.Through != nil {
-			least = 0 // a stream or an import can be the reader, however little it spells out
+		if s.internal() || s.Through != nil || !isInbox && s.Pattern != ">" {
+			least = 0 // a stream, an import or a pattern such as "*.jobs" can be the reader, however little it spells out
 		}
 		if s.internal() {
-			widest = 0
 			continue // other servers do not see such a subscription
 		}
-		if s.Pattern != ">" {
-			widest = min(widest, s.spells(reply))
+		if s.Queue != "" && ofClients(s.Queue) && s.Pattern != ">" {
+			workers = max(workers, s.spells(reply))
 		}
 		most = max(most, s.spells(reply))
 		if s.Conn == conn && s.remote == nil {
@@ -116,8 +115,8 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 	switch {
 	case own >= 0:
 		return own
-	case !isInbox && widest <= len(reply):
-		return widest
+	case !isInbox && workers >= 0:
+		return workers
 	}
 	return max(most, least)
 }

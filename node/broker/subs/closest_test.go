@@ -100,3 +100,25 @@ func TestWorkersWithAWildcardOutlastACloserObserver(t *testing.T) {
 		}
 	}
 }
+
+func TestWiderObserverDoesNotOutlastTheWorkers(t *testing.T) {
+	const dispatcher = 2
+	for _, c := range []struct{ workers, workersGroup, observer, observerGroup string }{
+		{"work.a", "", "work.>", ""},
+		{"work.a", "", "*.a", ""},
+		{"work.a", "workers", "work.>", ""},
+		{"work.*", "workers", "*.*", ""},
+		{"work.a", "workers", "work.>", "audit"},
+	} {
+		table, reply := newTable(1), []byte("work.a")
+		(&inbox{}).sub(table, "observer", c.observer, c.observerGroup)
+		worker := (&inbox{}).sub(table, "worker", c.workers, c.workersGroup)
+		spelled := table.Spelled(dispatcher, reply)
+		if !table.HasReader(reply, spelled) {
+			t.Errorf("%+v: the worker is no reader", c)
+		}
+		if table.Unsubscribe(worker); table.HasReader(reply, spelled) {
+			t.Errorf("%+v: the observer would get the worker's messages", c)
+		}
+	}
+}
