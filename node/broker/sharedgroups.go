@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// sharedGroupsDelay is the time from a new member of a queue group to the search for shared groups. A search walks whole tables, so
-	// each subscription in them adds sharedGroupsDelayEach, which keeps searches to a small part of the server's time.
+	// sharedGroupsDelay is the time from a new member of a queue group to the search for shared groups. A search visits all members, so
+	// each of them adds sharedGroupsDelayEach, which keeps searches to a small part of the server's time.
 	sharedGroupsDelay     = 500 * time.Millisecond
 	sharedGroupsDelayEach = 20 * time.Microsecond
 	// sharedGroupsMax bounds the shared groups that the log names.
@@ -27,7 +27,7 @@ type sharedGroupLog struct {
 	joined bool
 	// dueAt is the monotonic time of the next search, or 0 if none is due.
 	dueAt int64
-	// searched is the number of subscriptions that the last search has walked.
+	// searched is the number of members that the last search has visited.
 	searched int
 	// logged holds the groups that the log has named. len(logged) <= sharedGroupsMax.
 	logged map[exportedGroup]bool
@@ -35,13 +35,13 @@ type sharedGroupLog struct {
 
 type exportedGroup struct{ exporter, group string }
 
-// tick searches the accounts a while after a group has gained a member.
+// tick searches the accounts a while after a group has gained a member, until the log is full.
 func (l *sharedGroupLog) tick(accounts []*Account) {
 	switch now := l.step.Mono; {
 	case l.dueAt != 0 && l.dueAt <= now:
 		l.joined, l.dueAt = false, 0
 		l.search(accounts)
-	case l.joined && l.dueAt == 0:
+	case l.joined && l.dueAt == 0 && len(l.logged) < sharedGroupsMax:
 		l.dueAt = now + int64(sharedGroupsDelay+time.Duration(l.searched)*sharedGroupsDelayEach)
 	}
 }
@@ -63,7 +63,7 @@ func (l *sharedGroupLog) search(accounts []*Account) {
 			continue
 		}
 		for _, table := range append(slices.Clip(importers[exporter]), exporter.routes) {
-			l.searched += table.Len()
+			l.searched += table.Members()
 		}
 		for _, g := range exporter.routes.SharedGroups(exporter.name, importers[exporter]) {
 			l.log(exporter.name, g)

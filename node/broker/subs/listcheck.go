@@ -8,7 +8,7 @@ type ListCheck uint8
 const (
 	// ListChecked is the zero value. For a consumer of this cluster and account, the cluster version decides.
 	ListChecked ListCheck = iota
-	// ListOnTrial is for another Weir cluster whose upgrade is not finalized.
+	// ListOnTrial is for another Weir cluster whose upgrade is not finalized, and for what has come over the link of a peer that runs 0.14.0.
 	ListOnTrial
 	// ListIgnored is for another account, for nats-server, and for an earlier release beyond a leaf connection.
 	ListIgnored

@@ -17,7 +17,8 @@ type SharedGroup struct {
 // groupInterest is what the members of a queue group in one account take from the exporter's table.
 type groupInterest struct{ account, pattern string }
 
-// SharedGroups lists the groups that the exporter, whose table this is, and its importers share, sorted by name. It walks all their tables.
+// SharedGroups lists the groups that the exporter, whose table this is, and its importers share, sorted by name. It visits the
+// members of all their queue groups, and no other subscription.
 //
 // The members of importers count on any server. Those of the exporter count only on this one, and are left to the search of their
 // own server otherwise.
@@ -30,14 +31,14 @@ func (t *Table) SharedGroups(exporter string, importers []*Table) (shared []Shar
 		interests[group][interest] = true
 	}
 
-	for _, s := range t.subs.All() {
-		if s.isMember() && s.remote == nil {
+	for s := range t.members { // order-free: the result is a set
+		if !s.gone() && s.remote == nil {
 			add(s.Queue, groupInterest{exporter, s.Pattern})
 		}
 	}
 	for _, importer := range importers {
-		for _, s := range importer.subs.All() {
-			if !s.isMember() {
+		for s := range importer.members { // order-free: the result is a set
+			if s.gone() {
 				continue
 			}
 			for _, i := range importer.imports.active {
@@ -60,7 +61,10 @@ func (t *Table) SharedGroups(exporter string, importers []*Table) (shared []Shar
 }
 
 // isMember reports whether the subscription is in a queue group of an application of the table's own account.
-func (s *Sub) isMember() bool { return s.Queue != "" && ofClients(s.Queue) && !s.shadow && !s.gone() }
+func (s *Sub) isMember() bool { return s.Queue != "" && ofClients(s.Queue) && !s.shadow }
+
+// Members returns the number of subscriptions that SharedGroups visits in this table.
+func (t *Table) Members() int { return len(t.members) }
 
 // competing returns the accounts that have a subject in common with another account, sorted.
 func competing(interests map[groupInterest]bool) []string {
