@@ -12,6 +12,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/transport/peerwire"
 )
 
 func TestAnAllowListRefusesUnlistedStreamsOnlyOnceTheUpgradeIsFinalized(t *testing.T) {
@@ -145,6 +146,29 @@ func TestDeliveriesFromAServerThatIgnoresAllowListsAreNotWithheld(t *testing.T) 
 		f.settle()
 		if got := r.read(clerk); !strings.Contains(got, "orders.open") || strings.Contains(got, "orders.secret") {
 			t.Errorf("the clerk at %s gets %q", r.config.ServerName, got)
+		}
+	}
+}
+
+// A server of 0.14.0 does not know the bits with which servers tell each other whether a delivery's leader applies allow lists.
+func TestDeliveriesThroughAHubServerOfThePreviousReleaseAreNotWithheld(t *testing.T) {
+	const listCheckBits = 3 << 12
+	users := usersNamed(t, map[string]auth.PermissionsConfig{"clerk": {Subscribe: auth.Rules{Allow: []string{"_INBOX.>", "rpc"}}}})
+	for _, throughOld := range []bool{true, false} {
+		f := newLinkedSites(t, users, rules.Oldest)
+		streams, readers := f.addSite(0, users, event.Uplink{User: "admin"}), f.addSite(1, users, event.Uplink{User: "admin"})
+		if throughOld {
+			f.hub.edits = func(frame *peerwire.Frame) { frame.MsgFlags &^= listCheckBits }
+		}
+		clerk := f.login(readers, "clerk", "_INBOX.push")
+		f.must(streams, "STREAM.CREATE.ORDERS", `{"name":"ORDERS","subjects":["orders.*"]}`)
+		f.ask(streams, "admin", "orders.new", "<new>")
+		f.must(streams, "CONSUMER.CREATE.ORDERS", `{"stream_name":"ORDERS","config":{"ack_policy":"none","deliver_subject":"_INBOX.push"}}`)
+		f.runFor(time.Second)
+
+		// Both sites are finalized, so the list applies as soon as the hub can tell, although the hub's own upgrade is not finalized.
+		if got := readers.read(clerk); strings.Contains(got, "<new>") != throughOld {
+			t.Errorf("through a server of the previous release: %t; the clerk gets %q", throughOld, got)
 		}
 	}
 }

@@ -30,6 +30,8 @@ type cluster struct {
 	mute ident.Group
 	// drops, if not nil, picks further frames that are lost.
 	drops func(from, to int, f *peerwire.Frame) bool
+	// edits, if not nil, may change each frame.
+	edits func(f *peerwire.Frame)
 	// sentBytes counts the frames of all servers.
 	sentBytes int
 }
@@ -37,7 +39,7 @@ type cluster struct {
 // pass returns the frames that go from one server to another.
 func (c *cluster) pass(from, to int, frames []byte) []byte {
 	unaware := c.unaware >= 0 && (from == c.unaware || to == c.unaware)
-	if !unaware && c.mute == 0 && c.drops == nil {
+	if !unaware && c.mute == 0 && c.drops == nil && c.edits == nil {
 		return frames
 	}
 	var passed []byte
@@ -53,6 +55,10 @@ func (c *cluster) pass(from, to int, frames []byte) []byte {
 		if c.drops != nil && c.drops(from, to, &f) {
 			frames = rest
 			continue
+		}
+		if c.edits != nil {
+			c.edits(&f)
+			frame = peerwire.Append(nil, &f)
 		}
 		raft := f.Kind == peerwire.Raft
 		if lost := unaware && (f.Kind == peerwire.Beat || raft && f.Group == meta.Group) || raft && f.Group == c.mute; !lost {
