@@ -77,6 +77,21 @@ func (c *StreamConfig) Equal(other *StreamConfig) bool {
 		string(a.AppendJSON(nil)) == string(b.AppendJSON(nil))
 }
 
+// BehavesLike is Equal, but ignores what only describes the stream: the description, the order of the subjects, and the metadata other
+// than Weir's own options.
+func (c *StreamConfig) BehavesLike(other *StreamConfig) bool {
+	return c.Equal(other) || len(c.Subjects) == len(other.Subjects) && c.behaviour().Equal(other.behaviour())
+}
+
+func (c *StreamConfig) behaviour() *StreamConfig {
+	b := *c
+	b.Description, b.Subjects, b.Metadata = "", slices.Sorted(slices.Values(c.Subjects)), maps.Clone(c.Metadata)
+	maps.DeleteFunc(b.Metadata, func(key, _ string) bool {
+		return !strings.HasPrefix(key, ExtensionPrefix) && key != metadataRestoring && key != metadataHeld
+	})
+	return &b
+}
+
 // WithPause returns a shallow copy of a normalized configuration with pause_until replaced; nil clears it.
 func (c *ConsumerConfig) WithPause(until *Time) *ConsumerConfig {
 	if sameTime(c.PauseUntil, until) {

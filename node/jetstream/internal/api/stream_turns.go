@@ -8,13 +8,15 @@ import (
 
 // The group of a stream takes over only the newest configuration in the catalog. If two updates reached the catalog together, the stream
 // would skip the first, and keep the messages that its limits remove. So an update waits until the earlier updates of its stream have been
-// answered. Equal updates, as the instances of an application send them, share a turn if no other update has arrived between them:
+// answered. Updates that make the stream behave alike, as the instances of an application send them, share a turn if no other update has
+// arrived between them:
 //
 //	arrival  A A B A A
 //	turn     1 1 2 3 3
 //
-// A new leader of the catalog does not know the turns of the former one. So an update succeeds only if the stream reports its configuration.
-// An update that has failed may be skipped: to apply it late would remove messages that the next update is meant to keep.
+// A new leader of the catalog does not know the turns of the former one. So an update succeeds only if the stream reports a configuration
+// that behaves like its own. An update that has failed may be skipped: to apply it late would remove messages that the next update is
+// meant to keep.
 
 // overtakenUpdate returns the error for an update whose stream has a later configuration already. Its code leaves the outcome open.
 func overtakenUpdate() *jsapi.Error {
@@ -35,7 +37,7 @@ type updateTurns struct {
 	waiting, waitingBytes int
 }
 
-// updateTurn has the updates of one stream. At least one is running, and all that are have the same configuration.
+// updateTurn has the updates of one stream. At least one is running, and the configurations of all that are behave alike.
 type updateTurn struct {
 	config  *jsapi.StreamConfig
 	running int
@@ -68,7 +70,7 @@ func (c *call) inUpdateTurn(config *jsapi.StreamConfig, run func()) {
 		c.turn = &updateTurn{config: config, running: 1}
 		turns.streams[c.stream] = c.turn
 		run()
-	case len(turn.waiting) == 0 && turn.config.Equal(config):
+	case len(turn.waiting) == 0 && turn.config.BehavesLike(config):
 		c.turn = turn
 		turn.running++
 		run()
@@ -92,7 +94,7 @@ func (c *call) endUpdateTurn() {
 	}
 
 	// This request counts as running until the next ones do, so a refusal below cannot end the turn a second time.
-	for started := false; len(turn.waiting) > 0 && (!started || turn.config.Equal(turn.waiting[0].config)); {
+	for started := false; len(turn.waiting) > 0 && (!started || turn.config.BehavesLike(turn.waiting[0].config)); {
 		next := turn.waiting[0]
 		turn.waiting[0], turn.waiting = waitingUpdate{}, turn.waiting[1:]
 		turns.waiting--

@@ -110,3 +110,32 @@ func TestAnUpdateThatTheStreamHasSkippedDoesNotSucceed(t *testing.T) {
 		t.Errorf("max_msgs is %d, and the answers are %s", f.storedConfig().MaxMsgs, f.replies)
 	}
 }
+
+// The instances of an application may each have their own order of the subjects, or put their host into the description or the metadata.
+func TestUpdatesShareATurnUnlessTheyMakeTheStreamBehaveDifferently(t *testing.T) {
+	const first = `"subjects":["a","b"]`
+	for second, waits := range map[string]bool{
+		`"subjects":["b","a"]`:                          false,
+		first + `,"description":"second"`:               false,
+		first + `,"metadata":{"host":"second"}`:         false,
+		`"subjects":["a","c"]`:                          true,
+		first + `,"metadata":{"weir.keep_ttl":"false"}`: true,
+	} {
+		f := fleetWithStreams(t, "S")
+		bodies := []string{`{"name":"S",` + first + `}`, `{"name":"S",` + second + `}`}
+		f.deferring = true
+		for _, body := range bodies {
+			f.api.Handle(&Request{Account: "A", Subject: []byte("$JS.API.STREAM.UPDATE.S"), Reply: []byte("_INBOX.u"), Body: []byte(body)})
+		}
+		if waiting := f.api.updates["A"].waiting; (waiting > 0) != waits || f.finishUpdates(t, `"config"`) != 2 {
+			t.Errorf("%s: %d updates wait, and the answers are %s", second, waiting, f.replies)
+			continue
+		}
+
+		answers := f.overlap("STREAM.UPDATE.S", bodies...)
+		if !strings.Contains(answers[0], first) || strings.Contains(answers[0], "second") ||
+			strings.Contains(answers[1], "second") != strings.Contains(second, "second") {
+			t.Errorf("%s: the updates are not answered with their own configurations: %s", second, answers)
+		}
+	}
+}
