@@ -204,12 +204,12 @@ func (o *checkFlags) loadConnection() (err error) {
 	if len(o.Servers) > 0 {
 		o.server.Server = strings.Join(o.Servers, ",")
 	}
-	if o.server, err = o.server.Resolve(); err != nil {
-		return err
+	if o.server, err = o.server.Resolve(); err != nil || o.server.Server == "" {
+		return err // NATS_CONTEXT may name production servers, so without a server from the flags, validate says what is missing
 	}
 	completed, hint, err := o.server.Complete()
-	if err != nil || completed.Server == "" {
-		return err // without a server, validate says what is missing
+	if err != nil {
+		return err
 	}
 
 	// The client library does the same for the other commands, which give it the list in one string.

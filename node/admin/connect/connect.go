@@ -38,6 +38,8 @@ type Settings struct {
 
 	// hasContext is set once Resolve has filled in a context, so that the one in NATS_CONTEXT is not mixed with it.
 	hasContext bool
+	// serverFromVariable says that OrEnvironment has filled in Server. Complete clears it.
+	serverFromVariable bool
 }
 
 // AddFlags adds --server and all other flags. account says whose user the command needs, such as "the system account".

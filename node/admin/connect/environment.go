@@ -17,7 +17,7 @@ import (
 // OrEnvironment returns the settings with the server in NATS_URL, as the nats tool has it, unless they name a server or a context.
 func (s Settings) OrEnvironment() Settings {
 	if s.Server == "" && s.Context == "" {
-		s.Server = os.Getenv("NATS_URL")
+		s.Server, s.serverFromVariable = os.Getenv("NATS_URL"), true
 	}
 	return s
 }
@@ -26,8 +26,11 @@ func (s Settings) OrEnvironment() Settings {
 // error about connecting.
 //
 // NATS_CONTEXT is the default for Context, unless the settings or NATS_URL name a server that the context does not. As in the nats tool,
-// the other variables override that context.
+// the other variables override that context. If a flag names the server, that context gives no JetStream domain or API prefix, because they
+// would lead to the streams of other servers.
 func (s Settings) Complete() (_ Settings, hint string, err error) {
+	byFlag := s.Server != "" && !s.serverFromVariable
+	s.serverFromVariable = false
 	if s, err = s.Resolve(); err != nil {
 		return s, "", err
 	}
@@ -45,6 +48,14 @@ func (s Settings) Complete() (_ Settings, hint string, err error) {
 	if named := cmp.Or(s.Server, os.Getenv("NATS_URL")); !includes(cmp.Or(saved.Server, nats.DefaultURL), named) {
 		s, hint = s.withVariables()
 		return s, hint + fmt.Sprintf("; NATS_CONTEXT is for other servers, so pass --context %s to use it here", name), nil
+	}
+
+	if byFlag {
+		if s.Domain == "" && saved.Domain+saved.APIPrefix != "" {
+			fmt.Fprintln(terminal.Stderr, "weir: unlike the nats tool, this command uses the streams of the named server, and not the "+
+				"JetStream domain or API prefix in NATS_CONTEXT; to use those, name the context with a flag")
+		}
+		saved.Domain, saved.APIPrefix = "", ""
 	}
 
 	given := s.Server

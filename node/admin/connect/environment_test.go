@@ -77,6 +77,7 @@ func TestTheLoginOfTheEnvironmentStaysWithItsServers(t *testing.T) {
 
 func TestNATSContextIsTheDefaultContextUnlessAnotherServerIsNamed(t *testing.T) {
 	hub := saved(t, "hub.json", `{"url":"nats://a:4222","token":"word","jetstream_domain":"hub"}`)
+	imported := saved(t, "imported.json", `{"url":"nats://a:4222","jetstream_api_prefix":"other.API"}`)
 	inURL := saved(t, "url.json", `{"url":"nats://app:secret@a:4222"}`)
 	inURLs := saved(t, "urls.json", `{"url":"nats://app:secret@a:4222, tls://app:other@b:4222,nats://app:third@c:4222"}`)
 	word, other := Login{Token: "word"}, Login{Token: "other"}
@@ -85,12 +86,15 @@ func TestNATSContextIsTheDefaultContextUnlessAnotherServerIsNamed(t *testing.T) 
 		given, want          Settings
 	}{
 		"alone":                 {hub, "", Settings{}, Settings{Server: "nats://a:4222", Login: word, Domain: "hub"}},
-		"its server":            {hub, "", Settings{Server: "a"}, Settings{Server: "a", Login: word, Domain: "hub"}},
+		"its server":            {hub, "", Settings{Server: "a"}, Settings{Server: "a", Login: word}},
+		"its server twice":      {hub, "URL=a", Settings{Server: "a"}, Settings{Server: "a", Login: word}},
+		"its server, a domain":  {hub, "", Settings{Server: "a", Domain: "site"}, Settings{Server: "a", Login: word, Domain: "site"}},
+		"its server, a prefix":  {imported, "", Settings{Server: "a"}, Settings{Server: "a"}},
 		"its server in URL":     {hub, "URL=a", Settings{}, Settings{Server: "a", Login: word, Domain: "hub"}},
 		"another server":        {hub, "", Settings{Server: "b"}, Settings{Server: "b"}},
 		"another server in URL": {hub, "URL=b", Settings{}, Settings{Server: "b"}},
 		"another login":         {hub, "TOKEN=other", Settings{}, Settings{Server: "nats://a:4222", Login: other, Domain: "hub"}},
-		"login in --server":     {hub, "", Settings{Server: "u:p@a"}, Settings{Server: "u:p@a", Domain: "hub"}},
+		"login in --server":     {hub, "", Settings{Server: "u:p@a"}, Settings{Server: "u:p@a"}},
 		"login in its URL":      {inURL, "", Settings{Server: "a"}, Settings{Server: "nats://app:secret@a:4222"}},
 		"one of its URLs":       {inURLs, "", Settings{Server: "b"}, Settings{Server: "tls://app:other@b:4222"}},
 		"two of them in URL":    {inURLs, "URL=a,c", Settings{}, Settings{Server: "nats://app:secret@a:4222,nats://app:third@c:4222"}},
