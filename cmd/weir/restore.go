@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 
@@ -24,7 +25,8 @@ because their clients create new ones. An interest stream keeps all its messages
 
 The first new message of a restored stream skips the sequences that the lost stream has probably used, so that open readers miss nothing
 and a lost revision matches no new value. The command estimates their number and prints it. --skip sets the number, and --skip 0 leaves
-no gap. Mirrors, sealed streams, MQTT sessions and streams under another name skip nothing.
+no gap. Pass --skip 0 if a cluster of nats-server 2.14 or older mirrors the stream, because it replicates each skipped sequence by itself.
+Mirrors, sealed streams, MQTT sessions and streams under another name skip nothing.
 
 With --as, if the original stream exists, the new stream listens only on the subject that equals its name, and its messages do not expire.
 It gets no mirror, sources, republish, schedules or max_bytes, and no consumers that push or send dead letters. If the original does not
@@ -62,6 +64,9 @@ func restoreCommand() *cobra.Command {
 			r.Skip = &skip
 		}
 		r.ServerFlags, r.Flags = repeatableFlags(c.Flags())
+		if server.Server != "" && server.Context == "" && os.Getenv("NATS_CONTEXT") != "" {
+			r.ToolFlags = []string{"--no-context"} // or else the nats tool would delete the streams of that context's domain
+		}
 
 		if err := missing.check(&r.Selection); err != nil {
 			return err

@@ -200,6 +200,24 @@ func TestBucketsUnderAnotherName(t *testing.T) {
 	})
 }
 
+// Up to 0.14.0, such a copy kept its subjects, and the manual's steps appended it to the bucket and then deleted it.
+func TestBucketIsNotCopiedUnderTheNameThatUsedToKeepItsSubjects(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("KV_a", `"subjects":["$KV.a.>"]`)
+		s.create("OBJ_a", `"subjects":["$O.a.>"]`)
+		s.create("ORDERS", `"subjects":["orders"]`)
+		check(s.backup(r, 0))
+
+		for _, name := range []string{"KV_a", "OBJ_a"} {
+			if err := s.restore(r, 0, name+"_SINCE", name); err == nil || s.read(name+"_SINCE", func(*archive.Message) {}) != nil {
+				t.Errorf("%s is copied: %v", name, err)
+			}
+			s.expect(t, "--missing")
+		}
+		check(errors.Join(s.restore(r, 0, "ORDERS_SINCE", "ORDERS"), s.restore(r, 0, "KV_b_SINCE", "KV_a")))
+	})
+}
+
 func TestRenamedBucketHasNothingUnderItsOldName(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
 		s.create("KV_origin", `"subjects":["$KV.origin.>"]`)

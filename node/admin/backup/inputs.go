@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"weir/model/fields"
 	"weir/model/jsapi"
@@ -103,23 +106,37 @@ func (r *Restore) outputsByInput(ctx context.Context, p *points.Point) map[strin
 		settled[name] = true
 	}
 
+	others := slices.DeleteFunc(slices.Clone(p.Streams), func(saved points.Stream) bool { return settled[saved.Name] })
+
+	inputs := make([][]string, len(others))
+	var done atomic.Uint64
+	var group errgroup.Group
+	group.SetLimit(headsAtOnce)
+	for i := 0; i < len(others) && ctx.Err() == nil; i++ {
+		group.Go(func() error {
+			if head, err := r.Repository.Head(ctx, &others[i]); err == nil {
+				inputs[i] = inputStreams(head.State.Once)
+			} else if ctx.Err() == nil {
+				r.Out.say("%s: cannot tell whether it remembers inputs of a restored stream: %v", others[i].Name, err)
+			}
+			r.Out.progressIn("streams", "looking for results of workers", done.Add(1), uint64(len(others)))
+			return nil
+		})
+	}
+	_ = group.Wait() // each reports its own error
+	r.Out.clear()
+
 	outputs := map[string][]string{}
-	for i := range p.Streams {
-		saved := &p.Streams[i]
-		if settled[saved.Name] || ctx.Err() != nil {
-			continue
-		}
-		head, err := r.Repository.Head(ctx, saved)
-		if err != nil {
-			r.Out.say("%s: cannot tell whether it remembers inputs of a restored stream: %v", saved.Name, err)
-			continue
-		}
-		for _, input := range inputStreams(head.State.Once) {
-			outputs[input] = append(outputs[input], saved.Name)
+	for i, names := range inputs {
+		for _, input := range names {
+			outputs[input] = append(outputs[input], others[i].Name)
 		}
 	}
 	return outputs
 }
+
+// headsAtOnce is how many heads outputsByInput reads at a time. An account may have thousands, and each takes a round trip to the store.
+const headsAtOnce = 16
 
 // inputStreams returns the streams of the same account that the records of archive.State.Once name.
 func inputStreams(records []byte) (names []string) {
@@ -140,7 +157,7 @@ func (r *Restore) sayHowToTakeBack(p *points.Point, names []string) {
 	restore := slices.Concat([]string{"weir", "restore"}, r.Flags, []string{"--point", fmt.Sprint(p.Number)})
 	var younger []string
 	for _, name := range names {
-		r.Out.say("    %s", shellLine(slices.Concat([]string{"nats"}, r.ServerFlags, []string{"stream", "rm", "--force", "--", name})))
+		r.Out.say("    %s", shellLine(slices.Concat([]string{"nats"}, r.ToolFlags, r.ServerFlags, []string{"stream", "rm", "--force", "--", name})))
 		if p.Stream(name) == nil {
 			younger = append(younger, name)
 		} else {

@@ -1,12 +1,37 @@
 package backup
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"weir/node/admin/points"
 )
+
+func TestRestoreOfOneStreamReadsTheOtherHeadsInParallel(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		const streams, roundTrip = 64, 5 * time.Second
+		for i := range streams {
+			s.create(fmt.Sprint("S", i), `"storage":"memory"`)
+		}
+		check(s.backup(r, 0))
+		s.lose("S0")
+
+		store.intercept = func(_, name string, do func() error) error {
+			if strings.HasSuffix(name, "head") {
+				time.Sleep(roundTrip)
+			}
+			return do()
+		}
+		start := time.Now()
+		check(s.restore(r, 0, "", "S0"))
+		if roundTrips := time.Since(start) / roundTrip; roundTrips > streams/4 {
+			t.Errorf("the restore takes %d round trips to the store", roundTrips)
+		}
+		s.expect(t, "of 63 streams")
+	})
+}
 
 func TestRestoreNamesTheOutputsThatItLeavesAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
@@ -29,15 +54,16 @@ func TestRestoreNamesTheOutputsThatItLeavesAlone(t *testing.T) {
 		s.lose("INVOICES")
 		restore := s.restorer(r, 1, "", "INVOICES")
 		restore.Flags, restore.ServerFlags = []string{"--from=my backups"}, []string{"--context=app"}
+		restore.ToolFlags = []string{"--trace"}
 		check(restore.Run(s.ctx))
 		if text := s.log.String(); strings.Count(text, "ORDERS") != 1 || strings.Contains(text, "NEW INPUT") {
 			t.Errorf("a warning concerns bystanders:\n%s", text)
 		}
 		s.expect(t, "INVOICES: LACKS THE RESULTS that workers have written since point 1. To get them again, reset their consumers of ORDERS",
 			"LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", `
-    nats --context=app stream rm --force -- INVOICES
-    nats --context=app stream rm --force -- LEDGER
-    nats --context=app stream rm --force -- '$it'\''s'
+    nats --trace --context=app stream rm --force -- INVOICES
+    nats --trace --context=app stream rm --force -- LEDGER
+    nats --trace --context=app stream rm --force -- '$it'\''s'
     weir restore '--from=my backups' --point 1 --stream INVOICES --stream LEDGER --context=app
 $it's: is not in point 1`)
 

@@ -51,6 +51,10 @@ func (o *Output) erase() {
 }
 
 func (o *Output) progress(stream string, done, total uint64) {
+	o.progressIn("messages", stream, done, total)
+}
+
+func (o *Output) progressIn(unit, task string, done, total uint64) {
 	o.mutex.Lock()
 	defer o.mutex.Unlock()
 
@@ -66,7 +70,7 @@ func (o *Output) progress(stream string, done, total uint64) {
 	}
 
 	o.erase()
-	fmt.Fprintf(o.Writer, "%s: %d of %d messages%s", terminal.Line(stream), done, total, end)
+	fmt.Fprintf(o.Writer, "%s: %d of %d %s%s", terminal.Line(task), done, total, unit, end)
 	o.reported, o.showing = time.Now(), o.Terminal
 }
 

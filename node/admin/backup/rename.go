@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,12 @@ import (
 
 // rename prepares a stream and its configuration for the name As.
 func (r *Restore) rename(ctx context.Context, s *stored, config map[string]json.RawMessage) error {
+	// Up to 0.14.0, a copy with this name kept its subjects, to be appended to the bucket. Those steps would now lose the copy's values.
+	if kind, _, _ := strings.Cut(s.Name, "_"); bucketPrefixes[kind] != "" && kind != s.Name && r.As == s.Name+"_SINCE" {
+		return fmt.Errorf("a copy named %s no longer keeps the subjects of %s, so it cannot be appended to it; to undo a purge, pass "+
+			"--missing instead of --as, or before the upgrade is finalized, use the weir command of 0.14.0; for a copy, choose another name",
+			r.As, s.Name)
+	}
 	config["name"] = jsapi.AppendJSON(nil, r.As)
 
 	_, err := streamInfo(ctx, r.Server, s.Name)

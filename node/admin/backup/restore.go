@@ -37,6 +37,8 @@ type Restore struct {
 	// ServerFlags and Flags go into the commands that the restore suggests. The first reach the server, also for the nats tool. The others
 	// name the backup, and say how streams are restored. Neither holds a secret.
 	ServerFlags, Flags []string
+	// ToolFlags are further flags with which the nats tool reaches the same streams.
+	ToolFlags []string
 
 	// restored are the streams that this run has restored under their own names, and restoredBefore those that needed no restore.
 	restored, restoredBefore []string
