@@ -64,9 +64,7 @@ func restoreCommand() *cobra.Command {
 			r.Skip = &skip
 		}
 		r.ServerFlags, r.Flags = repeatableFlags(c.Flags())
-		if server.Server != "" && server.Context == "" && os.Getenv("NATS_CONTEXT") != "" {
-			r.ToolFlags = []string{"--no-context"} // or else the nats tool would delete the streams of that context's domain
-		}
+		r.ToolFlags = toolFlags(server.Server, server.Context)
 
 		if err := missing.check(&r.Selection); err != nil {
 			return err
@@ -120,6 +118,15 @@ func repeatableFlags(flags *pflag.FlagSet) (ofServer, others []string) {
 		}
 	})
 	return ofServer, others
+}
+
+// toolFlags returns backup.Restore.ToolFlags for the values of --server and --context. Beside --server, the nats tool still uses the domain
+// in NATS_CONTEXT, so a suggested command would delete the streams of that domain.
+func toolFlags(server, contextName string) []string {
+	if server != "" && contextName == "" && os.Getenv("NATS_CONTEXT") != "" {
+		return []string{"--no-context"}
+	}
+	return nil
 }
 
 // loginInURL matches all of a list of URLs that may be a password, and the first scheme. One server of the list is enough.
