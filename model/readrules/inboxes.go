@@ -20,6 +20,20 @@ func IsResponse[T subject.Text](s T) bool { return subject.IsInbox(s) || hasPref
 // so does not.
 func CapturesInboxes(pattern string) bool { return pattern == ">" || IsResponse(pattern) }
 
+// Captures reports whether a stream stores the messages on a subject. All that hands a message to a stream has to agree on that.
+func Captures(config *jsapi.StreamConfig, to []byte) bool {
+	isResponse := IsResponse(to)
+	return slices.ContainsFunc(config.Subjects, func(pattern string) bool {
+		return subject.Matches(to, pattern) && (!isResponse || CapturesInboxes(pattern))
+	})
+}
+
+// IgnoresResponse reports whether a message is a response that a stream does not capture. It is the cheap form of Captures for a message
+// that has been routed to the stream, because routing knows only that a pattern matches.
+func IgnoresResponse(config *jsapi.StreamConfig, to []byte) bool {
+	return IsResponse(to) && !Captures(config, to)
+}
+
 // LimitInboxes returns a copy of a header with rules that let a stream newly capture inboxes only by the given subjects.
 func LimitInboxes(hdr []byte, permitted []string) []byte {
 	return header.Append(hdr, SubscriberField, "+> "+note(inboxesNote, permitted))

@@ -49,3 +49,16 @@ func TestServerWithoutJetStreamRecognizesTheOutputOfStreams(t *testing.T) {
 	c.run(2)
 	s.expect(publishText("$JS.API.STREAM.INFO.SECOND", "", ""), 1, `"messages":1,`)
 }
+
+func TestWildcardStreamCapturesNoInboxThroughAServerWithoutJetStream(t *testing.T) {
+	c := newClusterOf(t, 2, func(config *engine.Config) { config.JetStream.Enabled = config.ServerName == "n1" })
+	c.storeClient(0).create("TAP", `"subjects":["*.*.*"],"no_ack":true`)
+	c.run(20)
+	s := c.storeClient(1)
+
+	s.send("PUB _INBOX.other.1 6\r\nsecret\r\nPUB _R_.other.1 6\r\nsecret\r\nPUB news.of.today 4\r\nopen\r\n")
+	// This request has a subscriber, whose answer a no-responders status would overtake.
+	s.expect("SUB _INBOX.service.1 77\r\n"+publishText("_INBOX.service.1", "", "question"), 0, "NATS/1.0 503")
+	c.run(2)
+	s.expect(publishText("$JS.API.STREAM.INFO.TAP", "", ""), 1, `"messages":1,`)
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/peers"
 	"weir/node/jetstream/internal/api"
@@ -123,5 +124,5 @@ func (f forwarded) SendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck
 }
 
 func (f forwarded) Captures(g *multiraft.Group, subject []byte) bool {
-	return captures(g.Entry.Config, subject)
+	return readrules.Captures(g.Entry.Config, subject)
 }

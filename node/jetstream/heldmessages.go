@@ -7,6 +7,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/marks"
+	"weir/model/readrules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
@@ -114,7 +115,7 @@ func (in *ingest) releaseHeld() {
 	for q := in.held.take(in.holdHasEnded); q != nil; q = in.held.take(in.holdHasEnded) {
 		g := in.groups.Named(q.account, q.stream)
 		for _, m := range q.messages {
-			if g != nil && captures(g.Entry.Config, m.to) {
+			if g != nil && readrules.Captures(g.Entry.Config, m.to) {
 				in.publishOrReport(g, &bridge.Message{To: m.to, Subject: m.subject, Header: m.header, Payload: m.payload})
 			}
 		}

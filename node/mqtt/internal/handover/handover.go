@@ -17,6 +17,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/model/rules"
 	"weir/node/broker"
 	"weir/node/multiraft"
@@ -25,7 +26,7 @@ import (
 // Capturer returns the stream of an account that captures a subject, or nil.
 func Capturer(groups *multiraft.Groups, a *broker.Account, to []byte) *multiraft.Group {
 	if g := groups.Get(a.StreamOf(to)); g != nil {
-		return g
+		return unlessIgnoring(g, to)
 	}
 	if g := StreamOf(groups, a, to); g != nil && !g.Entry.Config.Restoring() {
 		return g
@@ -35,11 +36,20 @@ func Capturer(groups *multiraft.Groups, a *broker.Account, to []byte) *multiraft
 
 // StreamOf is Capturer, but includes a stream that is being restored.
 func StreamOf(groups *multiraft.Groups, a *broker.Account, to []byte) *multiraft.Group {
-	if g := groups.Get(a.StreamOf(to)); g != nil {
-		return g
+	g := groups.Get(a.StreamOf(to))
+	if g == nil {
+		// The routes lack subjects of a stream whose replica here is stopped, or has yet to apply an update.
+		g = groups.Get(groups.Catalog().StreamOf(a.Name(), to))
 	}
-	// The routes lack subjects of a stream whose replica here is stopped, or has yet to apply an update.
-	return groups.Get(groups.Catalog().StreamOf(a.Name(), to))
+	return unlessIgnoring(g, to)
+}
+
+// unlessIgnoring returns the stream g, which may be nil, unless a subject is that of a response which the stream ignores.
+func unlessIgnoring(g *multiraft.Group, to []byte) *multiraft.Group {
+	if g == nil || readrules.IgnoresResponse(g.Entry.Config, to) {
+		return nil
+	}
+	return g
 }
 
 // WillAnswer reports whether a stream answers a message whose reply subject is the inbox of a gateway. Even a stream with no_ack does so,
