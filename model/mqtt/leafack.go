@@ -25,6 +25,7 @@ func (q *leafQueue) acknowledgeThrough(ack *LeafArgs) {
 	windowBytes := min(max(ack.WindowBytes, LeafWindowBytesMin), LeafWindowBytesMax)
 	q.session.window.Resize(leafWindowDeliveries, windowBytes)
 	q.advance() // refills the window
+	q.overtakeSlowStreamsIfDue()
 	if q.session.queue.Len() == 0 {
 		q.handleNothingWaiting()
 	}

@@ -43,8 +43,8 @@ func (q *leafQueue) linkUp(g *Gateway, conn ident.Conn, login *LeafLogin) (isFir
 
 	// The order of these calls is the order in which messages get their turn on the link.
 	newerSuccessors := q.sendOlderSuccessors(q.missingSuccessors())
-	q.sendAheadOfBacklog() // the messages of publishers that say little, such as alarms
-	q.advance()            // the backlog
+	q.sendAheadOfBacklog(q.lowVolumePublishers()) // the messages of publishers that say little, such as alarms
+	q.advance()                                   // the backlog
 	for _, m := range newerSuccessors {
 		q.enqueue(m) // a retained message that has replaced one in the backlog
 	}
@@ -111,7 +111,13 @@ func (q *leafQueue) linkDown() {
 	q.resend.planResendFrom(t.stream.LastSeq() + 1)
 
 	for _, sub := range slices.Clone(q.session.subscriptions) {
-		q.setFilter(sub.Filter.Pattern, sub.want&wantedDurably)
+		kept := sub.want & wantedDurably
+		if kept.Has(WantedByStream) {
+			// A slow stream stays slow until the next link's filters say otherwise. Or else each link would begin with a
+			// window of messages that the far end has no room to park, and would stop there.
+			kept |= sub.want & WantedBySlowStream
+		}
+		q.setFilter(sub.Filter.Pattern, kept)
 	}
 	q.slowStreams.names = ""
 	q.dropBestEffortIfDue()

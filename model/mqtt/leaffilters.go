@@ -47,7 +47,7 @@ func (q *leafQueue) applySetFilters(args *LeafArgs) {
 	if hadSlowStreams {
 		q.advance() // such a stream may have caught up
 	}
-	q.overtakeSlowStreams(args.Filters)
+	q.overtakeSlowStreamsIfDue()
 }
 
 // setFilters records a list of filters from the far end, and the names of its slow streams. A complete list
@@ -57,6 +57,7 @@ func (q *leafQueue) setFilters(args *LeafArgs) {
 	q.session.markChanged()
 	t.meter.Work += cost.Of(len(args.Filters), cost.Visit)
 
+	formerSlowFilters := q.slowStreams.filterCount
 	isFirstList := args.IsCompleteList && !q.hasFilters
 	if args.IsCompleteList {
 		q.hasFilters = true
@@ -66,7 +67,7 @@ func (q *leafQueue) setFilters(args *LeafArgs) {
 	for _, filter := range args.Filters {
 		q.setFilter(filter.Pattern, filter.Want)
 	}
-	q.slowStreams.names = args.SlowStreams
+	q.slowStreams.noteList(args, formerSlowFilters)
 
 	if isFirstList && q.session.queue.Len() > 0 {
 		q.dropUnwantedOfOtherLeafNodes()

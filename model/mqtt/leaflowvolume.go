@@ -32,10 +32,9 @@ const (
 	lowVolumeRatio       = 16
 )
 
-// sendAheadOfBacklog moves the waiting messages that may overtake into the window, which has the messages that are
-// being sent.
-func (q *leafQueue) sendAheadOfBacklog() {
-	publishers := q.publishersThatMayOvertake()
+// sendAheadOfBacklog moves the waiting messages of some publishers into the window, which has the messages that are
+// being sent, as far as they may overtake.
+func (q *leafQueue) sendAheadOfBacklog(publishers map[Key]bool) {
 	if len(publishers) == 0 || !q.allowsOvertaking() {
 		return
 	}
@@ -47,7 +46,12 @@ func (q *leafQueue) sendAheadOfBacklog() {
 	// key have been sent. In the example above, the meter's first message stays, and so blocks "readings". The
 	// detector's reading then stays too, and so blocks the detector.
 	unblocked := q.orderKeysOfMessagesFrom(publishers)
-	sendOrBlock := func(m Queued) (sent bool) {
+	sendOrBlock := func(m Queued) (leavesQueue bool) {
+		// A message that will never be sent is normally dropped at the front of the queue. Behind a slow stream it would
+		// not get there, and would block its publisher.
+		if q.slowStreams.any() && !q.session.measure(&Delivery{Queued: m}) {
+			return true
+		}
 		topic, publisher := q.orderKeys(m.Seq)
 		if unblocked[topic] && unblocked[publisher] && q.trySendAhead(m) {
 			return true
@@ -84,14 +88,16 @@ func (q *leafQueue) trySendAhead(m Queued) (sent bool) {
 	return q.tryAddToWindow(m, overtaking)
 }
 
-// publishersThatMayOvertake returns the keys of the low-volume publishers, or of all publishers while a stream at the
-// far end is slow.
-func (q *leafQueue) publishersThatMayOvertake() map[Key]bool {
-	countMax := min(lowVolumeMessagesMax, q.busiestPublisherCount()/lowVolumeRatio)
+// lowVolumePublishers returns the keys of the low-volume publishers.
+func (q *leafQueue) lowVolumePublishers() map[Key]bool {
+	return q.publishersWithAtMost(min(lowVolumeMessagesMax, q.busiestPublisherCount()/lowVolumeRatio))
+}
+
+// publishersWithAtMost returns the keys of the publishers that have waiting messages, but no more than a number.
+func (q *leafQueue) publishersWithAtMost(messages int32) map[Key]bool {
 	publishers := map[Key]bool{}
 	for key, count := range q.session.queue.KeyCounts() { // order-free: the result is a set
-		isLowVolume := count <= countMax
-		if isPublisherKey(key) && (isLowVolume || q.slowStreams.any()) {
+		if isPublisherKey(key) && count <= messages {
 			publishers[key] = true
 		}
 	}

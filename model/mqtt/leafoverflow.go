@@ -1,8 +1,10 @@
 package mqtt
 
 import (
+	"math"
 	"slices"
 
+	"weir/model/mqtt/internal/window"
 	"weir/spec/assert"
 )
 
@@ -23,17 +25,33 @@ import (
 //	queue:  reading 1, sale 1, reading 2, sale 2
 //	sent:   sale 1, sale 2           while the stream is slow
 //	sent:   reading 1, reading 2     once the hub has sent its filters without WantedBySlowStream
+//
+// A new message normally overtakes when it enters the queue. The messages that wait already are found by a search,
+// which is repeated as acknowledgements make room, until all of them that may pass have done so.
 
-// slowStreams is what a connected queue knows of the hub's slow streams. It is zero while the queue is disconnected.
+// slowStreams is what a queue knows of the hub's slow streams.
 type slowStreams struct {
-	// names lists the slow streams in one text, which the hub has written. It is only shown to operators.
+	// names lists the slow streams in one text, which the hub has written. It is only shown to operators, and is empty
+	// while the queue is disconnected.
 	names string
 	// filterCount counts the queue's filters with WantedBySlowStream. It is derived from the filters, and is never
 	// negative.
 	filterCount int
+	// needsSearch is set if a message may be waiting although it could pass the slow streams. Only a queue with a slow
+	// stream sets it.
+	needsSearch bool
 }
 
 func (s *slowStreams) any() bool { return s.filterCount > 0 }
+
+// noteList follows a list of filters that the queue has recorded. formerFilterCount is the filterCount before that.
+func (s *slowStreams) noteList(list *LeafArgs, formerFilterCount int) {
+	// A stream that becomes slow can block the messages behind its own. If one of several slow streams catches up, its
+	// messages can be behind those of the others.
+	isOfSlowStream := func(filter LinkFilter) bool { return filter.Want.Has(WantedBySlowStream) }
+	mayHaveChanged := s.filterCount < formerFilterCount || slices.ContainsFunc(list.Filters, isOfSlowStream)
+	s.names, s.needsSearch = list.SlowStreams, s.any() && (s.needsSearch || mayHaveChanged)
+}
 
 // countSlowStreamFilter updates filterCount when a filter is added (sign 1) or removed (sign -1). A queue stores each
 // filter as a Subscription. The subscription of an MQTT client never has WantedBySlowStream, so it is not counted.
@@ -57,11 +75,30 @@ func (q *leafQueue) isForSlowStream(m *Queued) bool {
 	return q.isOwedToStreams(m) && q.hasFilterFor(m, WantedBySlowStream)
 }
 
-// overtakeSlowStreams lets the waiting messages pass those for a slow stream, if a list of filters that has just
-// arrived reports such a stream.
-func (q *leafQueue) overtakeSlowStreams(arrived []LinkFilter) {
-	isOfSlowStream := func(filter LinkFilter) bool { return filter.Want.Has(WantedBySlowStream) }
-	if slices.ContainsFunc(arrived, isOfSlowStream) {
-		q.sendAheadOfBacklog()
+// noteNewWaiting is called just before a new message joins those that wait. It may have to wait although it could pass
+// a slow stream, for example because the window is full.
+func (q *leafQueue) noteNewWaiting(m *Queued) {
+	if q.slowStreams.any() && q.followsNoWaitingMessage(m) && !q.isForSlowStream(m) {
+		q.slowStreams.needsSearch = true
 	}
+}
+
+// overtakeSlowStreamsIfDue lets the waiting messages pass those for a slow stream. That takes a search of the whole
+// queue, so it is done only if the queue stands still, the search may find something, and there is room for much.
+func (q *leafQueue) overtakeSlowStreamsIfDue() {
+	s := &q.session
+	if !q.slowStreams.needsSearch || s.queue.Len() == 0 || q.isWindowCrowded() {
+		return
+	}
+	if first := s.queue.Front(); !q.waitsForStream(&first) {
+		return // the window is full, so an acknowledgement will follow
+	}
+	q.sendAheadOfBacklog(q.publishersWithAtMost(math.MaxInt32))
+	q.slowStreams.needsSearch = q.isWindowCrowded() // the search may have run out of room
+}
+
+// isWindowCrowded reports whether more than half of the room for overtaking a slow stream is taken.
+func (q *leafQueue) isWindowCrowded() bool {
+	w := &q.session.window
+	return w.Usage().Overtaking > overtakingBytesMax/2 || len(w.Deliveries()) > window.PacketIDs/2
 }

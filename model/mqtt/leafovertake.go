@@ -35,7 +35,11 @@ func (q *leafQueue) mayOvertake(m *Queued) bool {
 	if isResent(m) {
 		return false // an old retained message that is sent only in case the far end lacks it is not urgent
 	}
+	return q.followsNoWaitingMessage(m)
+}
 
+// followsNoWaitingMessage reports whether the order of topics and publishers lets a new message pass all that wait.
+func (q *leafQueue) followsNoWaitingMessage(m *Queued) bool {
 	waiting := q.session.queue.KeyCounts() // the number of waiting messages for each topic and each publisher
 	topic, publisher := q.orderKeys(m.Seq)
 	return waiting[topic] == 0 && waiting[publisher] == 0 && !q.hasUnknownPublisher()

@@ -78,6 +78,7 @@ func (q *leafQueue) enqueue(m Queued) {
 	if q.mayOvertake(&m) && q.tryAddToWindow(m, overtaking) {
 		return
 	}
+	q.noteNewWaiting(&m)
 	q.session.push(m)
 	q.enforceLength()
 }

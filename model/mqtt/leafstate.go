@@ -53,6 +53,12 @@ type leafState struct {
 	slowStreams    slowStreams
 }
 
+// Two flags share a byte, which has only the first of them before cluster version 18.
+const (
+	restoredBit    = 1
+	needsSearchBit = 2
+)
+
 func (l *leafState) append(dst []byte) []byte {
 	dst = l.farEnd.append(dst)
 	dst = codec.AppendUvarints(dst, l.positionSalt, uint64(l.currentRun), l.delayedThroughSeq)
@@ -63,7 +69,7 @@ func (l *leafState) append(dst []byte) []byte {
 	dst = appendPatterns(dst, l.missingStreams.patterns)
 	dst = codec.AppendUvarints(dst, uint64(l.missingStreams.until))
 	dst = fields.AppendBool(dst, l.hasFilters)
-	dst = fields.AppendBool(dst, l.restored)
+	dst = append(dst, byte(codec.Bit(l.restored)*restoredBit|codec.Bit(l.slowStreams.needsSearch)*needsSearchBit))
 	return l.receivedPositions.Append(dst)
 }
 
@@ -78,7 +84,8 @@ func readLeafState(r *fields.Reader) *leafState {
 	l.resend.awaitsMarks, l.slowStreams.names = readFlagAndText(r)
 	l.missingStreams = missingStreams{patterns: readPatterns(r), until: int64(r.Uvarint())}
 	l.hasFilters = r.Bool()
-	l.restored = r.Bool()
+	bits := r.Byte()
+	l.restored, l.slowStreams.needsSearch = bits&restoredBit != 0, bits&needsSearchBit != 0
 	l.receivedPositions = marks.ReadList(r)
 	return l
 }
