@@ -58,6 +58,9 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"a restart without a name":         {first: changes{noName}, second: changes{noName, newName}, whileLinked: true, whileAway: true},
 		"a new name":                       {second: changes{newName}, whileAway: true},
 		"a clone with its own domain":      {second: changes{newName, newDomain}},
+		"a new name and a new domain":      {second: changes{newName, newDomain, running(5, "c")}, whileAway: true},
+		"the same behind a callout":        {first: changes{noUser}, second: changes{noUser, newName, newDomain, running(5, "c")}},
+		"the same with a new user":         {second: changes{newUser, newName, newDomain, running(5, "c")}},
 		"another account of the site":      {second: changes{newAccount}},
 		"a new user with the same rules":   {second: changes{newUser}, whileLinked: true, whileAway: true},
 		"a new user who may read all":      {second: changes{newUser, allowing("cmd.>", "$MQTT.>")}, whileLinked: true, whileAway: true},
@@ -78,6 +81,7 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"an empty disk":                    {second: changes{newDirectory}},
 		"a restore":                        {second: changes{newDirectory, fromBackup}, whileAway: true},
 		"a restore under a new name":       {second: changes{newDirectory, fromBackup, newName}},
+		"a restore in another domain":      {second: changes{newDirectory, fromBackup, newDomain}},
 		"a restore with a new user":        {second: changes{newDirectory, fromBackup, newUser}},
 		"a release without queues":         {second: changes{noQueues}, whileAway: true},
 		"a nameless nats-server":           {first: changes{noName}, second: changes{noName, noQueues}},
@@ -102,6 +106,15 @@ func TestRestoredSiteWithoutANameTakesNoQueueOfItsSiblings(t *testing.T) {
 	f.do(openSite(depotConn, siteLogin(noName, sibling)), awayOp(depotConn))
 	if amongSiblings, _ := f.HasLeafQueue(restored); !alone || amongSiblings {
 		t.Errorf("it finds the only queue: %v, and one of two: %v", alone, amongSiblings)
+	}
+}
+
+func TestSiteWithANewNameAndDomainTakesNoQueueOfSeveralClones(t *testing.T) {
+	sibling := func(l *LeafLogin) { l.Name, l.Identity.Domain = "depot", "depot" }
+	f := newFixture()
+	f.do(openSite(shopConn, siteLogin()), awayOp(shopConn), openSite(depotConn, siteLogin(sibling)), awayOp(depotConn))
+	if found, _ := f.HasLeafQueue(siteLogin(newName, newDomain, running(5, "c"))); found || len(f.Leafs()) != 2 {
+		t.Errorf("it finds one of %d queues: %v", len(f.Leafs()), found)
 	}
 }
 
