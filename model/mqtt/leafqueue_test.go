@@ -369,6 +369,27 @@ func TestOperatorsRemovalCrosses(t *testing.T) {
 	}
 }
 
+func TestOnlyAClientsRemovalFollowsAQueuedValueIntoStreams(t *testing.T) {
+	for _, byOperator := range []bool{false, true} {
+		f := newFixture()
+		value := retainOp("t", "1")
+		value.Message.QoS = 1
+		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "t", Want: WantedByStream}), awayOp(hubConn), value)
+		if byOperator {
+			f.Control(RemoveRetained(Filter{Pattern: ">"}))
+		} else {
+			f.do(retainOp("t", ""))
+		}
+		f.do(openOp(hubConn))
+
+		s := f.Gateway(1).Session(hubConn)
+		offered := s.Offered(0)
+		if len(offered) != 2 || f.EnvelopeOf(s, &offered[1], []byte("t")).Flags.Has(ResentRetained) != byOperator {
+			t.Errorf("by an operator: %v, the hub is offered %+v", byOperator, offered)
+		}
+	}
+}
+
 func TestRefusedValueIsNotAnsweredWithTheWinner(t *testing.T) {
 	f := newFixture()
 	f.now = 100

@@ -38,7 +38,7 @@ func (q *leafQueue) missingSuccessors() (successors []Queued) {
 	for _, latest := range slices.SortedFunc(maps.Keys(lastQueuedSeq), retained.BySequence) {
 		origin := Origin(latest.Origin)
 		// Where a message has come from may forbid this link. For example, no message goes from one hub to another.
-		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) {
+		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) && !q.mayBeOperatorsRemoval(latest) {
 			successors = append(successors, Queued{Seq: latest.Seq, QoS: 1, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(origin))})
 		}
 	}
@@ -57,6 +57,13 @@ func (q *leafQueue) sendOlderSuccessors(successors []Queued) (others []Queued) {
 		}
 	}
 	return nil
+}
+
+// mayBeOperatorsRemoval reports whether a value looks like the tombstone of leafremove.go. Nobody has published that
+// empty message, so no stream may store it. It crosses only as a resent value.
+func (q *leafQueue) mayBeOperatorsRemoval(v *retained.Value) bool {
+	_, publisher := q.orderKeys(v.Seq)
+	return v.Removal && v.QoS == 0 && publisher == ForeignPublisher
 }
 
 // lastQueuedRetained returns, for each topic, the sequence of its last retained message in the queue. A topic is
