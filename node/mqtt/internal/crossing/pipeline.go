@@ -96,6 +96,9 @@ func (p *Pipeline) HasInFlight() bool { return p.inFlight > 0 }
 // offered, or 0.
 func (p *Pipeline) WaitingSince() int64 { return p.waitingSince }
 
+// RetryAt returns the monotonic time before which nothing is offered. That time may have passed.
+func (p *Pipeline) RetryAt() int64 { return p.retryAt }
+
 // Due reports whether Offer would offer anything.
 func (p *Pipeline) Due(now int64) bool {
 	if !p.HasUnoffered() || now < p.retryAt {

@@ -20,7 +20,7 @@ import (
 // attachment). The inflow is slowed in three stages:
 //
 //	the queue has used   stage     and then
-//	1/4 of its bound     slow      the servers ask the senders to keep the stream's messages, until the queue is empty
+//	1/4 of its bound     slow      the servers ask the senders to keep the stream's messages, until it is below 1/32
 //	2/4 of its bound     stalled   the servers park no more, so a link that still brings such messages waits
 //	3/4 of its bound     overfull  the leader refuses to park, and the senders repeat those messages later
 //
@@ -36,11 +36,13 @@ import (
 // has a bound of 400 MB and becomes slow at 100 MB, and each of two queues becomes slow at 50 MB. They divide the
 // memory equally too.
 
-// The stages, in quarters of a queue's bound.
+// The stages begin when a queue has used so many parts of its bound. The slow stage ends below resumeParts.
 const (
-	slowQuarters     = 1
-	stalledQuarters  = 2
-	overfullQuarters = 3
+	partsOfBound  = 32
+	resumeParts   = 1
+	slowParts     = partsOfBound / 4
+	stalledParts  = 2 * slowParts
+	overfullParts = 3 * slowParts
 )
 
 // parkedStreams says which streams of one account have parked messages, and at which stage each queue is.
@@ -61,15 +63,15 @@ func (ls *ledStream) measureParked() (changed bool) {
 	}
 
 	for queue := range table.ParkedQueues() {
-		quarters := ls.quartersUsed(queue, int64(len(next.All)))
-		// A queue stays slow until it is empty. Otherwise the senders would be told to stop and to resume with every
-		// few messages.
-		isSlow := quarters >= slowQuarters || slices.Contains(parked.latest.Slow, queue.Stream)
+		parts := ls.partsUsed(queue, int64(len(next.All)))
+		// A queue stays slow until it is nearly empty. Otherwise the senders would be told to stop and to resume with
+		// every few messages. It may never be quite empty, because senders of older releases do not stop.
+		isSlow := parts >= slowParts || parts >= resumeParts && slices.Contains(parked.latest.Slow, queue.Stream)
 		// Older servers do not know the slow stage, so it is used only once the whole cluster is upgraded.
 		if isSlow && ls.leader.Groups.Version().Has(rules.MQTTSendersKeepOverflow) {
 			next.Slow = append(next.Slow, queue.Stream)
 		}
-		if quarters >= stalledQuarters {
+		if parts >= stalledParts {
 			next.Stalled = append(next.Stalled, queue.Stream)
 		}
 	}
@@ -81,15 +83,15 @@ func (ls *ledStream) measureParked() (changed bool) {
 	return true
 }
 
-// quartersUsed returns how many whole quarters of its bound a queue has used. Of the three bounds, the one that is
+// partsUsed returns how many whole parts of its bound a queue has used. Of the three bounds, the one that is
 // closest to being reached decides. queueCount is the number of queues that share the storage and the memory.
-func (ls *ledStream) quartersUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
-	quarters := func(used, bound int64) int64 { return used / max(bound/4, 1) }
+func (ls *ledStream) partsUsed(queue mqtt.ParkedQueue, queueCount int64) int64 {
+	parts := func(used, bound int64) int64 { return used * partsOfBound / max(bound, 1) }
 	messages := int64(queue.Messages)
 	return max(
-		quarters(messages, int64(queue.MessagesMax)),
-		quarters(queue.Bytes, ls.parkedStorageMax()/queueCount),
-		quarters(messages*mqtt.BytesPerMessage, ls.parkedMemoryMax()/queueCount),
+		parts(messages, int64(queue.MessagesMax)),
+		parts(queue.Bytes, ls.parkedStorageMax()/queueCount),
+		parts(messages*mqtt.BytesPerMessage, ls.parkedMemoryMax()/queueCount),
 	)
 }
 
@@ -122,7 +124,7 @@ func (ls *ledStream) refusesToPark(stream string, bytes int64) bool {
 		return false // the first message may have any size, or a large message could never pass
 	}
 	queue.Bytes += proposedBytes + bytes
-	return ls.quartersUsed(queue, queueCount) >= overfullQuarters
+	return ls.partsUsed(queue, queueCount) >= overfullParts
 }
 
 // parkedQueueOf returns the size of a stream's queue, and the number of all queues including that one. A stream that

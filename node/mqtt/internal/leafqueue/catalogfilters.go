@@ -38,17 +38,21 @@ func (a *Account) updateCatalogFilters() {
 	a.slowStreamsText = a.describeSlowStreams(streams)
 
 	var filters filterList
+	brokerAccount := a.server.Broker.Account(a.name)
 	for _, s := range streams {
 		want := mqtt.WantedByStream
 		if a.isSlow(s) {
 			want |= mqtt.WantedBySlowStream
+			// The far end knows a mapped message only by the subject under which it was published.
+			for _, pattern := range s.Config.Subjects {
+				filters.add(want, brokerAccount.MappedInto(pattern)...)
+			}
 		}
 		filters.add(want, s.Config.Subjects...)
 	}
 
 	// The far end knows neither the mappings nor the importers of this account, so it is asked for all that may reach a
 	// reader through them.
-	brokerAccount := a.server.Broker.Account(a.name)
 	filters.add(wantedByAnyReader, brokerAccount.MappedPatterns()...)
 	for _, importer := range brokerAccount.Importers() {
 		a.addImporterFilters(&filters, importer)

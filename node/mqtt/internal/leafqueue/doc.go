@@ -25,9 +25,10 @@
 // that cannot have queues, such as a link to nats-server, carries only live messages.
 // node/broker/session/leafcrossing.go decides for each message whether the queue carries it too.
 //
-// A position identifies a message in a queue. It consists of a run and a number. A run is like an epoch: a queue counts
-// 1, 2, 3 within one run, and begins a new run if it is restored from a backup. So message 7 after a restore is not
-// mistaken for the earlier message 7.
+// A position identifies a message in a queue. It consists of a run and a number. A run is like an epoch: a new one
+// begins when another server takes the queue, after a restart, and after a restore. The numbers keep rising across
+// runs, and go back only if the queue is restored from a backup. Message 7 after a restore is in a new run, so it is
+// not mistaken for the earlier message 7.
 //
 // # Why no message is lost
 //

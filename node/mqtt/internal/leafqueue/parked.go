@@ -103,7 +103,7 @@ func (r *parkedReader) flush() {
 	case r.handle.canDeliver():
 		r.moveMessages()
 	}
-	// A stream does not say when it has room again, so the reader polls. The review schedules the reader.
+	// The reader also polls, in case a stream is silent or the queue cannot be taken. The review schedules the reader.
 	r.handle.account.server.ReviewAfter(gateway.WatchInterval)
 }
 
@@ -129,6 +129,11 @@ func (r *parkedReader) moveMessages() {
 		}
 	}
 	r.streams.offer()
+	for _, p := range r.streams.all {
+		if retryAt := p.RetryAt(); retryAt > p.now() {
+			p.server.wakeReadersAt(retryAt)
+		}
+	}
 	if through, _ := r.inbox.TakeSettled(); through.Number != 0 {
 		// The ack also sets how many bytes the queue may deliver ahead. There is no slow link to protect, so it asks
 		// for the most.

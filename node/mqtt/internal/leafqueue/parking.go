@@ -56,6 +56,9 @@ const (
 	catchUpTime = 250 * time.Millisecond
 )
 
+// retryPauseMin is the shortest time after which a parked message is offered again to a stream that has refused it.
+const retryPauseMin = 2 * time.Millisecond
+
 // enter moves the pipeline to a state.
 func (p *streamPipeline) enter(state pipelineState) {
 	// The stream and the table each answer only for their own batches, so whatever is in flight to one is offered anew
@@ -129,9 +132,12 @@ func (p *streamPipeline) streamHasParked() bool {
 func (p *streamPipeline) parkOrRetryLater() {
 	if p.owner.mayPark {
 		p.enter(parking)
-	} else {
-		p.retryFirstAlone(p.now() + int64(gateway.WatchInterval))
+		return
 	}
+	// A worker may be about to make room, and all later messages for the stream wait for this one. So the pause is only
+	// as long as the stream has taken nothing, which doubles it with each refusal.
+	pause := min(max(p.since(p.WaitingSince()), retryPauseMin), gateway.WatchInterval)
+	p.retryFirstAlone(p.now() + int64(pause))
 }
 
 // hasRoomToPark reports whether more messages may be parked for the stream. If not, the whole link waits.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/model/deadline"
 	"weir/node/broker"
 	"weir/node/broker/session"
 	"weir/node/mqtt/internal/crossing"
@@ -58,6 +59,8 @@ type Server struct {
 	// parkedReaders move parked messages, which are stored in a session table until their stream has room, into that
 	// stream.
 	parkedReaders []*parkedReader
+	// readersWakeAt is the monotonic time at which the next of them has to retry, or 0.
+	readersWakeAt int64
 	// accounts has, by name, each account with a link or a gateway. unlinkedAccounts are those whose last link has
 	// ended since the last review.
 	accounts         map[string]*Account
@@ -150,6 +153,20 @@ func (srv *Server) ReviewAfter(d time.Duration) {
 	}
 }
 
+// wakeReadersAt has the readers of parked messages scheduled at a monotonic time. Unlike a review, that costs nothing
+// for each link. Only the earliest time is kept, so a reader has to ask again whenever it is flushed.
+func (srv *Server) wakeReadersAt(at int64) {
+	srv.readersWakeAt = deadline.Earliest(srv.readersWakeAt, at)
+}
+
+// scheduleReaders schedules all readers of parked messages.
+func (srv *Server) scheduleReaders() {
+	srv.readersWakeAt = 0
+	for _, r := range srv.parkedReaders {
+		r.schedule()
+	}
+}
+
 // Flush ends a step of the server. It reviews the links if that is due, and then lets the scheduled ones move their
 // messages.
 func (srv *Server) Flush() {
@@ -158,6 +175,9 @@ func (srv *Server) Flush() {
 		srv.forgetUnlinked()
 	} else if srv.reviewDue() {
 		srv.review()
+	}
+	if srv.readersWakeAt != 0 && srv.readersWakeAt <= srv.Step.Mono {
+		srv.scheduleReaders()
 	}
 
 	// Whatever is scheduled during this loop waits for the next step.
@@ -173,7 +193,7 @@ func (srv *Server) Deadline() int64 {
 	if len(srv.scheduled) > 0 {
 		return srv.Step.Mono
 	}
-	return srv.nextReviewAt
+	return deadline.Earliest(srv.nextReviewAt, srv.readersWakeAt)
 }
 
 // reviewDue reports whether a review has been requested, the last one is too old, or the catalog has changed since.
@@ -199,9 +219,7 @@ func (srv *Server) review() {
 	for _, l := range srv.links {
 		l.review()
 	}
-	for _, r := range srv.parkedReaders {
-		r.schedule()
-	}
+	srv.scheduleReaders()
 }
 
 // catalogApplied returns the index of the catalog's last applied entry, or 0 on a server without JetStream.
