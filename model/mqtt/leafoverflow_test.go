@@ -139,3 +139,15 @@ func TestAlarmPassesABurstOfASiteThatHasNothingForTheSlowStream(t *testing.T) {
 	f.do(publishOp(tillConn, "sale", 1, LeafWindowBytesMin), publishOp(alarmConn, "alarm", 1, 1))
 	expect(t, "the messages", f.drainLeaf(hubConn), []string{"sale", "alarm", "sale", "sale"})
 }
+
+func TestDroppedSuccessorPrecedesTheBacklogOfASlowStream(t *testing.T) {
+	stream := func(want Want) Op { return selectOp(hubConn, LinkFilter{Pattern: "*", Want: want}) }
+	status, reading := retainOp("status", "value"), publishOp(deviceConn, "reading", 1, 1)
+	status.Message.QoS = 1
+	f := newFixture()
+	f.queues.LengthMax = 2
+	f.do(connectOp(deviceConn, "device"), openOp(hubConn), stream(WantedByStream), status)
+	f.do(stream(WantedByStream|WantedBySlowStream), awayOp(hubConn), status, reading, reading)
+	f.do(openOp(hubConn), stream(WantedByStream))
+	expect(t, "the messages", f.drainLeaf(hubConn), []string{"status", "status", "reading", "reading"})
+}

@@ -103,10 +103,15 @@ const (
 // tryAddToWindow makes a message a delivery, and reports whether it has. It changes nothing if the message has to wait
 // or is no longer stored. The caller checks for room beforehand, and must not leave an added message in the queue.
 func (q *leafQueue) tryAddToWindow(m Queued, overtakes bool) bool {
+	return !q.isForSlowStream(&m) && q.tryAddEvenIfSlow(m, overtakes)
+}
+
+// tryAddEvenIfSlow is tryAddToWindow for a message that does not wait for a slow stream.
+func (q *leafQueue) tryAddEvenIfSlow(m Queued, overtakes bool) bool {
 	t := q.session.table
 	size, stored := t.stream.Size(m.Seq)
 	number := q.session.window.NextNumber()
-	if !stored || number == noNumber || q.waitsForStream(&m) {
+	if !stored || number == noNumber || q.isForMissingStream(&m) {
 		return false
 	}
 

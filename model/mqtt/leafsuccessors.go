@@ -52,7 +52,7 @@ func (q *leafQueue) sendOlderSuccessors(successors []Queued) (others []Queued) {
 	waiting := &q.session.queue
 	for i, m := range successors {
 		isOlder := waiting.Len() > 0 && m.Seq < waiting.Front().Seq
-		if !isOlder || !q.tryAddToWindow(m, inOrder) {
+		if !isOlder || !q.tryAddEvenIfSlow(m, inOrder) { // like the message in flight that it replaces
 			return successors[i:]
 		}
 	}
