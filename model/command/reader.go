@@ -11,6 +11,7 @@ import (
 // Reader decodes the commands of one batch. It allocates only for kinds that have Args. The zero Reader is empty.
 type Reader struct {
 	rest    []byte
+	end     int // the offset in the batch at which its commands end
 	time    int64
 	waited  int64
 	stamp   rules.Version // or 0
@@ -38,6 +39,7 @@ func Read(batch []byte) (Reader, error) {
 			return Reader{}, fmt.Errorf("%w: unknown version %d", ErrMalformed, batch[0])
 		}
 	}
+	r.end = HeaderSize + len(r.rest)
 	return r, nil
 }
 
@@ -52,6 +54,9 @@ func (r *Reader) Waited() int64 { return r.waited }
 
 // Len returns the number of bytes after the current command.
 func (r *Reader) Len() int { return len(r.rest) }
+
+// Offset returns the offset in the batch at which the current command ends.
+func (r *Reader) Offset() int { return r.end - len(r.rest) }
 
 // Ordinal is the 0-based position of the command that the last Next returned.
 func (r *Reader) Ordinal() int { return r.ordinal }

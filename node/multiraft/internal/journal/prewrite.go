@@ -152,7 +152,7 @@ func published(entries []wal.Entry, limit int) []msgstore.DraftMsg {
 			}
 			messages = append(messages, msgstore.DraftMsg{
 				Msg:   msgstore.Msg{Time: batch.Time(), Subject: c.Subject, Header: c.Header, Payload: c.Payload},
-				Entry: e.Index, EntryOffset: len(e.Data) - batch.Len() - len(c.Payload), // the payload ends its command
+				Entry: e.Index, EntryOffset: batch.Offset() - len(c.Payload), // the payload ends its command
 			})
 		}
 	}

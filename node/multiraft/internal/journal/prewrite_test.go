@@ -18,11 +18,12 @@ func TestPayloadsAreLocatedInTheirEntries(t *testing.T) {
 		data = command.Append(data, &c)
 	}
 	entries := []wal.Entry{{Index: 1}, {Index: 2, Data: data}, {Index: 3, Type: 2, Data: data}} // empty, commands, membership
+	entries = append(entries, wal.Entry{Index: 4, Data: command.SetWaited(slices.Clone(data), 1)})
 	var got []string
-	for _, m := range published(entries, 2) {
+	for _, m := range published(entries, 4) {
 		got = append(got, string(entries[m.Entry-1].Data[m.EntryOffset:][:len(m.Payload)]))
 	}
-	if !slices.Equal(got, []string{"first", "second"}) {
+	if !slices.Equal(got, []string{"first", "second", "first", "second"}) {
 		t.Errorf("the offsets point at %q", got)
 	}
 	if over := published(entries, 1); over != nil {
