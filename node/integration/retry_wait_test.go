@@ -106,6 +106,19 @@ func TestAPublishThatWaitsForTheDiskKeepsItsLifetimeAndItsWindow(t *testing.T) {
 	}
 }
 
+func TestAnIDIsFreeAfterItsWindowAlthoughEarlierPublishesStillWait(t *testing.T) {
+	r := newHangingRig(t, nil)
+	r.publish("original", "a", 1)
+	r.hang()
+	for _, id := range []string{"b", "c", "d", "e"} {
+		r.publish(id, id, 1)
+	}
+	r.pass(8)
+	r.publish("reuse", "a", 1)
+	r.resume()
+	r.expect(map[string]bool{"original": false, "e": false, "reuse": false})
+}
+
 // The previous release could not read an entry that names its wait.
 func TestAPinnedServerCountsTheWaitOfARetry(t *testing.T) {
 	r := newHangingRig(t, func(c *engine.Config) { c.HoldVersion = rules.Previous })

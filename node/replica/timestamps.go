@@ -69,6 +69,12 @@ func (p *Proposals) noteArrival(b *Batch) {
 	}
 }
 
+// isRecent reports whether a command that arrives now may join b. All commands of a batch count as having arrived at most ordinaryWait after
+// it was opened. A later command could be taken for the retry of a message whose duplicate window had already ended.
+func (p *Proposals) isRecent(b *Batch) bool {
+	return b.openedAt == 0 || p.config.Timestamp()-b.openedAt <= ordinaryWait
+}
+
 // noteWait writes the wait of b, which is about to be proposed, into its entry.
 func (p *Proposals) noteWait(b *Batch) {
 	if b.openedAt == 0 || p.time-b.openedAt <= ordinaryWait || !p.applier.machine.Version().Has(rules.WindowsCountToArrival) {
