@@ -15,8 +15,7 @@ import (
 // The rule is that a site keeps its queue when one thing changes, provided that there is evidence against a clone:
 //
 //	what has changed    for example              the evidence that is needed
-//	the name            a new container          the queue is not connected, and the site has the same JetStream
-//	                                             domain, or shows that it had the last link
+//	the name            a new container          the JetStream domain is the same, and the queue is not connected
 //	the user            new credentials          the site shows that it had the last link, and may read the whole queue
 //	the data directory  a restore on a new disk  its streams come from a backup, it has the same domain, and the
 //	                                             queue is not connected
@@ -68,7 +67,6 @@ func findSite(queues []*leafQueue, site *LeafLogin) *leafQueue {
 		firstWhere(queues, site.isUnchangedOwnerOf),
 		firstWhere(queues, site.isOwnerBySystemHash),
 		firstWhere(queues, site.isRenamedOwnerOf),
-		findAfterNameAndDomainChange(queues, site),
 		findAfterUserChange(queues, site),
 		findAfterDirectoryChange(queues, site),
 	)
@@ -95,27 +93,6 @@ func (l *LeafLogin) isRenamedOwnerOf(q *leafQueue) bool {
 	// A named site has to keep its domain. For an unnamed site, the domain is the name, and so it may change.
 	domainFits := same.domain || same.unnamed
 	return same.directory && domainFits && l.hasUserOf(q)
-}
-
-// findAfterNameAndDomainChange returns the queue that a site has had under another name and another domain, or nil. A
-// configuration often derives both from one variable. But a clone differs from its original in just these two, so the
-// site has to show that its disk has counted the queue's last link (leafhistory.go).
-func findAfterNameAndDomainChange(queues []*leafQueue, site *LeafLogin) *leafQueue {
-	var candidates []*leafQueue
-	for _, q := range queues {
-		if same := site.agreementWith(&q.farEnd); same.directory && same.user {
-			candidates = append(candidates, q)
-		}
-	}
-	if len(candidates) != 1 || !site.Identity.hasNamedUser() {
-		return nil // the count cannot choose among several clones, and users without names all look alike
-	}
-
-	q := candidates[0]
-	if q.session.Connected() || !site.Identity.History.hasCountedLinkOf(&q.farEnd.Identity.History) {
-		return nil
-	}
-	return q
 }
 
 // hasUserOf reports whether the site logs in as the user that a queue has recorded. An auth callout may admit users

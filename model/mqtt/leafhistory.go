@@ -25,8 +25,7 @@ import (
 //	5 earlier links  Its disk has counted the last link, so it is the same site.
 //	4 earlier links  Its disk has missed the last link, so it is a clone, and gets a queue of its own.
 //
-// The count also tells a site with a new name and a new domain from a clone. leaffind.go has all the rules for finding
-// a site's queue.
+// leaffind.go has all the rules for finding a site's queue.
 
 // reportedProcesses is how many of its servers a site names at most. A larger cluster reports only the first eight.
 const reportedProcesses = 8

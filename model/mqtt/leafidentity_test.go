@@ -58,9 +58,8 @@ func TestWhichSiteGetsAQueue(t *testing.T) {
 		"a restart without a name":         {first: changes{noName}, second: changes{noName, newName}, whileLinked: true, whileAway: true},
 		"a new name":                       {second: changes{newName}, whileAway: true},
 		"a clone with its own domain":      {second: changes{newName, newDomain}},
-		"a new name and a new domain":      {second: changes{newName, newDomain, running(5, "c")}, whileAway: true},
-		"the same behind a callout":        {first: changes{noUser}, second: changes{noUser, newName, newDomain, running(5, "c")}},
-		"the same with a new user":         {second: changes{newUser, newName, newDomain, running(5, "c")}},
+		"a clone that has had more links":  {second: changes{newName, newDomain, running(9, "c")}},
+		"a clone with one more link":       {second: changes{newName, newDomain, running(5, "c")}},
 		"another account of the site":      {second: changes{newAccount}},
 		"a new user with the same rules":   {second: changes{newUser}, whileLinked: true, whileAway: true},
 		"a new user who may read all":      {second: changes{newUser, allowing("cmd.>", "$MQTT.>")}, whileLinked: true, whileAway: true},
@@ -109,12 +108,16 @@ func TestRestoredSiteWithoutANameTakesNoQueueOfItsSiblings(t *testing.T) {
 	}
 }
 
-func TestSiteWithANewNameAndDomainTakesNoQueueOfSeveralClones(t *testing.T) {
-	sibling := func(l *LeafLogin) { l.Name, l.Identity.Domain = "depot", "depot" }
+func TestClonesThatChangeTheirUserInTurnKeepTheirQueues(t *testing.T) {
+	depot := func(l *LeafLogin) { l.Name, l.Identity.Domain = "depot", "depot" }
 	f := newFixture()
-	f.do(openSite(shopConn, siteLogin()), awayOp(shopConn), openSite(depotConn, siteLogin(sibling)), awayOp(depotConn))
-	if found, _ := f.HasLeafQueue(siteLogin(newName, newDomain, running(5, "c"))); found || len(f.Leafs()) != 2 {
-		t.Errorf("it finds one of %d queues: %v", len(f.Leafs()), found)
+	f.do(openSite(shopConn, siteLogin()), awayOp(shopConn))
+	f.do(openSite(depotConn, siteLogin(depot, running(8, "d"))), awayOp(depotConn))
+	f.do(openSite(shopConn, siteLogin(newUser, running(5, "c"))), awayOp(shopConn))
+
+	q := f.leafQueues.find(siteLogin(depot, newUser, running(9, "e")))
+	if len(f.Leafs()) != 2 || q == nil || q.farEnd.Name != "depot" {
+		t.Errorf("the depot does not find its own queue among %+v", f.Leafs())
 	}
 }
 

@@ -63,21 +63,3 @@ func TestSiteKeepsItsQueueWithANewUser(t *testing.T) {
 		}
 	}
 }
-
-func TestSiteKeepsItsQueueWithANewNameAndDomain(t *testing.T) {
-	users, uplink := usersNamed(t, nil), event.Uplink{User: "admin", Remote: "hub"}
-	f := newLinkedSites(t, users, 0)
-	site := f.addSite(0, users, uplink)
-	got, c := f.connectValve(site, "t"), f.newCommander(f.hub.rigs[0], "admin")
-	heal := f.cutLink()
-	c.publish(1)
-
-	site.config.ServerID = "Nrestarted"
-	likeShop(&site.config)
-	site.restart()
-	f.connectDevice(site, valveConn, "admin")
-	heal(uplink)
-	if !slices.Equal(got(), c.sent) {
-		t.Errorf("the site has got %v of %v", got(), c.sent)
-	}
-}
