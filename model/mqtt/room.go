@@ -68,6 +68,8 @@ const (
 	sparedShare = 4
 	// Where other streams leave queues less than 1/negligibleShare of a limit, the queues are not why storage is short.
 	negligibleShare = 16
+	// LeafBoundDivisor bounds leaf queues, which lose messages when they exceed 1/LeafBoundDivisor of the room for queues.
+	LeafBoundDivisor = 3
 )
 
 // QueueStorage returns the bytes that the stream stores only because they wait for sessions. Replicas may differ in it.
@@ -87,9 +89,16 @@ func (t *Table) StorageBound(limits ...StorageLimit) StorageBound {
 
 		// A queued message only moves bytes from Free to own, so the marks also hold for the batches that are not applied yet.
 		room := max(min(l.Free, math.MaxInt64/2)+own+l.Others, 0)
-		mark = min(mark, room/2-l.Others)
-		end = min(end, room/4*3-l.Others)
-		ceiling = min(ceiling, max(room/8*7-l.Others, l.Limit/negligibleShare))
+
+		// Leaf queues do not yield to sessions, so they count like another stream, and sessions share the rest of the room.
+		var links int64
+		if own+l.Others > room/4 { // otherwise the mark is far away, and the leaf queues need not be visited
+			links = min(t.LeafQueueBytes()-t.UnevictableBytes(), own, room/LeafBoundDivisor)
+		}
+		rest := room - links
+		mark = min(mark, links+rest/2-l.Others)
+		end = min(end, links+rest/4*3-l.Others)
+		ceiling = min(ceiling, max(links+rest/8*7-l.Others, l.Limit/negligibleShare))
 
 		spared := max(l.Free, 0) / sparedShare
 		offline = min(offline, spared/int64(max(l.Sessions, 1)))

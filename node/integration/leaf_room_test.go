@@ -240,6 +240,39 @@ func TestAbandonedSessionDoesNotShrinkTheQueueOfALink(t *testing.T) {
 	}
 }
 
+// The queue of a dead link has its third of a site's storage before a session goes offline. That session gets half of the rest.
+func TestQueueOfADeadLinkLeavesASessionAThird(t *testing.T) {
+	const limit, size = 20 << 20, 256 << 10
+	const room = (limit + multiraft.LinkReserveBytes) / size
+	users := usersNamed(t, nil)
+	f := newLinkedSites(t, users, 0)
+	site := f.addSite(0, users, event.Uplink{User: "admin"}, limitedTo(limit))
+	f.must(f.hub.rigs[0], "STREAM.CREATE.R", `{"name":"R","subjects":["t"]}`)
+	meter := f.newCommander(site, "admin")
+	f.connectValve(site, "local")
+	site.sendPacket(valveConn, mqttwire.Packet{Type: mqttwire.DISCONNECT})
+
+	f.cutLink()
+	for range room / 2 {
+		meter.publishSized(size)
+		f.runFor(time.Duration(engine.TickNanosDefault))
+	}
+	site.read(commanderConn)
+
+	accepted := 0
+	for ; accepted < room/2; accepted++ {
+		site.sendPacket(commanderConn, mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("local"), Payload: make([]byte, size)})
+		f.runFor(time.Duration(engine.TickNanosDefault))
+		const puback = "\x40\x02\x00\x01"
+		if site.read(commanderConn) != puback {
+			break
+		}
+	}
+	if least, most := room*3/10, room*2/5; accepted < least || accepted > most {
+		t.Errorf("the session has taken %d messages, want %d to %d:\n%s", accepted, least, most, &f.log)
+	}
+}
+
 func TestNoQueueBeginsWhileTheHubHasNoRoomForSessions(t *testing.T) {
 	users := usersNamed(t, nil)
 	f := newLinkedSites(t, users, 0, limitedTo(jsapi.NoCapacity))

@@ -19,8 +19,8 @@ import (
 // that table, whose state is a ledStream, plans each eviction and proposes it as a log entry.
 //
 // The bound is a share of the room, which is the storage that is either free or taken by queued messages. Leaf queues
-// lose messages when they exceed a third of the room. They therefore cannot fill the queues of clients, which count as
-// full only once all queues take half of the room.
+// lose messages when they exceed a third of the room. The queues of clients count as full only once they take half of
+// what the leaf queues leave, which is at least a third of the room (mqtt.Table.StorageBound).
 //
 // For example, with a storage limit of 30 GB, leaf queues may hold 10 GB. If other streams then grow to 24 GB, the room
 // is 6 GB, and the leaf queues shrink to 2 GB.
@@ -33,8 +33,6 @@ import (
 // take whatever the queues gave up.
 
 const (
-	// Leaf queues lose messages when they exceed 1/leafBoundDivisor of the room.
-	leafBoundDivisor = 3
 	// No eviction takes leaf queues below 1/leafSparedDivisor of the room.
 	leafSparedDivisor = 16
 	// An eviction frees 1/leafExtraDivisor of the bound (for memory, of the room) beyond the excess, so that the next
@@ -131,7 +129,7 @@ func (ls *ledStream) leafStorageExcess(incomingBytes int64) (excess, spared int6
 	queued := table.QueueStorage() - parked
 	room := max(ls.queueRoom()-parked, 0)
 
-	bound := room / leafBoundDivisor
+	bound := room / mqtt.LeafBoundDivisor
 	if queued+incomingBytes > bound { // otherwise the leaf queues need not be visited
 		// The first term includes the queues of clients, and the second counts a message once for each queue that has it.
 		queued = min(queued, table.LeafQueueBytes()-parked)

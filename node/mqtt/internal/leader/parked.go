@@ -100,7 +100,7 @@ func (ls *ledStream) parkedStorageMax() int64 {
 	if ls.group.Account == nil {
 		return math.MaxInt64 // the limits are not known without the account
 	}
-	return ls.queueRoom() / leafBoundDivisor
+	return ls.queueRoom() / mqtt.LeafBoundDivisor
 }
 
 // parkedMemoryMax returns the memory that all queues of parked messages may use together.
