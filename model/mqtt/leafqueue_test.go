@@ -370,22 +370,25 @@ func TestOperatorsRemovalCrosses(t *testing.T) {
 }
 
 func TestOnlyAClientsRemovalFollowsAQueuedValueIntoStreams(t *testing.T) {
-	for _, byOperator := range []bool{false, true} {
+	for _, by := range []string{"a device", "a device of another account", "an operator"} {
 		f := newFixture()
 		value := retainOp("t", "1")
 		value.Message.QoS = 1
 		f.do(connectOp(deviceConn, "device"), openOp(hubConn), selectOp(hubConn, LinkFilter{Pattern: "t", Want: WantedByStream}), awayOp(hubConn), value)
-		if byOperator {
+		switch removal := retainOp("t", ""); by {
+		case "a device":
+			f.do(removal)
+		case "a device of another account":
+			f.do(Op{Kind: Import, Message: removal.Message, EntersLeafQueues: true})
+		default:
 			f.Control(RemoveRetained(Filter{Pattern: ">"}))
-		} else {
-			f.do(retainOp("t", ""))
 		}
 		f.do(openOp(hubConn))
 
 		s := f.Gateway(1).Session(hubConn)
 		offered := s.Offered(0)
-		if len(offered) != 2 || f.EnvelopeOf(s, &offered[1], []byte("t")).Flags.Has(ResentRetained) != byOperator {
-			t.Errorf("by an operator: %v, the hub is offered %+v", byOperator, offered)
+		if len(offered) != 2 || f.EnvelopeOf(s, &offered[1], []byte("t")).Flags.Has(ResentRetained) != (by == "an operator") {
+			t.Errorf("after a removal by %s, the hub is offered %+v", by, offered)
 		}
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"weir/model/header"
+	"weir/model/mqtt/internal/held"
 	"weir/model/mqtt/internal/retained"
+	"weir/model/rules"
 )
 
 // This file removes a retained message at the request of an operator, in this system and in all systems that its leaf
@@ -25,7 +27,11 @@ func (set *leafQueues) removeEverywhere(v *retained.Value) {
 	removal := t.retainedVersions.next(tombstone, &localSource)
 	t.retained.Drop(v)
 
-	stored := t.store(tombstone, ForeignPublisher) // no client of this account has published it
+	publisher := held.OperatorPublisher
+	if !t.has(rules.MQTTSuccessorsFollow) {
+		publisher = ForeignPublisher // the log entries of older releases have to replay as they did then
+	}
+	stored := t.store(tombstone, publisher)
 	t.retained.Put(v.Subject, stored.Seq, stored.QoS, stored.Expires, removal)
 	for _, q := range slices.Concat(set.hubs, set.leafNodes) {
 		_, mayRetain := q.farEnd.Permissions.Permit(tombstone.Subject, &set.scratchSubject)

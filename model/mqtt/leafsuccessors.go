@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/cost"
+	"weir/model/mqtt/internal/held"
 	"weir/model/mqtt/internal/retained"
 	"weir/model/rules"
 )
@@ -38,7 +39,7 @@ func (q *leafQueue) missingSuccessors() (successors []Queued) {
 	for _, latest := range slices.SortedFunc(maps.Keys(lastQueuedSeq), retained.BySequence) {
 		origin := Origin(latest.Origin)
 		// Where a message has come from may forbid this link. For example, no message goes from one hub to another.
-		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) && !q.mayBeOperatorsRemoval(latest) {
+		if latest.Seq > lastQueuedSeq[latest] && q.acceptsOrigin(origin) && !q.isOperatorsRemoval(latest) {
 			successors = append(successors, Queued{Seq: latest.Seq, QoS: 1, Retain: true, EnvelopeFlags: uint8(q.flagsForOrigin(origin))})
 		}
 	}
@@ -59,11 +60,11 @@ func (q *leafQueue) sendOlderSuccessors(successors []Queued) (others []Queued) {
 	return nil
 }
 
-// mayBeOperatorsRemoval reports whether a value looks like the tombstone of leafremove.go. Nobody has published that
-// empty message, so no stream may store it. It crosses only as a resent value.
-func (q *leafQueue) mayBeOperatorsRemoval(v *retained.Value) bool {
+// isOperatorsRemoval reports whether a value is a tombstone that leafremove.go has stored in this system. Nobody has
+// published that empty message, so no stream may store it. It crosses only as a resent value.
+func (q *leafQueue) isOperatorsRemoval(v *retained.Value) bool {
 	_, publisher := q.orderKeys(v.Seq)
-	return v.Removal && v.QoS == 0 && publisher == ForeignPublisher
+	return publisher == held.OperatorPublisher
 }
 
 // lastQueuedRetained returns, for each topic, the sequence of its last retained message in the queue. A topic is

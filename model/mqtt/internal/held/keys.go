@@ -23,6 +23,8 @@ const (
 	ForeignPublisher Key = ClientBit
 	// FormerPublisher is the publisher of a message whose publisher is not known any more.
 	FormerPublisher Key = ClientBit + 1
+	// OperatorPublisher is the publisher of the tombstone with which an operator of this system removes a retained message.
+	OperatorPublisher Key = ClientBit + 2
 
 	// TopicBit is set in the key of each topic, and in no other key.
 	TopicBit = 1 << 63
