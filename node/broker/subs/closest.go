@@ -81,7 +81,7 @@ func (r *Result) all(yield func(*Sub) bool) {
 // Spelled returns how many bytes of a reply subject its reader spells out now, for later calls of HasReader on any server. The reader is the
 // closest subscription of the connection that asks, or the closest of all if that connection has none. But outside inboxes, a
 // dispatcher may ask for workers that share a wildcard, so there the closest queue group comes before plain subscriptions, unless its
-// pattern is ">".
+// pattern is ">". Without such a group, a stream that captures the subject is the reader there.
 //
 // A library that reconnects also sends the requests of fetches that it has given up meanwhile, without their subscriptions. So another
 // connection's subscription to everything, or to all inboxes, is no reader even if it is the closest, or is made only later.
@@ -92,7 +92,7 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 		return 0 // the reader is one of very many, or only the server of the return path knows it
 	}
 
-	isInbox := subject.IsInbox(reply)
+	isInbox, captured := subject.IsInbox(reply), false
 	own, workers, most, least := -1, -1, 0, 1
 	if isInbox {
 		least = bytes.IndexByte(reply, '.') + 2 // one byte of the second token
@@ -102,6 +102,7 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 			least = 0 // a stream, an import or a pattern such as "*.jobs" can be the reader, however little it spells out
 		}
 		if s.internal() {
+			captured = true
 			continue // other servers do not see such a subscription
 		}
 		if s.Queue != "" && ofClients(s.Queue) && s.Pattern != ">" {
@@ -117,6 +118,8 @@ func (t *Table) Spelled(conn ident.Conn, reply []byte) int {
 		return own
 	case !isInbox && workers >= 0:
 		return workers
+	case !isInbox && captured:
+		return 0
 	}
 	return max(most, least)
 }

@@ -122,3 +122,23 @@ func TestWiderObserverDoesNotOutlastTheWorkers(t *testing.T) {
 		}
 	}
 }
+
+func TestStreamOutlastsAnObserverOutsideInboxes(t *testing.T) {
+	const dispatcher = 2
+	for _, c := range []struct {
+		captured, reply string
+		reads           bool
+	}{
+		{"work.>", "work.a", true},
+		{"_INBOX.>", "_INBOX.abc", false},
+	} {
+		table, reply := newTable(1), []byte(c.reply)
+		(&inbox{}).sub(table, "stream", c.captured, "").Conn = 0 // a stream has no connection
+		observer := (&inbox{}).sub(table, "observer", c.reply, "")
+		spelled := table.Spelled(dispatcher, reply)
+		table.Unsubscribe(observer)
+		if got := table.HasReader(reply, spelled); got != c.reads {
+			t.Errorf("a stream on %s reads %s after the observer has left: %t", c.captured, reply, got)
+		}
+	}
+}
