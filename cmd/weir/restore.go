@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -64,7 +63,7 @@ func restoreCommand() *cobra.Command {
 			r.Skip = &skip
 		}
 		r.ServerFlags, r.Flags = repeatableFlags(c.Flags())
-		r.ToolFlags = toolFlags(server.Server, server.Context)
+		r.ToolFlags, r.ToolLacksLogin = server.ToolFlags()
 
 		if err := missing.check(&r.Selection); err != nil {
 			return err
@@ -118,15 +117,6 @@ func repeatableFlags(flags *pflag.FlagSet) (ofServer, others []string) {
 		}
 	})
 	return ofServer, others
-}
-
-// toolFlags returns backup.Restore.ToolFlags for the values of --server and --context. Beside --server, the nats tool still uses the domain
-// in NATS_CONTEXT, so a suggested command would delete the streams of that domain.
-func toolFlags(server, contextName string) []string {
-	if server != "" && contextName == "" && os.Getenv("NATS_CONTEXT") != "" {
-		return []string{"--no-context"}
-	}
-	return nil
 }
 
 // loginInURL matches all of a list of URLs that may be a password, and the first scheme. One server of the list is enough.

@@ -81,17 +81,3 @@ func TestBackupNamesItsAccountWithoutAViolation(t *testing.T) {
 		t.Errorf("the backup ends with %d and prints:\n%s", code, out)
 	}
 }
-
-func TestSuggestedCommandsIgnoreAContextWhoseDomainTheRestoreHasIgnored(t *testing.T) {
-	for _, c := range []struct{ variable, server, context, want string }{
-		{variable: "hub", server: "a", want: "--no-context"},
-		{variable: "hub", server: "a", context: "hub"},
-		{variable: "hub"},
-		{server: "a"},
-	} {
-		t.Setenv("NATS_CONTEXT", c.variable)
-		if got := strings.Join(toolFlags(c.server, c.context), " "); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}

@@ -153,6 +153,9 @@ func inputStreams(records []byte) (names []string) {
 func (r *Restore) sayHowToTakeBack(p *points.Point, names []string) {
 	r.Out.say("To take these streams back together, stop their workers and run the commands below, to which you may have to add your login.")
 	r.Out.say("That DESTROYS all that anybody has stored in these streams since point %d, so make a backup first.", p.Number)
+	if r.ToolLacksLogin {
+		r.Out.say("Add the login of NATS_CONTEXT to each nats command. Without it, the command can delete a stream of another account.")
+	}
 
 	restore := slices.Concat([]string{"weir", "restore"}, r.Flags, []string{"--point", fmt.Sprint(p.Number)})
 	var younger []string

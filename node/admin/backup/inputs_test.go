@@ -54,13 +54,13 @@ func TestRestoreNamesTheOutputsThatItLeavesAlone(t *testing.T) {
 		s.lose("INVOICES")
 		restore := s.restorer(r, 1, "", "INVOICES")
 		restore.Flags, restore.ServerFlags = []string{"--from=my backups"}, []string{"--context=app"}
-		restore.ToolFlags = []string{"--trace"}
+		restore.ToolFlags, restore.ToolLacksLogin = []string{"--trace"}, true
 		check(restore.Run(s.ctx))
 		if text := s.log.String(); strings.Count(text, "ORDERS") != 1 || strings.Contains(text, "NEW INPUT") {
 			t.Errorf("a warning concerns bystanders:\n%s", text)
 		}
 		s.expect(t, "INVOICES: LACKS THE RESULTS that workers have written since point 1. To get them again, reset their consumers of ORDERS",
-			"LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", `
+			"LEDGER: is left as it is, but REMEMBERS INPUTS of INVOICES for Weir-Once, as point 2 shows", "Add the login of NATS_CONTEXT", `
     nats --trace --context=app stream rm --force -- INVOICES
     nats --trace --context=app stream rm --force -- LEDGER
     nats --trace --context=app stream rm --force -- '$it'\''s'

@@ -39,6 +39,8 @@ type Restore struct {
 	ServerFlags, Flags []string
 	// ToolFlags are further flags with which the nats tool reaches the same streams.
 	ToolFlags []string
+	// ToolLacksLogin is set if the restore may have logged in through NATS_CONTEXT, and the nats tool would not.
+	ToolLacksLogin bool
 
 	// restored are the streams that this run has restored under their own names, and restoredBefore those that needed no restore.
 	restored, restoredBefore []string

@@ -70,6 +70,27 @@ func (s Settings) Complete() (_ Settings, hint string, err error) {
 	return s.Or(saved), hint, nil
 }
 
+// ToolFlags returns the further flags with which the nats tool reaches the same streams as these settings. That tool uses all of
+// NATS_CONTEXT even beside another server, so it has to ignore a context that Complete ignores, or whose domain Complete drops.
+// lacksLogin reports that Complete may take a login from the context which the tool then does not get.
+func (s Settings) ToolFlags() (flags []string, lacksLogin bool) {
+	name := os.Getenv("NATS_CONTEXT")
+	if name == "" || s.Context != "" {
+		return nil, false
+	}
+
+	saved, err := readContext(name) // Complete reports the error
+	switch named := cmp.Or(s.Server, os.Getenv("NATS_URL")); {
+	case err != nil || !includes(cmp.Or(saved.Server, nats.DefaultURL), named):
+		return []string{"--no-context"}, false
+	case s.Server == "":
+		return nil, false
+	case saved.Domain+saved.APIPrefix != "":
+		return []string{"--no-context"}, true
+	}
+	return nil, strings.Contains(saved.Server, "@") // --server replaces the URLs that have the login
+}
+
 // withVariables returns the settings with the login and the certificates that they leave open taken from the variables.
 //
 // The variables belong to the servers in NATS_URL, if that is set, and are never sent to another server. A warning then says that they
