@@ -2,7 +2,6 @@ package workload
 
 import (
 	"cmp"
-	"math/bits"
 
 	"weir/sim/internal/excuse"
 	"weir/sim/internal/invariant"
@@ -152,12 +151,12 @@ func (l *Workload) faultOfGroup(k *call, group ident.Group, before invariant.Ser
 	}
 
 	// A change of members needs a majority of the old ones and of the new ones.
-	current, majority := before.Current, before.Majority
-	if before.Changing || now.Changing || now.Majority != majority {
-		current, majority = current&now.Current, max(majority, now.Majority)
+	current, after := before.Current, before
+	if before.Changing || now.Changing || now.Majority != before.Majority {
+		current, after = current&now.Current, now
 	}
 	for set := current; set != 0; set = (set - 1) & current {
-		if bits.OnesCount64(set) == majority && faults(set|ends, since) == "" {
+		if before.Quorum(set) && after.Quorum(set) && faults(set|ends, since) == "" {
 			return "", true
 		}
 	}

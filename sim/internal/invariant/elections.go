@@ -1,7 +1,7 @@
 package invariant
 
 import (
-	"math/bits"
+	"slices"
 
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -123,24 +123,13 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 // timeout bounds that wait. A leader could avoid some snapshots by reading older entries from its log. To avoid the wait altogether, a
 // follower would have to accept new entries while it fetches the snapshot.
 func awaitsSnapshot(r *replica.Replica) bool {
-	voters, replicating, installing := 0, 0, 0
-	for _, m := range r.Members() {
-		p, known := r.Progress(m.ID)
-		if !known || m.Learner {
-			continue
-		}
-
-		voters++
-		switch p.State {
-		case replica.Replicating:
-			replicating++
-		case replica.Installing:
-			installing++
-		}
+	quorumIn := func(states ...replica.ProgressState) bool {
+		return isQuorum(r.Members(), func(m replica.Member) bool {
+			p, known := r.Progress(m.ID)
+			return known && slices.Contains(states, p.State)
+		})
 	}
-
-	majority := voters/2 + 1
-	return replicating < majority && replicating+installing >= majority
+	return !quorumIn(replica.Replicating) && quorumIn(replica.Replicating, replica.Installing)
 }
 
 // majorityWell returns since when some set of servers has been healthy that is a majority under every membership that the replicas know.
@@ -173,17 +162,7 @@ func majorityOfAll(set uint64, all []hosted) bool {
 }
 
 func majorityOf(set uint64, members []replica.Member, all []hosted) bool {
-	voters, there := 0, uint64(0)
-	for i := range members {
-		if members[i].Learner {
-			continue
-		}
-		voters++
-		for _, h := range all {
-			if h.replica.ID() == members[i].ID && set>>h.machine.Index&1 == 1 {
-				there |= 1 << h.machine.Index
-			}
-		}
-	}
-	return bits.OnesCount64(there) > voters/2
+	return isQuorum(members, func(m replica.Member) bool {
+		return slices.ContainsFunc(all, func(h hosted) bool { return h.replica.ID() == m.ID && set>>h.machine.Index&1 == 1 })
+	})
 }

@@ -284,7 +284,7 @@ func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.
 		return
 	}
 	holds := func(member replica.Member) bool { return ch.holds(at, e.term, member) }
-	if replica.Quorum(ch.deciding(r), holds) || replica.Quorum(before, holds) {
+	if isQuorum(ch.deciding(r), holds) || isQuorum(before, holds) {
 		return
 	}
 	copies, voters := ch.copies(at, e.term, ch.deciding(r))

@@ -17,10 +17,13 @@ type Service struct {
 	Leader    int
 	Term      uint64
 	ElectedAt int64
-	// Current is the set of the leader and of the voters that it keeps up to date. A majority takes Majority of them.
-	Current  uint64
+	// Current is the set of the leader and of the voters that it keeps up to date.
+	Current uint64
+	// Quorum reports whether a set of machines can commit entries. It is nil without a leader. Outside a joint configuration, that takes
+	// Majority voters.
+	Quorum   func(machines uint64) bool
 	Majority int
-	// Changing is set while the members are not those that the catalog wants.
+	// Changing is set in a joint configuration, and while the members are not those that the catalog wants.
 	Changing bool
 	// Complete is set if Current has all voters.
 	Complete bool
@@ -39,8 +42,8 @@ func (ch *Checker) ServiceOf(group ident.Group) Service {
 	}
 
 	s.Leader, s.Term, s.ElectedAt, s.Current = at, r.Term(), ch.elections.electedAt[group], 1<<at
-	voters := 0
-	for _, member := range r.Members() {
+	members, voters := r.Members(), 0
+	for _, member := range members {
 		if member.Learner {
 			continue
 		}
@@ -50,10 +53,17 @@ func (ch *Checker) ServiceOf(group ident.Group) Service {
 		}
 	}
 	s.Majority = voters/2 + 1
+	s.Quorum = func(machines uint64) bool {
+		return isQuorum(members, func(member replica.Member) bool {
+			node, known := ch.servers[member.Server]
+			return known && machines>>node&1 == 1
+		})
+	}
 	s.Complete = bits.OnesCount64(s.Current) == voters
 	if catalog := ch.NewestCatalog(); catalog != nil && catalog.ByGroup(group) != nil {
 		s.Changing = !catalog.ByGroup(group).IsConverged()
 	}
+	s.Changing = s.Changing || isJoint(members)
 	return s
 }
 

@@ -89,30 +89,23 @@ func (ch *Checker) compensated(m *Monitor, members []replica.Member, f forgotten
 	if !entry && !vote {
 		return true
 	}
-	voters, entries, votes, concerned := 0, 0, 0, false
-	for i := range members {
-		id := members[i].Server
-		at, seen := ch.servers[id]
-		if members[i].Learner {
-			continue
-		}
-		voters++
-		if seen && at == m.Index && ch.disks[id] == m.Wipes {
-			concerned = true
-			continue
-		}
-		l := ch.ledgers.logs[ledgerKey{at, ch.disks[id], f.group}]
-		if !seen || l == nil || ch.machines[at].Rotten {
-			continue
-		}
-		if l.holds(index, term) {
-			entries++
-		}
-		if l.hard.Term > hard.Term || l.hard.Term == hard.Term && (hard.Vote == 0 || l.hard.Vote == hard.Vote) {
-			votes++
-		}
+
+	own := func(member replica.Member) bool {
+		at, seen := ch.servers[member.Server]
+		return seen && at == m.Index && ch.disks[member.Server] == m.Wipes
 	}
-	return !concerned || (!entry || entries > voters/2) && (!vote || votes > voters/2)
+	othersHave := func(has func(*ledger) bool) bool {
+		return isQuorum(members, func(member replica.Member) bool {
+			at, seen := ch.servers[member.Server]
+			l := ch.ledgers.logs[ledgerKey{at, ch.disks[member.Server], f.group}]
+			return seen && !own(member) && l != nil && !ch.machines[at].Rotten && has(l)
+		})
+	}
+	theEntry := func(l *ledger) bool { return l.holds(index, term) }
+	theVote := func(l *ledger) bool {
+		return l.hard.Term > hard.Term || l.hard.Term == hard.Term && (hard.Vote == 0 || l.hard.Vote == hard.Vote)
+	}
+	return !hasVoter(members, own) || (!entry || othersHave(theEntry)) && (!vote || othersHave(theVote))
 }
 
 // lastSynced is the newest entry that is durable.

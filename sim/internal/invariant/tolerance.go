@@ -48,22 +48,16 @@ func (m *Monitor) Joined() bool {
 }
 
 func (ch *Checker) majorityWithout(members []replica.Member, m *Monitor) bool {
-	voters, whole, concerned := 0, 0, false
-	for i := range members {
-		id := members[i].Server
-		at, known := ch.servers[id]
-		if members[i].Learner {
-			continue
-		}
-		voters++
-		switch other := ch.machines[at]; {
-		case known && other == m && m.ID == id:
-			concerned = true
-		case known && other.ID == id && !other.Gone && !other.Rotten:
-			whole++
-		}
+	own := func(member replica.Member) bool {
+		at, known := ch.servers[member.Server]
+		return known && ch.machines[at] == m && m.ID == member.Server
 	}
-	return !concerned || whole > voters/2
+	whole := func(member replica.Member) bool {
+		at, known := ch.servers[member.Server]
+		other := ch.machines[at]
+		return known && other != m && other.ID == member.Server && !other.Gone && !other.Rotten
+	}
+	return !hasVoter(members, own) || isQuorum(members, whole)
 }
 
 // changing reports whether a log of the machine has a change of the membership that is not applied.
