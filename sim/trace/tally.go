@@ -9,6 +9,8 @@ type Tally struct {
 	Faults map[string]int
 	// Triggered counts those of the faults that an event on a server has triggered, by the name of that trigger.
 	Triggered map[string]int
+	// Met counts the faults of plans and the injected ones by the rare states that their servers were in, such as invariant.JointStream.
+	Met map[string]int
 	// Elections counts how often a replica became the leader of its Raft group.
 	Elections int
 	// TrialCuts counts the power cuts that were tried on copies of disks.
@@ -49,6 +51,15 @@ func (t *Trace) CountTrigger(name string) {
 		tally.Triggered = map[string]int{}
 	}
 	tally.Triggered[name]++
+}
+
+// CountMet notes in the tally of the run that a fault has struck a server in a rare state.
+func (t *Trace) CountMet(state string) {
+	tally := t.tallyOfRun()
+	if tally.Met == nil {
+		tally.Met = map[string]int{}
+	}
+	tally.Met[state]++
 }
 
 // CountElection adds an election to the tally of the run.

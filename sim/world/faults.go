@@ -48,6 +48,9 @@ func (w *World) beginFault(i int) {
 	}
 	if f.Between() {
 		w.countFault(f, watch.Several)
+		for _, m := range w.targets(f) {
+			m.countStates()
+		}
 		w.cutLinks(i)
 		return
 	}
@@ -97,6 +100,7 @@ func (m *machine) beginFault(i int) bool {
 	strikesNow := f.Kind != plan.FaultCrash && m.Node != nil && (f.Kind != plan.FaultStop || !m.Paused)
 	if strikesNow || f.Kind == plan.FaultJoin {
 		m.w.countFault(f, m.Index)
+		m.countStates()
 	} else if !slices.Contains(faultsOfProcesses, f.Kind) {
 		m.w.Watcher.Lurks(f, m.Index)
 	}
@@ -198,6 +202,7 @@ func (m *machine) crash(f *plan.Fault) {
 			strategy = m.tolerableLoss(strategy)
 		}
 		m.countCrash(strategy)
+		m.countStates()
 		m.kill(strategy)
 		m.restartAfter(max(f.DurMillis, 1)*1_000_000, f.Again)
 	}

@@ -44,6 +44,13 @@ func (w *World) countFault(f *plan.Fault, node int) {
 	w.Watcher.Strikes(f, node)
 }
 
+// countStates notes in which rare states a fault finds the server.
+func (m *machine) countStates() {
+	for _, state := range m.monitor.RareStates() {
+		m.w.trace.CountMet(state)
+	}
+}
+
 // breakLeafLinks resets the leaf connections of a server.
 func (m *machine) breakLeafLinks() {
 	for id := ident.Conn(1); id <= m.w.nextID; id++ {

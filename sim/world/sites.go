@@ -26,6 +26,8 @@ type SiteConfig struct {
 	Routes [][]int
 	// SegmentBytes is the size of the segments of the log; 0 is a megabyte.
 	SegmentBytes int
+	// Buggify names the buggify sites that are on for the whole life of the servers.
+	Buggify []string
 	// Configure, unless nil, changes the configuration of a server each time it starts.
 	Configure func(server int, c *engine.Config)
 }
@@ -56,7 +58,7 @@ func (w *World) NewSites(key keyed.Key) *Sites {
 // Add starts the servers of a site. The result runs through Sites.RunUntil, not through its own.
 func (s *Sites) Add(c SiteConfig, clients Clients) *World {
 	p := &plan.Plan{
-		Seed: s.key.Draw("site " + c.Name), Tie: "random", Nodes: c.Servers, Spares: c.Spares,
+		Seed: s.key.Draw("site " + c.Name), Tie: "random", Nodes: c.Servers, Spares: c.Spares, Buggify: c.Buggify,
 		Cluster: plan.Cluster{TickMillis: 100, ElectionTicks: 10, LatencyMinMicros: 100, LatencyMeanMicros: 100, Ordered: true, Routes: c.Routes},
 		Node:    plan.Node{SegmentBytes: cmp.Or(c.SegmentBytes, 1<<20), BlockBytes: 1 << 20},
 		Net:     plan.Net{LatencyMinMicros: 50, LatencyMeanMicros: 50},

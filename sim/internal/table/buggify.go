@@ -31,6 +31,7 @@ var BuggifySites = []string{
 	"quiesce-early",     // a group quiesces soon after its last entry
 	"assume-heartbeats", // a route on which frames arrive counts as clogged
 	"drop-append",       // a follower drops entries as if its disk were behind
+	"stay-joint",        // a leader waits before it ends a joint configuration
 	"repair-replica",    // a follower fetches its leader's files as if its own were damaged
 	"small-pieces",      // a snapshot travels in small pieces
 	"restart-snapshot",  // a follower asks for the manifest of a snapshot again, or gives the transfer up

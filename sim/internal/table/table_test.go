@@ -54,7 +54,7 @@ func TestOrdinarySeedsDrawEveryRow(t *testing.T) {
 }
 
 // latest has the scenarios that run alone and check what the latest release has added. New code has the most bugs.
-var latest = []string{"link-queues"}
+var latest = []string{"link-queues", "zone-moves"}
 
 func TestLatestScenariosGetATenthOfTheSeedsAndMostAreNotTakenOver(t *testing.T) {
 	const all = 100_000

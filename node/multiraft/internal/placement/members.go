@@ -118,7 +118,9 @@ func (c *Controller) changeMembers(group ident.Group) {
 	case EnterJoint:
 		c.env.Change(group, replica.Change{Kind: replica.EnterJoint, Switched: step.Switched})
 	case LeaveJoint:
-		c.env.Change(group, replica.Change{Kind: replica.LeaveJoint})
+		if !c.step.Buggify.Now("stay-joint", 90) {
+			c.env.Change(group, replica.Change{Kind: replica.LeaveJoint})
+		}
 	case MergeJoint:
 		c.env.Change(group, replica.Change{Kind: replica.MergeJoint})
 	case HandOver:
