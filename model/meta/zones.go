@@ -26,12 +26,12 @@ func (pl *planner) zonePrefix(config *jsapi.StreamConfig, view *View) string {
 	return ""
 }
 
-// allowedZones counts the zones with a member that a stream's placement allows.
+// allowedZones counts the zones with a member that a stream's placement allows, and that is not being drained.
 func (pl *planner) allowedZones(config *jsapi.StreamConfig, view *View) int {
 	s := search{config: config, view: view, clustered: true}
 	zones := make(map[string]bool)
 	for _, server := range pl.roster {
-		if zone := server.zone(view.UniqueTag); zone != "" && s.suits(server) {
+		if zone := server.zone(view.UniqueTag); zone != "" && server.Drain != Draining && s.suits(server) {
 			zones[zone] = true
 		}
 	}

@@ -89,3 +89,14 @@ func TestAStreamThatExcludesAZoneStillSpreads(t *testing.T) {
 		}
 	}
 }
+
+func TestADrainedZoneDoesNotRemainForAStreamThatExcludesAnother(t *testing.T) {
+	f := zoned(t, rules.Latest, "aabcd", -1)
+	f.apply(SetDrain(14, Draining, 0))
+	f.must(f.create(jsapi.StreamConfig{Name: "S", Replicas: 3, Placement: &jsapi.Placement{Tags: []string{"!az:d"}}}))
+	for _, r := range f.stream("S").Replicas {
+		if r.Server >= 14 {
+			t.Errorf("the stream is on %v", f.on("S"))
+		}
+	}
+}

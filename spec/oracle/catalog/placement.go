@@ -49,7 +49,8 @@ func zone(tags []string, view *meta.View) string {
 func (c *Catalog) hasZones(config *jsapi.StreamConfig, view *meta.View) bool {
 	var allowed []string
 	for _, server := range c.Servers {
-		if own := zone(server.Tags, view); own != "" && c.allowed(server.ID, config, view) && !slices.Contains(allowed, own) {
+		own := zone(server.Tags, view)
+		if own != "" && server.Drain != meta.Draining && c.allowed(server.ID, config, view) && !slices.Contains(allowed, own) {
 			allowed = append(allowed, own)
 		}
 	}
