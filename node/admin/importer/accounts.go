@@ -67,7 +67,7 @@ func accountsWithStreams(ctx context.Context, system *nats.Conn, domain string) 
 		}
 
 		answered++
-		servers = max(servers, answer.Data.Meta.Size)
+		servers = max(servers, answer.Data.servers())
 		for _, a := range answer.Data.Accounts {
 			if len(a.Streams) > 0 {
 				names[a.ID] = a.Name
@@ -82,13 +82,18 @@ type jsz struct {
 	Disabled bool
 	Config   struct{ Domain string }
 	Meta     struct {
-		Size int `json:"cluster_size"`
+		Size     int `json:"cluster_size"`
+		Replicas []struct{}
 	} `json:"meta_cluster"`
 	Accounts []struct {
 		ID, Name string
 		Streams  []struct{} `json:"stream_detail"`
 	} `json:"account_details"`
 }
+
+// servers returns the size of the cluster. Weir's cluster_size leaves out the servers that have no vote in the catalog, but each of its
+// servers lists all the others as replicas.
+func (j *jsz) servers() int { return max(j.Meta.Size, len(j.Meta.Replicas)+1) }
 
 // accountOf returns the id of a connection's account. Before 2.10, only the system account can ask for it.
 func accountOf(ctx context.Context, system, nc *nats.Conn) (string, error) {

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -49,4 +50,25 @@ func TestRequestThatALinkStopsNamesTheSubjects(t *testing.T) {
 			}
 		}
 	}, weirtest.Config(hub), weirtest.Site("shop", site))
+}
+
+// Only the last of four servers has a stream, and it has no vote in the catalog.
+func TestAccountsAreAskedOfServersWithoutAVote(t *testing.T) {
+	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
+		nc := c.Connect()
+		const answer = `{"data":{"config":{"domain":"old"},"meta_cluster":{"cluster_size":3,"replicas":[{},{},{}]},"account_details":[%s]}}`
+		_, err := nc.Subscribe("$SYS.REQ.SERVER.PING.JSZ", func(m *nats.Msg) {
+			for _, account := range []string{"", "", "", `{"id":"A","name":"APP","stream_detail":[{}]}`} {
+				if err := m.Respond(fmt.Appendf(nil, answer, account)); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if names, err := accountsWithStreams(t.Context(), nc, "old"); err != nil || names["A"] != "APP" {
+			t.Errorf("got %v, %v", names, err)
+		}
+	})
 }
