@@ -20,8 +20,8 @@ A program in the system account can send the same requests to any surviving serv
   $JS.API.META.RESCUE       with {"quorum_needed": 1} rescues the catalog, and removes all unreachable servers. With "account" and "stream"
                             as well, it rescues one stream whose missing servers have been removed or replaced.
 
-quorum_needed may be from 1 to a majority of the former members. If fewer are reachable, the request is refused with error 10224.
-A rescue can take up to 40 seconds.`
+quorum_needed may be from 1 to a majority of the former voters, plus the "standbys" of the plan. If fewer are reachable, the request is
+refused with error 10224. A rescue can take up to 40 seconds.`
 
 func rescueCommand() *cobra.Command {
 	var server connect.Settings

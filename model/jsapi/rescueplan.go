@@ -26,6 +26,10 @@ type RescuePlan struct {
 	CatalogLeader bool     `json:"catalog_leader"`
 	Voters        int      `json:"voters"`
 	Survivors     []string `json:"survivors"`
+	// Standbys names the reachable servers that follow the catalog without a vote. They can rescue it too.
+	Standbys []string `json:"standbys,omitempty"`
+	// Majority says whether the Survivors can elect a leader. While votes change, their number does not tell. Releases before 0.15.0 omit it.
+	Majority *bool `json:"majority,omitempty"`
 	// Missing are the servers that cannot be reached, including former members.
 	Missing []MissingServer `json:"missing,omitempty"`
 	// Disagreeing names the reachable servers that reach a different set of servers, or that do not answer. If there are any, a missing

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/disk/memfs"
 	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/engine"
@@ -182,28 +183,178 @@ func TestAnyMachineMayFailWhileAReplicaMovesWithinOne(t *testing.T) {
 	}
 }
 
-func TestAJointConfigurationIsRescued(t *testing.T) {
-	for _, survivors := range [][]int{{1}, {0, 3}, {1, 3}} {
-		m := movingStream(t)
-		m.awaitJoint()
-		for i := range m.rigs {
-			if !slices.Contains(survivors, i) {
-				m.kill(i)
-			}
+// keepOnly kills all other servers, and waits until the survivors have noticed.
+func (m *machines) keepOnly(survivors ...int) {
+	for i := range m.rigs {
+		if !slices.Contains(survivors, i) && !m.down[i] {
+			m.kill(i)
 		}
-		m.run(60)
-		last := survivors[len(survivors)-1] // n4 has no vote in the catalog
-		r := m.rigs[last]
+	}
+	m.run(60)
+}
+
+// rescue rescues the catalog or the stream S through a server. The rescuer must need only one election.
+func (m *machines) rescue(server int, group ident.Group, quorum int) {
+	m.t.Helper()
+	request := fmt.Sprintf(`{"quorum_needed":%d}`, quorum)
+	if group != meta.Group {
+		request = fmt.Sprintf(`{"quorum_needed":%d,"account":"APP","stream":"S"}`, quorum)
+	}
+	r := m.rigs[server]
+	if r.out[1] == nil {
 		r.open(1, `"user":"sys","pass":"p"`)
 		r.send(1, "SUB answer 1\r\n")
-		for _, request := range []string{`{"quorum_needed":1}`, `{"quorum_needed":1,"account":"APP","stream":"S"}`} {
-			r.pub(1, rescueSubject, "answer", request)
-			m.runUntil("the rescue ends", func() bool { return strings.Contains(r.out[1].String(), "MSG answer") })
-			if got := r.read(1); !strings.Contains(got, `"new_quorum"`) {
-				t.Fatalf("%s with the servers %v: %s", request, survivors, got)
-			}
-		}
-		m.run(60)
-		m.asker("app", last)("S", "x", `"seq":2`)
 	}
+
+	own := r.replica(group)
+	before := own.Term()
+	r.pub(1, rescueSubject, "answer", request)
+	m.runUntil("the rescue ends", func() bool { return strings.Contains(r.out[1].String(), "MSG answer") })
+	if got := r.read(1); !strings.Contains(got, `"new_quorum"`) || own.Term() != before+1 {
+		m.t.Fatalf("%s took %d terms: %s", request, own.Term()-before, got)
+	}
+}
+
+// In the catalog, n4 is on standby. In the stream, n1 is outgoing and n4 is incoming.
+func TestAJointConfigurationIsRescued(t *testing.T) {
+	for _, survivors := range [][]int{{1}, {0, 3}, {1, 3}, {0}, {3}} {
+		t.Run(fmt.Sprint(survivors), func(t *testing.T) {
+			m := movingStream(t)
+			m.awaitJoint()
+			m.keepOnly(survivors...)
+			last := survivors[len(survivors)-1]
+			m.rescue(last, meta.Group, len(survivors))
+			m.rescue(last, meta.FirstGroup, 1)
+			m.run(60)
+			m.asker("app", last)("S", "x", `"seq":2`)
+		})
+	}
+}
+
+func TestAReplicaThatHasJustLostItsVoteRescuesItsStream(t *testing.T) {
+	m := movingStream(t)
+	m.runUntil("n1 has lost its vote", func() bool { return !m.rigs[0].replica(meta.FirstGroup).Votes() })
+	m.keepOnly(0)
+	m.rescue(0, meta.Group, 1)
+	m.rescue(0, meta.FirstGroup, 1)
+	m.run(100)
+	m.asker("app", 0)("S", "x", `"seq":2`)
+
+	// The move ends as soon as there is a server for it.
+	m.start('b', "")
+	m.runUntil("the stream has moved", func() bool {
+		own := m.rigs[4].replica(meta.FirstGroup)
+		return own != nil && own.SoleVoter() && own.Serving()
+	})
+	m.asker("app", 4)("S", "x", `"seq":3`)
+}
+
+// withStandbys returns a cluster in which n4 and n5 have no vote in the catalog, and n4 has the only replica of the stream S.
+func withStandbys(t *testing.T) *machines {
+	m := newMachines(t, "abc", 0)
+	for range 2 {
+		m.start('a', "")
+		m.run(40)
+	}
+	app := m.asker("app", 3)
+	app("$JS.API.STREAM.CREATE.S", `{"name":"S","placement":{"tags":["n4"]}}`, `"created"`)
+	app("S", "x", `"seq":1`)
+	m.run(60)
+	return m
+}
+
+func TestAStandbyRescuesTheCatalog(t *testing.T) {
+	for _, survivors := range [][]int{{3}, {3, 4}, {0, 3}, {0, 3, 4}} {
+		t.Run(fmt.Sprint(survivors), func(t *testing.T) {
+			m := withStandbys(t)
+			m.kill(0) // so that only the standbys know of T
+			m.run(60)
+			m.asker("app", 3)("$JS.API.STREAM.CREATE.T", `{"name":"T","placement":{"tags":["n4"]}}`, `"created"`)
+			m.keepOnly(survivors...)
+			if survivors[0] == 0 {
+				m.restart(0)
+				m.run(60)
+			}
+
+			plan, _ := m.rescuePlan(3)
+			if len(plan.Survivors)+len(plan.Standbys) != len(survivors) || plan.Majority == nil || *plan.Majority {
+				t.Errorf("the plan is %+v", plan)
+			}
+			m.rescue(3, meta.Group, len(survivors))
+			m.run(60)
+
+			// The votes must be in the log, because a restart forgets what the rescue has told Raft.
+			for _, i := range survivors {
+				m.kill(i)
+			}
+			for _, i := range survivors {
+				m.restart(i)
+				clear(m.rigs[i].out)
+			}
+			m.run(100)
+			app := m.asker("app", 3)
+			app("$JS.API.STREAM.CREATE.U", `{"name":"U"}`, `"created"`)
+			app("S", "x", `"seq":2`)
+			app("T", "x", `"seq":1`)
+			members := m.rigs[3].replica(meta.Group).Members()
+			if len(members) != len(survivors) || slices.ContainsFunc(members, func(m replica.Member) bool { return m.Learner }) {
+				t.Errorf("the members are %v", members)
+			}
+		})
+	}
+}
+
+func TestAStandbyIsUnhealthyWithoutALeader(t *testing.T) {
+	for name, isolate := range map[string]func(m *machines, leader int){
+		"the other voters stop": func(m *machines, leader int) { m.keepOnly(leader, 3, 4) },
+		"the voters do not reach each other": func(m *machines, _ int) {
+			for i := range 9 {
+				m.cut[[2]int{i / 3, i % 3}] = true
+			}
+		},
+		"the standby is cut off": func(m *machines, _ int) {
+			for i := range 4 {
+				m.cut[[2]int{i, 4}], m.cut[[2]int{4, i}] = true, true
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := withStandbys(t)
+			standby := m.rigs[4]
+			m.runUntil("the catalog rests", standby.replica(meta.Group).Quiesced)
+			isolate(m, m.catalogLeader())
+			m.run(80)
+			if health := standby.health(); strings.Contains(health, `"ok"`) {
+				t.Errorf("the standby says %s", health)
+			}
+
+			clear(m.cut)
+			for i := range m.rigs {
+				if m.down[i] {
+					m.restart(i)
+				}
+			}
+			m.run(80)
+			if health := standby.health(); !strings.Contains(health, `"ok"`) {
+				t.Errorf("with a leader, the standby says %s", health)
+			}
+		})
+	}
+}
+
+func TestAStandbyKeepsVotersOnOldVolumesWaiting(t *testing.T) {
+	m := withStandbys(t)
+	old := []*memfs.FS{m.rigs[0].disk.Crash(memfs.KeepAll, 0), m.rigs[1].disk.Crash(memfs.KeepAll, 0)}
+	m.asker("app", 3)("$JS.API.STREAM.CREATE.T", `{"name":"T","placement":{"tags":["n4"]}}`, `"created"`)
+	m.keepOnly(3, 4)
+	for i, volume := range old {
+		m.rigs[i].disk = volume
+		m.rigs[i].config.Seed += 100
+		m.restart(i)
+	}
+	m.run(100)
+	m.restart(2)
+	m.run(200)
+	clear(m.rigs[2].out)
+	m.asker("app", 2)("$JS.API.STREAM.NAMES", "", `["S","T"]`)
 }

@@ -5,6 +5,10 @@ import (
 	"slices"
 	"testing"
 
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
 	"weir/node/replica/raftwire"
 	"weir/spec/gate"
 	"weir/spec/ident"
@@ -102,4 +106,49 @@ func TestUnfitJointChangesAreRefused(t *testing.T) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
+}
+
+// TestARescueLeavesRaftWithTheLoggedMembers lets each member begin a rescue with each set of survivors, and interrupts it after each of
+// the changes that an earlier leader may have left in the log.
+func TestARescueLeavesRaftWithTheLoggedMembers(t *testing.T) {
+	changes := []Change{{Kind: LeaveJoint}, {Kind: Remove, Member: moving[2]}, {Kind: Promote, Member: moving[4]}, {Kind: Remove, Member: moving[0]}}
+	for _, self := range moving {
+		for set := range 1 << len(moving) {
+			survivors := []ident.Server{self.Server}
+			for i, m := range moving {
+				if set>>i&1 == 1 {
+					survivors = append(survivors, m.Server)
+				}
+			}
+			for n := range len(changes) + 1 {
+				r := bareRescue(t, self.ID)
+				r.Begin(survivors)
+				for _, c := range changes[:n] {
+					r.applyChange(c, c.toRaft(), 2)
+					if _, votes := r.node.raw.Status().Config.Voters[0][self.ID]; votes != HasMember(r.members.list, self.ID) {
+						t.Fatalf("rescuer %d with %v: after %v, Raft has %v", self.ID, survivors, c, r.node.raw.Status().Config)
+					}
+				}
+				r.End()
+				inRaft := (&tracker.ProgressTracker{Config: r.node.raw.Status().Config}).ConfState()
+				if err := inRaft.Equivalent(confState(r.members.list)); err != nil {
+					t.Fatalf("rescuer %d with %v, after %d changes: %v", self.ID, survivors, n, err)
+				}
+			}
+		}
+	}
+}
+
+// bareRescue returns the Rescue of one of the moving members, without the rest of its replica.
+func bareRescue(t *testing.T, self uint64) *Rescue {
+	store := raft.NewMemoryStorage()
+	start := &pb.SnapshotMetadata{Index: new(uint64(1)), Term: new(uint64(1)), ConfState: confState(moving)}
+	if err := store.ApplySnapshot(&pb.Snapshot{Metadata: start}); err != nil {
+		t.Fatal(err)
+	}
+	raw, err := raft.NewRawNode(&raft.Config{ID: self, ElectionTick: 10, HeartbeatTick: 1, Storage: store, MaxInflightMsgs: 1, Logger: quiet{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Rescue{node: &raftNode{raw: raw}, members: &membership{self: self, list: moving}}
 }

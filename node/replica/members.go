@@ -121,6 +121,9 @@ func (r *Replica) Joined() bool {
 	return ok && !m.Joining()
 }
 
+// OnStandby reports whether this replica is a learner that has caught up once, and waits for no vote.
+func (r *Replica) OnStandby() bool { return r.Joined() && !r.Votes() }
+
 // MembersSettled reports whether this leader and a majority of the voters would know the current membership after a restart. Only
 // then may a removed replica be deleted; until then the others might need its vote.
 func (r *Replica) MembersSettled() bool {
@@ -180,14 +183,7 @@ func (r *Replica) knowsMembers(id uint64) bool {
 func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	cc, change, err := parseChange(e.GetData())
 	assert.True(err == nil, "a committed membership change can be decoded", e.GetIndex())
-	r.Rescue.countLost() // the change was validated against the logged membership
-	if change.Kind == MergeJoint {
-		r.node.mergeJoint(r.members.list)
-	} else {
-		r.node.ApplyConfChange(cc)
-	}
-	r.members.apply(change, e.GetIndex())
-	r.Rescue.ignoreLost()
+	r.Rescue.applyChange(change, cc, e.GetIndex())
 	if change.Kind == Remove && change.Member.ID == r.transfer.successor {
 		r.transfer = leaderTransfer{} // no timeout would end it if this leaves a sole member, which does not tick
 	}

@@ -40,6 +40,7 @@ type raftNode struct {
 	raw             *raft.RawNode
 	electionTimeout *int // inside raw; nil without Config.Pin
 	bypass          bypass
+	silentTicks     int // since the last message of a leader
 }
 
 // start creates the RawNode, in place of any earlier one.
@@ -78,7 +79,14 @@ func (n *raftNode) current() *raft.RawNode {
 	return n.raw
 }
 
-func (n *raftNode) Step(m *pb.Message) error                 { return n.current().Step(m) }
+// Step passes a message to the library.
+func (n *raftNode) Step(m *pb.Message) error {
+	if kind := m.GetType(); (kind == pb.MsgApp || kind == pb.MsgHeartbeat || kind == pb.MsgSnap) && m.GetTerm() >= n.status.term {
+		n.silentTicks = 0
+	}
+	return n.current().Step(m)
+}
+
 func (n *raftNode) Campaign() error                          { return n.current().Campaign() }
 func (n *raftNode) ForgetLeader() error                      { return n.current().ForgetLeader() }
 func (n *raftNode) TransferLeader(to uint64)                 { n.current().TransferLeader(to) }
@@ -107,6 +115,7 @@ func (n *raftNode) Tick() {
 		}
 		*n.electionTimeout = n.config.Pin(n.status.term, role)
 	}
+	n.silentTicks++
 	raw.Tick()
 }
 

@@ -24,6 +24,9 @@ type assessment struct {
 
 func assess(plan *jsapi.RescuePlan) *assessment {
 	a := &assessment{RescuePlan: plan, catalog: 2*len(plan.Survivors) <= plan.Voters}
+	if plan.Majority != nil {
+		a.catalog = !*plan.Majority
+	}
 	slices.SortFunc(plan.Missing, func(x, y jsapi.MissingServer) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.ID, y.ID))
 	})
@@ -64,6 +67,11 @@ func assess(plan *jsapi.RescuePlan) *assessment {
 		}
 	}
 	return a
+}
+
+// remaining names the reachable servers that have the catalog, with or without a vote.
+func (a *assessment) remaining() []string {
+	return slices.Sorted(slices.Values(slices.Concat(a.Survivors, a.Standbys)))
 }
 
 // atRisk returns the waiting streams that have a replica on a server to give up. That replica may have their newest messages.

@@ -120,10 +120,10 @@ func (r *Rescue) confirm(ctx context.Context, a *assessment) error {
 func (r *Rescue) rescueCatalog(ctx context.Context, a *assessment) error {
 	r.say("Rescuing the catalog...")
 	// With this quorum the servers refuse if another survivor has just failed.
-	if err := r.Cluster.Rescue(ctx, jsapi.RescueRequest{QuorumNeeded: len(a.Survivors)}); err != nil {
+	if err := r.Cluster.Rescue(ctx, jsapi.RescueRequest{QuorumNeeded: len(a.remaining())}); err != nil {
 		return fmt.Errorf("the catalog was not rescued: %w; see `weir help lost-majority`", err)
 	}
-	r.say("The catalog continues on %s.", strings.Join(a.Survivors, ", "))
+	r.say("The catalog continues on %s.", strings.Join(a.remaining(), ", "))
 	return nil
 }
 

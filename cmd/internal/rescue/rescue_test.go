@@ -41,6 +41,9 @@ func (f *fakeCluster) Rescue(_ context.Context, request jsapi.RescueRequest) err
 	f.requests = append(f.requests, fmt.Sprintf("rescue %q by %d", request.Stream, request.QuorumNeeded))
 	if request.Stream == "" {
 		f.plan.CatalogLeader, f.plan.Voters = true, len(f.plan.Survivors)
+		if f.plan.Majority != nil {
+			f.plan.Majority = new(true)
+		}
 		for i := range f.plan.Missing {
 			f.plan.Missing[i].Removed, f.plan.Missing[i].Gone = true, true
 		}
@@ -158,6 +161,21 @@ func TestRescue(t *testing.T) {
 				return nil
 			},
 			says: []string{"nothing to rescue", "AUDIT"},
+		},
+		"only standbys survive": {
+			prepare: func(f *fakeCluster) io.Reader {
+				f.plan.Survivors, f.plan.Standbys, f.plan.Majority = nil, f.plan.Survivors, new(false)
+				return nil
+			},
+			requests: []string{catalog, orders},
+			says:     []string{"Surviving servers: n1, n2", "no vote in it: n1, n2", "The catalog continues on n1, n2."},
+		},
+		"most voters survive, but no joint majority": {
+			prepare: func(f *fakeCluster) io.Reader {
+				f.plan.Voters, f.plan.Survivors, f.plan.Majority = 5, []string{"n1", "n2", "n5"}, new(false)
+				return nil
+			},
+			requests: []string{`rescue "" by 3`, orders},
 		},
 		"a majority without a leader": {
 			prepare: func(f *fakeCluster) io.Reader { f.plan.Voters = 3; return nil },

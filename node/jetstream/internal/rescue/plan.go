@@ -72,15 +72,20 @@ func (r *Rescuer) describeCatalog(plan *jsapi.RescuePlan, online []ident.Server)
 	}
 	for _, m := range g.Replica.Members() {
 		known = append(known, m.Server)
-		if m.Learner {
-			continue
+		if !m.Learner {
+			plan.Voters++
 		}
-		plan.Voters++
-		if slices.Contains(online, m.Server) {
+		switch {
+		case m.Joining() || !slices.Contains(online, m.Server):
+		case m.Learner:
+			plan.Standbys = append(plan.Standbys, r.name(m.Server))
+		default:
 			plan.Survivors = append(plan.Survivors, r.name(m.Server))
 		}
 	}
 	slices.Sort(plan.Survivors)
+	slices.Sort(plan.Standbys)
+	plan.Majority = new((&order{View: meta.View{Online: online}}).hasQuorum(g.Replica))
 
 	slices.Sort(known)
 	for _, id := range slices.Compact(known) {

@@ -62,6 +62,8 @@ type report struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 	Votes int    `json:"votes"`
+	// Standby is set for a member without a vote that has caught up once. It can take over like a voter.
+	Standby bool `json:"standby,omitempty"`
 	// Lost is set by the server that was to take over a stream whose only replica is gone; see multiraft.Groups.Lost.
 	Lost bool `json:"lost,omitempty"`
 	// Replica answers order.Describe. It is nil unless the server runs a replica of the stream.
@@ -70,11 +72,19 @@ type report struct {
 	server ident.Server
 }
 
+// rank orders servers with equal logs by their fitness to take over. It is 0 for a server that cannot.
+func (p *report) rank() int {
+	if p.Standby {
+		return 1
+	}
+	return 2 * p.Votes
+}
+
 func refusal(reason string) *jsapi.RescueResponse {
 	return &jsapi.RescueResponse{Response: jsapi.Response{Error: jsapi.CodeClusterRescue.With(reason)}}
 }
 
-// Coordinate rescues a group if at least quorum of its voters are online in the view, and calls done with the outcome.
+// Coordinate rescues a group if at least quorum of its voters and standbys are online in the view, and calls done with the outcome.
 func (r *Rescuer) Coordinate(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse)) {
 	o := order{Group: group, View: *view, Quorum: quorum}
 	reports, open := make([]report, len(o.View.Online)), len(o.View.Online)
@@ -108,12 +118,12 @@ func (r *Rescuer) appoint(o order, reports []report, done func(*jsapi.RescueResp
 		return
 	}
 	best := slices.MaxFunc(reports, func(a, b report) int {
-		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.Votes, b.Votes))
+		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.rank(), b.rank()))
 	})
 	switch {
 	case best.Index == 0:
 		done(refusal("raft: log is empty"))
-	case best.Votes == 0:
+	case best.rank() == 0:
 		done(refusal(fmt.Sprintf("server %s has the most recent log but no vote; stop it to continue from an older log", r.name(best.server))))
 	default:
 		o.TakeOver = true

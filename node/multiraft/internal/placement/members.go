@@ -167,6 +167,7 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 		},
 		Zones: c.zones(), Rescuing: own.Rescuing(),
 	}
+	m.SelfPromoted = votes(m.Have, m.Self) && !votes(own.Members(), m.Self)
 	if group == catalog {
 		m.Bootstrap = &Formation{Formed: c.env.Catalog().Formed(), Founders: c.Bootstrap.founders()}
 	} else {

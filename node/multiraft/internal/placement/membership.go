@@ -37,6 +37,8 @@ type Membership struct {
 	Zones Zones
 	// Rescuing says that the leader ignores the votes of lost servers.
 	Rescuing bool
+	// SelfPromoted says that the leader is a learner by the log, and votes only because it is rescuing the group.
+	SelfPromoted bool
 }
 
 // Formation says how far the bootstrap of the catalog has got.
@@ -92,6 +94,10 @@ func (g *Membership) Next() Step {
 	if replica.Joint(g.Have) {
 		return g.leaveJoint()
 	}
+	if g.SelfPromoted {
+		// This comes first, even if the leader is not wanted, because the log may have no other voter that survives.
+		return Step{Kind: Promote, Member: g.Have[slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == g.Self })]}
+	}
 	if m := g.removableFirst(); m != nil {
 		return g.remove(*m)
 	}
@@ -100,6 +106,7 @@ func (g *Membership) Next() Step {
 		switch {
 		case at < 0 && g.Bootstrap != nil && !g.Online(w.Server):
 			// Add it once its server is online.
+		case at < 0 && g.givenUp(w):
 		case at < 0:
 			w.Learner = true
 			return Step{Kind: Add, Member: w}
@@ -161,7 +168,7 @@ func (g *Membership) mayShrink() bool { return !g.AllDamaged && (g.complete() ||
 func (g *Membership) removableFirst() *replica.Member {
 	for i := range g.Have {
 		m := &g.Have[i]
-		if replica.HasMember(g.Want, m.ID) || m.ID == g.Self {
+		if replica.HasMember(g.Want, m.ID) && !g.givenUp(*m) || m.ID == g.Self {
 			continue
 		}
 		replaced := slices.ContainsFunc(g.Want, func(w replica.Member) bool { return w.Server == m.Server })
@@ -170,6 +177,12 @@ func (g *Membership) removableFirst() *replica.Member {
 		}
 	}
 	return nil
+}
+
+// givenUp reports whether a rescue has to remove a member even if it is wanted. A stream's placement goes on naming lost servers while
+// there is no other server for it, except the one that it was leaving.
+func (g *Membership) givenUp(m replica.Member) bool {
+	return g.Rescuing && !g.Online(m.Server) && g.MayReturn != nil && !g.MayReturn(m.Server)
 }
 
 // needs reports whether an offline voter keeps its vote: it may only be restarting, and nobody is ready to take its place.

@@ -64,7 +64,7 @@ type Env interface {
 type Replica interface {
 	ID() uint64
 	Members() []replica.Member
-	// EffectiveMembers is like Members, but members whose votes a rescue ignores are learners.
+	// EffectiveMembers is like Members, but members whose votes a rescue ignores are learners, and the rescuer is a voter.
 	EffectiveMembers() []replica.Member
 	// Rescuing reports whether a rescue is in progress.
 	Rescuing() bool

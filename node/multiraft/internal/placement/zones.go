@@ -36,7 +36,7 @@ func (c *Controller) zones() Zones {
 	return func(id ident.Server) string { return known.Zone(id, c.config.UniqueTag) }
 }
 
-// largest returns a zone with the most voters, their number, and the numbers of the other voters and of all zones with a voter.
+// largest returns a zone with the most voters, their number, and the numbers of the other voters and of the named zones with a voter.
 func (z Zones) largest(members []replica.Member) (zone string, inside, outside, zones int) {
 	votes := map[string]int{}
 	total := 0
@@ -50,6 +50,7 @@ func (z Zones) largest(members []replica.Member) (zone string, inside, outside, 
 			zone, inside = own, votes[own]
 		}
 	}
+	delete(votes, "")
 	return zone, inside, total - inside, len(votes)
 }
 
@@ -62,8 +63,8 @@ func (z Zones) safe(members []replica.Member) bool {
 // zonesMin is the least number of zones over which a group can survive the loss of one.
 const zonesMin = 3
 
-// limitVotes turns the last members of the largest zone into learners, until that zone has fewer than half of the votes. It leaves servers
-// without a zone alone, because they may only be waiting for the restart that gives them their tags.
+// limitVotes turns the last members of the largest zone into learners, until that zone has fewer than half of the votes. Servers without
+// a zone keep their votes and are no third zone, because they may only be waiting for the restart that gives them their tags.
 func (z Zones) limitVotes(members []replica.Member) {
 	zone, inside, outside, zones := z.largest(members)
 	if zone == "" || zones < zonesMin {
@@ -91,9 +92,10 @@ func (g *Membership) switched(members ...replica.Member) []replica.Member {
 	return after
 }
 
-// exposes reports whether the group survives the loss of any zone, now and at its placement, but would not if these votes changed.
+// exposes reports whether the group survives the loss of any zone, now and at its placement, but would not if these votes changed. A
+// group whose wanted members are all damaged has to accept that, because no voter may leave until a new one is intact and votes.
 func (g *Membership) exposes(members ...replica.Member) bool {
-	return g.Zones != nil && g.Zones.safe(g.Have) && g.Zones.safe(g.Want) && !g.Zones.safe(g.switched(members...))
+	return g.Zones != nil && !g.AllDamaged && g.Zones.safe(g.Have) && g.Zones.safe(g.Want) && !g.Zones.safe(g.switched(members...))
 }
 
 // dueSwitches returns the members whose votes should change and can: learners that have caught up, and voters that are not wanted as such.
@@ -124,6 +126,7 @@ func (g *Membership) jointStep() (Step, bool) {
 		var choices [][]replica.Member
 		switch {
 		case !first.Learner && !g.mayShrink():
+		case !first.Learner && replica.HasMember(g.Want, first.ID) && !g.maySpareVotes():
 		case g.exposes(first):
 			for _, second := range due {
 				choices = append(choices, []replica.Member{first, second}) // with itself, it still exposes the group
@@ -139,6 +142,11 @@ func (g *Membership) jointStep() (Step, bool) {
 		}
 	}
 	return Step{}, false
+}
+
+// maySpareVotes reports whether all wanted voters vote and are online. Until then, a vote too many in one zone makes up for a missing one.
+func (g *Membership) maySpareVotes() bool {
+	return g.complete() && !slices.ContainsFunc(g.Want, func(w replica.Member) bool { return !w.Learner && !g.Online(w.Server) })
 }
 
 // leaveJoint returns the next step of a group in a joint configuration.

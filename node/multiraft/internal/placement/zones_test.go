@@ -97,7 +97,8 @@ func TestAVoteStaysWhileItMayBeNeeded(t *testing.T) {
 	}{
 		"all is well":                    {func(*story) {}, EnterJoint},
 		"the successor lags":             {func(s *story) { s.late = []uint64{4} }, Wait},
-		"the wanted members are damaged": {func(s *story) { s.group.AllDamaged = true }, Wait},
+		"the wanted members are damaged": {func(s *story) { s.group.AllDamaged = true }, Promote},
+		"they are damaged, and all vote": {func(s *story) { s.group.AllDamaged, s.group.Have = true, membersOf(0b1111) }, Wait},
 		"the others have not answered":   {func(s *story) { s.group.Since = 101 }, Wait},
 	} {
 		s := &story{}
@@ -111,7 +112,8 @@ func TestAVoteStaysWhileItMayBeNeeded(t *testing.T) {
 
 func TestVotesAreLimitedOnlyWhereThatHelps(t *testing.T) {
 	for zones, want := range map[string]string{
-		"abc": "abc", "abca": "abc.", "aaabc": "a..bc", "abcab": "abcab", "aaabbc": "aa.bbc", "aaabb": "aaabb", "---bc": "---bc", "aab-": "a.b-",
+		"abc": "abc", "abca": "abc.", "aaabc": "a..bc", "abcab": "abcab", "aaabbc": "aa.bbc", "aaabb": "aaabb", "---bc": "---bc",
+		"aab-": "aab-", "aaab-": "aaab-", "aaabc-": "aa.bc-",
 	} {
 		members, got := membersOf(1<<len(zones)-1), []byte(zones)
 		Zones(func(s ident.Server) string { return map[bool]string{true: zones[s-1 : s]}[zones[s-1] != '-'] }).limitVotes(members)
@@ -122,6 +124,35 @@ func TestVotesAreLimitedOnlyWhereThatHelps(t *testing.T) {
 		}
 		if string(got) != want {
 			t.Errorf("%s: the voters are %s, want %s", zones, got, want)
+		}
+	}
+}
+
+// The servers 1, 4 and 7 share a zone. Server 3 brings the third zone, after which 4 and 7 are to stand by.
+func TestNobodyStandsByUntilTheThirdZoneVotes(t *testing.T) {
+	for name, c := range map[string]struct {
+		learner bool
+		story   story
+		voters  int
+	}{
+		"all is well":             {true, story{}, 3},
+		"it lags":                 {true, story{late: []uint64{3}}, 4},
+		"it fails as a learner":   {true, story{away: []ident.Server{3}}, 4},
+		"it fails after its vote": {false, story{away: []ident.Server{3}}, 5},
+	} {
+		s, have, want := &c.story, membersOf(0b1001111), membersOf(0b1001111)
+		have[2].Learner = c.learner
+		Zones(threeZones).limitVotes(want)
+		g := &s.group
+		*g = Membership{
+			Self: 1, Have: have, Want: want, Commit: 100, Progress: s.progress, Online: s.online, Zones: threeZones,
+			Bootstrap: &Formation{Formed: true}, MayReturn: func(ident.Server) bool { return true },
+		}
+		for range 10 {
+			carryOutJoint(g, g.Next())
+		}
+		if _, inside, outside, _ := g.Zones.largest(g.Have); inside+outside != c.voters {
+			t.Errorf("%s: the members are %v, want %d voters", name, g.Have, c.voters)
 		}
 	}
 }

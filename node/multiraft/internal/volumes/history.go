@@ -115,7 +115,8 @@ func (h groupHistory) Dispensable() bool {
 		}
 	}
 	for server, r := range h.reports { // order-free: fills a map
-		if h.group().positionIn(r.committed).Index > 0 {
+		standsBy := func(m replica.Member) bool { return m.Server == server && m.Learner && !m.Joining() }
+		if h.group().positionIn(r.committed).Index > 0 && !slices.ContainsFunc(h.group().Replica.Members(), standsBy) {
 			voters[server] = true
 		}
 	}
