@@ -62,6 +62,21 @@ func readableCounts(p *plan.Plan) []int {
 	})
 }
 
+// forwardableCounts returns those of the counts that a server can forward to a leader in two seconds, which is half of the time that an
+// answer may take. Two buggify sites let a server forward only a few messages in each round trip.
+func forwardableCounts(p *plan.Plan, counts []int) []int {
+	throttled := slices.Contains(p.Buggify, "narrow-window") || slices.Contains(p.Buggify, "keep-few-copies")
+	if p.Nodes <= 1 || !throttled {
+		return counts
+	}
+
+	// The round trip to the leader includes that from the leader to a follower, and a sync.
+	const messagesPerTrip, burstMicros = 3, 2_000_000
+	tripMicros := 4*(p.Cluster.LatencyMinMicros+p.Cluster.LatencyMeanMicros) + 2*(p.Disk.SyncMinMicros+p.Disk.SyncMeanMicros)
+	most := max(int(messagesPerTrip*burstMicros/max(tripMicros, 1)), slices.Min(counts))
+	return slices.DeleteFunc(slices.Clone(counts), func(count int) bool { return count > most })
+}
+
 // byteBounds are the corresponding sizes of messages. The sizes that the plan configures are added to them.
 var byteBounds = []int{jetstream.DeliveryUncheckedBytesMax, jetstream.MirrorBytesMax, replica.BatchBytesMax, event.PieceBytesMax}
 
@@ -138,7 +153,7 @@ func (l *boundLoad) steps(r *keyed.Rand) []func(func()) {
 		limit := keyed.Pick(r, requestLimits...)
 		return []func(func()){create, l.probe(limit, limit.max+1), l.probe(limit, limit.max)}
 	case 1:
-		l.count, l.size = keyed.Pick(r, readableCounts(l.plan)...)+r.Between(-1, 1), 8
+		l.count, l.size = keyed.Pick(r, forwardableCounts(l.plan, readableCounts(l.plan))...)+r.Between(-1, 1), 8
 	default:
 		bound := keyed.Pick(r, append([]int{n.BlockBytes, n.SegmentBytes, n.CheckpointBytes, l.plan.Disk.SectorBytes}, byteBounds...)...)
 		l.count, l.size = r.Between(1, 3), max(bound+r.Between(-framingMax, 1), 0)
