@@ -115,6 +115,7 @@ var tamperings = map[string]tampering{
 	"undo-does-not-fit":                    {"answered", func(l *ledger) { l.streams[0].entries = l.streams[0].entries[3:] }},
 	"pinned-site-opens-unlisted-stream":    {"read-by-right", func(l *ledger) { l.upgraded["hub"] = l.streams[0].created }},
 
+	"id-returns-after-its-window": {"deduplicated", eachEntry(func(e *entry) { e.stamp = e.life.from })},
 	"inbox-alone-opens-streams": {"read-by-right", func(l *ledger) {
 		l.rights["bob"][0].step = step{"user", "bob", map[string]string{"subscribe.allow": "[b.x]"}}
 	}},
@@ -204,5 +205,23 @@ func TestExcusesNeedTheirEvidence(t *testing.T) {
 				t.Errorf("the rule %s holds without the evidence too", c.rule)
 			}
 		})
+	}
+}
+
+// Behind a hung disk, the timestamps of a publish and its retry are further apart than the duplicate window is long.
+func TestRetryThatHasWaitedForADiskMustNotBeStored(t *testing.T) {
+	gate.Only(t, "plays a story")
+	// A server that is pinned to the previous version still stores such a retry.
+	v := play(t, parseStory(`site hub pinned
+		stream S0 duplicate_window=5s subjects=[a.*]
+		fault hung-disk
+		publish a.x id=position
+		fault hung-disk for=7s
+		publish a.x id=position`), patiently)
+	if !v.breaks("deduplicated") {
+		t.Fatal("the rule deduplicated holds")
+	}
+	if slices.ContainsFunc(v.messages, func(m *message) bool { return v.windowEndedInOutage(v.streams[0], m) }) {
+		t.Error("the duplicate is put down to an outage")
 	}
 }

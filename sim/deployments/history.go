@@ -38,6 +38,8 @@ type entry struct {
 	bytes    int
 	// rollsUp is set if it has the header Nats-Rollup.
 	rollsUp bool
+	// stamp is its timestamp, at which its duplicate window begins. An outage can come between that time and its storing.
+	stamp time.Time
 	// life is from its storing to its removal.
 	life period
 	// gaps are the times from a removal to the restore that has brought it back.
@@ -192,8 +194,9 @@ func (w witness) historyOf(s evidence.Stream) *history {
 }
 
 // Stored implements evidence.Witness.
-func (w witness) Stored(s evidence.Stream, seq uint64, subject string, header, payload []byte) {
-	e := &entry{seq: seq, subject: subject, life: period{time.Now(), forever}, rollsUp: bytes.Contains(header, []byte("\nNats-Rollup:"))}
+func (w witness) Stored(s evidence.Stream, seq uint64, stamp time.Time, subject string, header, payload []byte) {
+	e := &entry{seq: seq, subject: subject, stamp: stamp, life: period{time.Now(), forever}}
+	e.rollsUp = bytes.Contains(header, []byte("\nNats-Rollup:"))
 	e.bytes = len(subject) + len(header) + len(payload) + overheadBytes
 	fields, _ := nats.DecodeHeadersMsg(header) // without headers, the payload names the message
 	w.record(func() {

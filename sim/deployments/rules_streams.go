@@ -492,19 +492,48 @@ func (v *verdict) wentBackUpstream(s *stream, m *message) bool {
 	})
 }
 
+// shortestWindow is the shortest duplicate window that a story has.
+const shortestWindow = 5 * time.Second
+
+// storedRetries returns the later entries with the id of a message that a stream should have taken for duplicates of the message.
+func (v *verdict) storedRetries(s *stream, m *message) (retries []*entry) {
+	e := s.copies[m.id][0]
+	deadline := e.stamp.Add(shortestWindow - transit)
+	for _, twin := range append(v.twins(m), m) {
+		for _, other := range s.copies[twin.id] {
+			// A retry that waits for a disk gets a late timestamp. It has then been sent in time, and is stored soon after the message.
+			waited := twin.lastSent.Before(deadline) && other.life.from.Sub(e.life.from) < shortestWindow-transit
+			if slices.Index(s.entries, other) > slices.Index(s.entries, e) && (other.stamp.Before(deadline) || waited) {
+				retries = append(retries, other)
+			}
+		}
+	}
+	return retries
+}
+
+// windowEndedInOutage reports whether a stream has stored retries of a message, and all of them only after the duplicate window had ended
+// in an outage of its servers, or in the election after that outage.
+func (v *verdict) windowEndedInOutage(s *stream, m *message) bool {
+	if !m.has("id") || !s.took(m) {
+		return false
+	}
+	end := s.copies[m.id][0].stamp.Add(shortestWindow)
+	unexplained := func(retry *entry) bool {
+		return retry.stamp.Before(end) || !slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, func(down period) bool {
+			return down.widened(0, election).contains(end) && down.widened(0, election).contains(retry.stamp)
+		})
+	}
+	retries := v.storedRetries(s, m)
+	return len(retries) > 0 && !slices.ContainsFunc(retries, unexplained)
+}
+
 // judgeHeaders says what a stream does for the id, the batch or the increment of a client's publish.
 func (v *verdict) judgeHeaders(s *stream, m *message) {
 	e := s.copies[m.id][0]
 	switch {
 	case s.hasInputs() || len(v.ways(s, m)) == 0 || v.restoredSince(s, s.created):
 	case m.has("id"):
-		const shortestWindow = 5 * time.Second
-		repeats := slices.ContainsFunc(append(v.twins(m), m), func(twin *message) bool {
-			return slices.ContainsFunc(s.copies[twin.id], func(other *entry) bool {
-				return other != e && other.life.from.Sub(e.life.from).Abs() < shortestWindow-transit
-			})
-		})
-		v.demand("deduplicated", !repeats || v.mayForget(s, since(s.created)), "%s has the id of %v twice", s.name, m)
+		v.demand("deduplicated", len(v.storedRetries(s, m)) == 0 || v.mayForget(s, since(s.created)), "%s has the id of %v twice", s.name, m)
 	case m.text("batch") == "atomic":
 		v.demand("atomic", !slices.ContainsFunc(m.together, func(member *message) bool { return !v.has(s, member) }),
 			"%s has %v, but not the rest of its batch", s.name, m)

@@ -2,7 +2,11 @@
 // servers have reported, and which connections between servers were up. No client can see all of that in time.
 package evidence
 
-import "weir/model/seqset"
+import (
+	"time"
+
+	"weir/model/seqset"
+)
 
 // Stream names a stream. The site of the hub is "hub".
 type Stream struct{ Site, Account, Name string }
@@ -30,7 +34,8 @@ type Witness interface {
 	// Created says that a stream exists. It comes again if the stream is restored or created anew.
 	Created(s Stream)
 	// Stored says that a stream has stored a message. The witness may keep the slices. The messages of a log entry precede its removals.
-	Stored(s Stream, seq uint64, subject string, header, payload []byte)
+	// stamp is the timestamp of the message. It is earlier than the event if the entry has waited for a disk, a restart or a leader.
+	Stored(s Stream, seq uint64, stamp time.Time, subject string, header, payload []byte)
 	// Removed says that a stream has removed the messages from first to last, or only those among them that are in a set, unless that is nil.
 	Removed(s Stream, first, last uint64, set *seqset.Set)
 	// GaveUp says that a consumer has reached max_deliver for a message.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -154,7 +155,7 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 			if g.hidden != nil {
 				g.hidden[f.Seq] = f
 			} else {
-				o.Stored(g.stream, f.Seq, string(f.Subject), f.Header, f.Payload)
+				o.Stored(g.stream, f.Seq, time.Unix(0, f.Time), string(f.Subject), f.Header, f.Payload)
 			}
 		}
 	}
@@ -186,7 +187,7 @@ func (o *observer) reportExchange(g *observedGroup) {
 			o.Removed(g.stream, last+1, seq-1, nil)
 		}
 		f := g.hidden[seq]
-		o.Stored(g.stream, seq, string(f.Subject), f.Header, f.Payload)
+		o.Stored(g.stream, seq, time.Unix(0, f.Time), string(f.Subject), f.Header, f.Payload)
 		last = seq
 	}
 	o.Removed(g.stream, last+1, math.MaxUint64, nil)
