@@ -300,3 +300,39 @@ func TestFiltersWithoutACommonShapeAreCovered(t *testing.T) {
 		}
 	}
 }
+
+func TestUnnumberedItemsOvertakeTheOthersOnce(t *testing.T) {
+	var inbox Inbox
+	var pipeline Pipeline
+	add := func(subject string, number uint64) {
+		it := &Item{Message: mqtt.Message{Subject: []byte(subject)}}
+		if number != 0 {
+			it.At = marks.Position{Run: 1, Number: number}
+			it.AckPosition = it.At
+		}
+		inbox.Add(it)
+		pipeline.Add(inbox.TakeUnrouted()[0])
+	}
+	var offered []string
+	note := func(it *Item) { offered = append(offered, string(it.Subject)) }
+	offerBatch := func(id uint64) { pipeline.Offer(0, id, func(it *Item, _ uint64) { note(it) }) }
+
+	add("1", 1)
+	add("a", 0)
+	offerBatch(1)
+	add("b", 0)
+	add("2", 2)
+	add("c", 0)
+	add("3", 3)
+	pipeline.OfferUnnumbered(note)
+	pipeline.OfferUnnumbered(note)
+	offerBatch(2)
+	if want := []string{"1", "a", "b", "c", "2", "3"}; !slices.Equal(offered, want) {
+		t.Errorf("the pipeline has offered %v, want %v", offered, want)
+	}
+
+	pipeline.Succeeded(2, 0)
+	if through, _ := inbox.TakeSettled(); through.Number != 3 || !inbox.Empty() || pipeline.HasUnnumbered() {
+		t.Errorf("the items are settled up to %d, and %d bytes are left", through.Number, inbox.Bytes())
+	}
+}

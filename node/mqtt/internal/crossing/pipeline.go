@@ -51,6 +51,8 @@ type Pipeline struct {
 	items    []*Item
 	inFlight int
 	batches  []batch
+	// unnumbered counts the items without a position. None of them is in flight.
+	unnumbered int
 	// inFlightMax bounds inFlight after a failure. At other times it is the constant unlimited.
 	inFlightMax int
 	// retryAt is the monotonic time before which nothing is offered.
@@ -81,6 +83,9 @@ type batch struct {
 func (p *Pipeline) Add(it *Item) {
 	it.retain()
 	p.items = append(p.items, it)
+	if !it.HasPosition() {
+		p.unnumbered++
+	}
 }
 
 // Empty reports whether all items are settled.
@@ -88,6 +93,9 @@ func (p *Pipeline) Empty() bool { return len(p.items) == 0 }
 
 // HasUnoffered reports whether items wait to be offered.
 func (p *Pipeline) HasUnoffered() bool { return p.inFlight < len(p.items) }
+
+// HasUnnumbered reports whether items without a position wait to be offered.
+func (p *Pipeline) HasUnnumbered() bool { return p.unnumbered > 0 }
 
 // HasInFlight reports whether any batch awaits its answer.
 func (p *Pipeline) HasInFlight() bool { return p.inFlight > 0 }
@@ -130,6 +138,7 @@ func (p *Pipeline) Offer(now int64, batchID uint64, offer func(it *Item, batchID
 			predecessor = it.At
 		} else {
 			it.release()
+			p.unnumbered--
 		}
 	}
 
@@ -139,6 +148,28 @@ func (p *Pipeline) Offer(now int64, batchID uint64, offer func(it *Item, batchID
 	if len(awaiting) > 0 {
 		p.addBatch(batch{id: batchID, count: len(awaiting)}, now)
 	}
+}
+
+// OfferUnnumbered calls offer for each item without a position, oldest first, and settles those items. They overtake
+// the others, which stay as they are. Due need not be true.
+func (p *Pipeline) OfferUnnumbered(offer func(it *Item)) {
+	// The search begins at the end, so that it does not pass a long backlog again for each new item.
+	start := len(p.items)
+	for p.unnumbered > 0 {
+		start--
+		if !p.items[start].HasPosition() {
+			p.unnumbered--
+		}
+	}
+
+	for _, it := range p.items[start:] {
+		if !it.HasPosition() {
+			offer(it)
+			it.release()
+		}
+	}
+	staying := slices.DeleteFunc(p.items[start:], func(it *Item) bool { return !it.HasPosition() })
+	p.items = p.items[:start+len(staying)]
 }
 
 // lastInFlight returns the position of the last item in flight. If none is in flight, it returns the zero position: all

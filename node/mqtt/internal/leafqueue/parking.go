@@ -18,7 +18,7 @@ import (
 //
 // While any message is parked for a stream, all later ones have to be parked too. A stream recognizes repetitions by
 // the highest number that it has stored. If 7 were parked and 8 went to the stream directly, the stream would later
-// skip 7.
+// skip 7. A message at QoS 0 has no such number, so it does go to the stream directly.
 //
 // Under steady traffic, the parked queue might then never be empty, and the detour would last for ever. So the pipeline
 // to the stream takes a short break now and then:
@@ -154,14 +154,12 @@ func (p *streamPipeline) hasRoomToPark() bool {
 	return !queueIsFull
 }
 
-// parkBatch submits the next batch to the stream's queue of parked messages.
+// parkBatch submits the next batch to the stream's queue of parked messages. All messages of the pipeline must have a
+// position; see publishQoS0.
 func (p *streamPipeline) parkBatch() {
 	ps := p.owner
 	args := &mqtt.LeafArgs{Stream: p.queueName}
 	p.Offer(p.now(), p.server.batches.newID(), func(it *crossing.Item, batchID uint64) {
-		if !it.HasPosition() {
-			return // a message at QoS 0 is not worth keeping
-		}
 		// The header keeps the position, so that the stream can still tell a repetition when a parkedReader offers the
 		// message. It also names the message before this one, without which the table does not park it.
 		ps.header = it.Offer.AppendHeader(ps.header[:0], it.Header)
