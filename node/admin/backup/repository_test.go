@@ -54,6 +54,72 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 	})
 }
 
+// backUpEachMinute makes some runs that keep the points of one second, and returns the points that remain.
+func (s *site) backUpEachMinute(r *points.Repository, runs int) []uint64 {
+	for range runs {
+		time.Sleep(time.Minute)
+		check(s.backup(r, time.Second))
+	}
+	return must(r.Numbers(s.ctx))
+}
+
+func TestLastStreamsOutlastTheirDeletion(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		for _, name := range []string{"A", "B"} {
+			s.create(name, `"subjects":["`+name+`"]`)
+			s.publish(name, "real")
+		}
+		check(s.backup(r, 0))
+		check(errors.Join(s.call("STREAM.DELETE.A", `{}`), s.call("STREAM.DELETE.B", `{}`)))
+		s.backUpEachMinute(r, 3)
+		s.PowerCut()
+		if got := s.backUpEachMinute(r, 2); !slices.Equal(got, []uint64{1, 2}) {
+			t.Fatalf("the points are %v, want the one with the streams and an empty one", got)
+		}
+		s.expect(t, "point 2 of", ": 0 streams", "still has no streams")
+
+		// A run between the restores of the two streams must not take the second one away.
+		check(s.restore(r, 1, "", "A"))
+		s.backUpEachMinute(r, 1)
+		check(s.restore(r, 1, "", "B"))
+		if got := s.backUpEachMinute(r, 2); !slices.Equal(got, []uint64{4, 5}) {
+			t.Errorf("after the restore, the points are %v", got)
+		}
+	})
+}
+
+func TestPointsOfAnAccountThatIsEmptyOnPurposeExpire(t *testing.T) {
+	for name, history := range map[string]func(*site, *points.Repository){
+		"it never had a stream": func(s *site, r *points.Repository) { s.backUpEachMinute(r, 3) },
+		"its streams are temporary": func(s *site, r *points.Repository) {
+			for range 3 {
+				s.create("S", `"subjects":["s"]`)
+				s.backUpEachMinute(r, 1)
+				check(s.call("STREAM.DELETE.S", `{}`))
+				s.backUpEachMinute(r, 2)
+			}
+		},
+		"the operator says so": func(s *site, r *points.Repository) {
+			s.create("S", `"subjects":["s"]`)
+			s.backUpEachMinute(r, 1)
+			check(s.call("STREAM.DELETE.S", `{}`))
+			s.backUpEachMinute(r, 2)
+			options := s.options(time.Second)
+			options.SameOrigin = true
+			check(runAndCollect(s.ctx, r, options))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+				history(s, r)
+				if got := s.backUpEachMinute(r, 2); got[0] < 3 {
+					t.Errorf("the points are %v", got)
+				}
+			})
+		})
+	}
+}
+
 func TestRunWithoutAPointIsNoSuccessForTheAlert(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
 		file := filepath.Join(t.TempDir(), "backup.prom")
