@@ -189,6 +189,9 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):
 		return now.concludePush(a)
 	}
+	if err := now.checkRevival(a); err != nil {
+		return account, "", fmt.Errorf("jwt update resulted in error - %w", err)
+	}
 	// The other resolvers only hear of what has been accepted elsewhere, and must not miss the revocations in it.
 	if err := checkMappings(a); err != nil && t.Dir != "" && t.URL == "" {
 		return account, "", fmt.Errorf("jwt validation failed - %w", err)

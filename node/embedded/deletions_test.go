@@ -82,6 +82,42 @@ func TestPreloadedAccountStaysDeletedUntilItIsPushedOrSignedAgain(t *testing.T) 
 	}
 }
 
+func TestOlderJWTDoesNotReviveADeletedAccount(t *testing.T) {
+	c := newTenancy()
+	text := c.config(fullResolver)
+	s := newTestServer(t, true).start(text)
+	latest := issuedAt(c.account.claims, c.signer, time.Unix(150, 0))
+	c.push(s, latest)
+	c.deleteAt(s)
+
+	for _, when := range []string{"after the deletion", "after a restart"} {
+		if response := c.push(s, c.signed); !strings.Contains(response, "older than the jwt of the deleted account") {
+			t.Errorf("%s, the push of an older JWT gets %s", when, response)
+		}
+		c.expect(when, false, s)
+		s.stop()
+		s.start(text)
+	}
+
+	for i, signed := range []string{latest, issuedAt(c.account.claims, c.signer, time.Unix(160, 0))} {
+		c.push(s, signed)
+		c.expect(fmt.Sprint("after push ", i, " of a current JWT"), true, s)
+		c.deleteAt(s)
+	}
+}
+
+// A key that has been withdrawn may have signed a JWT with any date.
+func TestDeletedJWTOfAFormerOperatorBarsNoPush(t *testing.T) {
+	c := newTenancy()
+	s := newTestServer(t, true).start(c.config(fullResolver))
+	dir := s.weir.Trust.Dir
+	must(0, resolver.Store(dir, c.account.public, issuedAt(c.account.claims, newRealm().signer, time.Unix(150, 0))))
+	must(0, resolver.Delete(dir, c.account.public))
+
+	c.push(s, c.signed)
+	c.expect("after the push", true, s)
+}
+
 func TestAbsentServerLearnsOfADeletionAndOfItsUndoing(t *testing.T) {
 	for _, resolver := range []string{fullResolver, hardResolver} {
 		c := newTenancy()
