@@ -14,7 +14,7 @@ func TestTheSeamDoesNotAllocate(t *testing.T) {
 	s.silent = true
 	alice := s.connect("alice", "A")
 	a := s.broker.named["A"]
-	a.Capture(7, []string{"orders"})
+	a.Capture(7, "ORDERS", []string{"orders"})
 	s.send(alice, "SUB inbox 1\r\n")
 	s.finish()
 	ops := []wire.Op{{Kind: wire.KindPub, Subject: []byte("orders"), Reply: []byte("inbox"), Payload: make([]byte, 128)}}

@@ -82,9 +82,10 @@ const (
 )
 
 // Capture routes messages on the given subjects to JetStream.Captured, replacing the stream's previous subjects. It keeps the slice. A large
-// change is left to the following Ticks.
-func (a *Account) Capture(stream ident.Group, subjects []string) {
+// change is left to the following Ticks. A stream's name never changes.
+func (a *Account) Capture(stream ident.Group, name string, subjects []string) {
 	c := a.captureOf(stream)
+	a.broker.interest.homes.names[stream] = name
 	if slices.Equal(c.subjects, subjects) {
 		a.broker.forgetUnused(stream, c)
 		return // most updates keep the subjects, of which there can be thousands
@@ -196,7 +197,7 @@ func (a *Account) leaveHome(sub *subs.Sub, led int) {
 func (a *Account) eachHome(sub *subs.Sub, by homeCount, change func(account, pattern string, by homeCount)) {
 	own := by
 	if _, isStream := sub.Receiver.(bridge.StreamReceiver); isStream {
-		own.Streams = int64(by.Count) * int64(sub.Handler)
+		own.Own, own.Streams = by.Count, int64(by.Count)*int64(sub.Handler)
 	}
 	change(a.name, sub.Pattern, own)
 	for account, pattern := range a.routes.Imported(sub) {
@@ -234,6 +235,7 @@ func (js *jetStreamSubs) forgetUnused(stream ident.Group, c *capture) {
 	if len(c.subs)+len(c.missing)+len(c.replies) == 0 && c.name == "" {
 		delete(js.captures, stream)
 		delete(c.account.captures, stream)
+		delete(js.interest.homes.names, stream)
 	}
 }
 

@@ -28,7 +28,7 @@ func TestServersWithoutJetStreamKnowWhatItTakes(t *testing.T) {
 			switch random.IntN(8) {
 			case 0, 1, 2:
 				subjects := []string{randomSubject(random, true), randomSubject(random, true)}
-				a.Capture(ident.Group(stream), subjects[:random.IntN(3)])
+				a.Capture(ident.Group(stream), fmt.Sprint("S", stream), subjects[:random.IntN(3)])
 			case 3:
 				s.broker.Release(ident.Group(stream))
 			case 4, 5:

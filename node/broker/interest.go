@@ -62,7 +62,7 @@ var _ subs.Mesh = (*meshAccount)(nil)
 func newExchange(ctx *step.Context, table *peers.Table, publishers clients) *exchange {
 	return &exchange{
 		step: ctx, clients: publishers, peers: table, named: map[string]*meshAccount{}, early: early{},
-		connections: map[ident.Server]map[connectionKey]int{},
+		connections: map[ident.Server]map[connectionKey]int{}, homes: homes{names: map[ident.Group]string{}},
 	}
 }
 
@@ -89,7 +89,7 @@ func (a *meshAccount) announce(to ident.Server, i *subs.Interest) {
 	frames := a.exchange.peers.Frames(to)
 	*frames = peerwire.Append(*frames, &peerwire.Frame{
 		Kind: peerwire.Interest, Account: a.name, Subject: []byte(i.Pattern), Queue: []byte(i.Queue), Group: i.Stream,
-		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)}, Origin: []byte(i.Origin),
+		Interest: peerwire.InterestState{Count: i.Count, Behind: i.Behind, Marks: marks(i)}, Origin: []byte(i.Origin), Topic: []byte(i.StreamName),
 	})
 }
 
@@ -174,6 +174,7 @@ func (x *exchange) learn(p *peers.Peer, f *peerwire.Frame) (changed bool, err er
 	interest := subs.Interest{
 		Pattern: string(f.Subject), Queue: string(f.Queue), Count: f.Interest.Count, Behind: f.Interest.Behind, Slow: f.Interest.Marks&slowInterest != 0,
 		First: f.Interest.Marks&firstInterest != 0, Isolated: f.Interest.Marks&isolatedInterest != 0, Origin: string(f.Origin), Stream: f.Group,
+		StreamName: string(f.Topic),
 	}
 	known := &p.Interest
 	if f.Interest.Count > 0 && known.Count >= InterestMax && (a == nil || !a.routes.Cluster.Fits(p.ID, &interest, InterestReserve)) {

@@ -62,7 +62,7 @@ func TestAReloadSharesAsAStartDoes(t *testing.T) {
 			both(func(s *stage) {
 				switch what {
 				case 0:
-					s.broker.named[name].Capture(ident.Group(i), []string{pattern})
+					s.broker.named[name].Capture(ident.Group(i), "S", []string{pattern})
 				case 1:
 					s.broker.named[name].Listen(uint64(i), pattern)
 				default:

@@ -105,7 +105,7 @@ func (s *stage) runJetStream(d *datadriven.TestData) bool {
 		for i := 2; i < len(d.CmdArgs); i++ {
 			subjects = append(subjects, word(d, i))
 		}
-		a.Capture(ident.Group(number(d, 0)), subjects)
+		a.Capture(ident.Group(number(d, 0)), "S", subjects)
 	case "release":
 		s.broker.Release(ident.Group(number(d, 0)))
 	case "lead":

@@ -16,11 +16,11 @@ type named struct {
 	name string
 }
 
-func (n named) Name() string                       { return n.name }
-func (named) Capture(ident.Group, []string)        {}
-func (named) FinishCapture(ident.Group)            {}
-func (named) AdvertiseReplies(ident.Group, string) {}
-func (named) Lead(ident.Group, string)             {}
+func (n named) Name() string                        { return n.name }
+func (named) Capture(ident.Group, string, []string) {}
+func (named) FinishCapture(ident.Group)             {}
+func (named) AdvertiseReplies(ident.Group, string)  {}
+func (named) Lead(ident.Group, string)              {}
 
 func startAccounts() (table *Accounts, reports *[]string) {
 	reports = new([]string)

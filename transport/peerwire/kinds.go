@@ -20,7 +20,7 @@ const (
 	// Pong answers a Ping: Token, Clock.
 	Pong Kind = 4
 	// Interest updates the sender's subscriptions to a pattern: Account, Subject, Queue, Interest, Origin, and the Group of a stream that
-	// captures it.
+	// captures it. Topic is the name of the account's own stream that does so. It needs no version, because earlier releases ignore it.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
 	// MsgFlags, Origin; with Queues also Hops and Token. Queue is empty, the mark of a requester, or describes a delivery of the
@@ -223,7 +223,7 @@ func (f *Frame) slots() slots {
 	case Pong:
 		s.offset = &f.Clock
 	case Interest:
-		s.extra = &f.Origin
+		s.extra, s.text = &f.Origin, &f.Topic
 		s.flag, s.count, s.offset = &f.Interest.Behind, &f.Interest.Count, &f.Interest.Marks
 	case Msg:
 		s.extra = &f.Origin

@@ -18,6 +18,7 @@ func TestFieldsKeepTheirPositionsOnTheWire(t *testing.T) {
 	}{
 		{Frame{Kind: Pong, Clock: 2, Token: 3}, "00230 00000000"},
 		{Frame{Kind: Interest, Interest: InterestState{Behind: true, Count: 5, Marks: 2}}, "15200 00000000"},
+		{Frame{Kind: Interest, Group: 4, Topic: x}, "00004 00001x000"},
 		{Frame{Kind: Msg, Plain: true, MsgFlags: 1, MsgSubject: x}, "10100 00001x000"},
 		{Frame{Kind: Request, Conn: 1, Token: 3, Group: 4, Client: x}, "01034 0000001x0"},
 		{Frame{Kind: Request, Confirmation: x}, "00000 00001x000"},

@@ -164,6 +164,8 @@ type target struct {
 	// elsewhere is set if the stream is not in this server's catalog. api is then the prefix of its domain, if the message names that.
 	elsewhere bool
 	api       string
+	// inCluster is set if the stream is elsewhere only because this server has no JetStream.
+	inCluster bool
 }
 
 // allows reports whether the sender meets the need of a header field in each stream of the account that may capture the subject.
@@ -179,13 +181,14 @@ func (r *reach) allows(n *rights.Need, to []byte, claim *subs.Claim) bool {
 	}
 
 	announced, leads := r.account.LeadsElsewhere(to, claim.Origin)
-	if !leads || announced == 0 && subject.IsInbox(to) {
+	inCluster := announced != subs.AnnouncedStream{}
+	if !leads || !inCluster && subject.IsInbox(to) {
 		return true
 	}
 	far := bucketOf(to)
 	switch {
-	case announced != 0:
-		far.subjects = r.account.AnnouncedSubjects(announced)
+	case inCluster:
+		far.name, far.subjects, far.inCluster = cmp.Or(announced.Name, far.name), r.account.AnnouncedSubjects(announced), true
 		return r.meets(n, &far)
 	case far.subjects != nil && stream == nil:
 		return r.meets(n, &far)
@@ -416,8 +419,16 @@ func (r *reach) mayCall(t *target, call string) bool {
 	switch {
 	case t.api != "":
 		return covers(t.api + call)
+	case t.elsewhere && !subject.Valid(call):
+		return false
+	case t.inCluster:
+		return slices.ContainsFunc(r.account.CallsInCluster(call), covers)
 	case t.elsewhere:
-		return subject.Valid(call) && slices.ContainsFunc(r.account.CallsElsewhere(call), covers)
+		// If the name is unknown, an offer for one stream may be for another than the target. So it takes all such offers.
+		offered := r.account.CallsElsewhere(call)
+		coversWhole := func(to string) bool { return strings.HasSuffix(to, call) && covers(to) }
+		lacks := func(to string) bool { return !covers(to) }
+		return slices.ContainsFunc(offered, coversWhole) || t.name == "*" && len(offered) > 0 && !slices.ContainsFunc(offered, lacks)
 	}
 	own := r.account.Guard.DomainAPI()
 	return covers(localAPI+call) || own != "" && covers(own+call)

@@ -32,6 +32,8 @@ type Interest struct {
 	First bool
 	// Stream is the stream that captures the pattern, if that is the only member of HomeGroup; otherwise 0.
 	Stream ident.Group
+	// StreamName names the account's own stream that captures the pattern, even if importers capture it too; otherwise it is "".
+	StreamName string
 	// Isolated says that all the subscriptions are Sub.Isolated.
 	Isolated bool
 }
@@ -90,13 +92,16 @@ type remote struct {
 	queue []byte
 	// count is how many subscriptions it stands for, never 0.
 	count uint64
-	// behind, slow, first and stream are those of Interest.
+	// behind, slow, first, stream and streamName are those of Interest.
 	behind, slow, first bool
 	stream              ident.Group
+	streamName          string
 }
 
 func (r *remote) update(i *Interest) {
-	*r = remote{peer: r.peer, queue: r.queue, count: i.Count, behind: i.Behind, slow: i.Slow, first: i.First, stream: i.Stream}
+	*r = remote{
+		peer: r.peer, queue: r.queue, count: i.Count, behind: i.Behind, slow: i.Slow, first: i.First, stream: i.Stream, streamName: i.StreamName,
+	}
 }
 
 // peerInterest is the interest of one other server.

@@ -20,19 +20,30 @@ func (s *Sub) leadsElsewhere(exceptOrigin string) bool {
 	return s.Queue == HomeGroup || s.Origin != "" && s.Origin != exceptOrigin
 }
 
+// AnnouncedStream is a stream that another server of the cluster has announced. The zero value is none.
+type AnnouncedStream struct {
+	// Name is "" if only servers of release 0.14.0 have announced the stream, and group is set only then.
+	Name  string
+	group ident.Group
+}
+
 // LeadsElsewhere reports whether a message from an origin may reach a stream or a consumer of which the account has no configuration here.
 // stream is set if another server of the cluster has announced that this stream captures the subject.
-func (x *index) LeadsElsewhere(to []byte, origin string) (stream ident.Group, leads bool) {
+func (x *index) LeadsElsewhere(to []byte, origin string) (stream AnnouncedStream, leads bool) {
 	for _, s := range x.matchSome(to, math.MaxInt) {
 		if s.gone() || !s.leadsElsewhere(origin) {
 			continue
 		}
-		if s.remote != nil && s.remote.stream != 0 {
-			return s.remote.stream, true
-		}
 		leads = true
+		switch r := s.remote; {
+		case r == nil:
+		case r.streamName != "":
+			return AnnouncedStream{Name: r.streamName}, true
+		case r.stream != 0:
+			stream.group = r.stream
+		}
 	}
-	return 0, leads
+	return stream, leads
 }
 
 // CrossesLink reports whether a message goes to a leaf connection of this account, on any server of the cluster.
@@ -56,10 +67,14 @@ func (x *index) OffersOverLinks(api, request string) (offers []*Sub) {
 }
 
 // AnnouncedSubjects returns the subjects of a stream that LeadsElsewhere has returned.
-func (x *index) AnnouncedSubjects(stream ident.Group) (subjects []string) {
+func (x *index) AnnouncedSubjects(stream AnnouncedStream) (subjects []string) {
 	x.searched += uint64(x.internal.Len())
 	for _, s := range x.internal.All() {
-		if s.remote != nil && s.remote.stream == stream && !s.gone() {
+		r := s.remote
+		if r == nil || s.gone() {
+			continue
+		}
+		if stream.Name != "" && r.streamName == stream.Name || stream.group != 0 && r.stream == stream.group {
 			subjects = append(subjects, s.Pattern)
 		}
 	}
@@ -69,9 +84,18 @@ func (x *index) AnnouncedSubjects(stream ident.Group) (subjects []string) {
 // CallsElsewhere returns the subjects on which other servers take a call of the JetStream API, such as "STREAM.PURGE.ORDERS". They differ
 // in their domains, or in the prefixes of imports. For a call with a wildcard, it also returns the streams that are announced by name.
 func (x *index) CallsElsewhere(call string) (subjects []string) {
-	subjects = x.appendOffered(nil, "$JS.API."+call, func(string) bool { return true })
+	return x.callsOffered(call, func(*Sub) bool { return true })
+}
+
+// CallsInCluster is CallsElsewhere for the servers of this cluster alone.
+func (x *index) CallsInCluster(call string) (subjects []string) {
+	return x.callsOffered(call, func(s *Sub) bool { return s.Queue == HomeGroup })
+}
+
+func (x *index) callsOffered(call string, counts func(*Sub) bool) (subjects []string) {
+	subjects = x.appendOffered(nil, "$JS.API."+call, counts)
 	for _, prefix := range [...]string{"$JS.*.API.", "JS.*.API.", "*.API."} {
-		subjects = x.appendOffered(subjects, prefix+call, namesAPI)
+		subjects = x.appendOffered(subjects, prefix+call, func(s *Sub) bool { return namesAPI(s) && counts(s) })
 	}
 	slices.Sort(subjects)
 	return slices.Compact(subjects)
@@ -81,20 +105,20 @@ func (x *index) CallsElsewhere(call string) (subjects []string) {
 // so it visits no subscriptions outside of "$JS".
 func (x *index) PullsElsewhere(pull string) (subjects []string) {
 	subjects = x.appendOffered(nil, "$JS.API."+pull, namesAPI)
-	subjects = x.appendOffered(subjects, "$JS.*.API."+pull, func(interest string) bool {
-		return namesAPI(interest) && !strings.HasPrefix(interest, "$JS.API.") // which would pass for a domain named API
+	subjects = x.appendOffered(subjects, "$JS.*.API."+pull, func(s *Sub) bool {
+		return namesAPI(s) && !strings.HasPrefix(s.Pattern, "$JS.API.") // which would pass for a domain named API
 	})
 	slices.Sort(subjects)
 	return subjects
 }
 
-// appendOffered appends the parts of a pattern that other servers take, if counts holds for the pattern of their interest.
-func (x *index) appendOffered(subjects []string, pattern string, counts func(interest string) bool) []string {
+// appendOffered appends the parts of a pattern that other servers take, if counts holds for their interest.
+func (x *index) appendOffered(subjects []string, pattern string, counts func(*Sub) bool) []string {
 	var visited int
 	x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], []byte(pattern))
 	x.searched += uint64(len(x.matched) + visited)
 	for _, s := range x.matched {
-		if counts(s.Pattern) && !s.gone() && s.leadsElsewhere("") {
+		if counts(s) && !s.gone() && s.leadsElsewhere("") {
 			both, _ := subject.Intersection(pattern, s.Pattern)
 			subjects = append(subjects, both)
 		}
@@ -103,8 +127,8 @@ func (x *index) appendOffered(subjects []string, pattern string, counts func(int
 }
 
 // namesAPI tells the interest in an API from that in acks, or in all that begins with some token, which can match a call too.
-func namesAPI(pattern string) bool {
-	return strings.Contains(pattern, ".API.") && !isForReplies(pattern)
+func namesAPI(s *Sub) bool {
+	return strings.Contains(s.Pattern, ".API.") && !isForReplies(s.Pattern)
 }
 
 // isForReplies reports whether a pattern is for acks or for flow control. Its further tokens are names that users choose.
