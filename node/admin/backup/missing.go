@@ -44,6 +44,8 @@ type undoing struct {
 	before *stored
 	// label names that point to a later run.
 	label string
+	// mayRepeat is set for a queue that was last exchanged for another point. It has forgotten whether it got this point's messages before.
+	mayRepeat bool
 	// after is the stream in the first later point that could save it.
 	after *points.Stream
 	// result is the stream that the latest point has, with the returning messages.
@@ -177,9 +179,11 @@ func (m *Missing) check(parent context.Context, u *undoing) (finished bool, err 
 	if err != nil {
 		return false, err
 	}
-	if ticket.Label == u.label && configOf(name, &points.Stream{Config: present.Config}).Retention != jsapi.LimitsRetention {
+	isQueue := configOf(name, &points.Stream{Config: present.Config}).Retention != jsapi.LimitsRetention
+	if isQueue && ticket.Label == u.label {
 		return true, nil
 	}
+	u.mayRepeat = isQueue && ticket.Label != ""
 	sends := slices.ContainsFunc(present.Consumers, func(c archive.Consumer) bool {
 		return c.Config.Push() && !isWatcher(c.Config) || c.Config.DeadLetterSubject() != ""
 	})
@@ -288,6 +292,10 @@ func (m *Missing) list(u *undoing, p *points.Point) {
 	}
 	for _, sentence := range u.wentBack {
 		m.Out.say("%s: %s", name, sentence)
+	}
+	if u.mayRepeat && r.seqs.Len() > 0 {
+		m.Out.say("%s: WARNING: it remembers only its last --missing, which was for another point; if you have run this for point %d before, "+
+			"these messages are processed again", name, p.Number)
 	}
 }
 

@@ -345,6 +345,37 @@ func TestWhatStaysAway(t *testing.T) {
 	})
 }
 
+func TestAQueueThatHasForgottenAnEarlierUndoWarns(t *testing.T) {
+	const warning = "remembers only its last --missing"
+	for retention, warns := range map[string]bool{"workqueue": true, "interest": true, "limits": false} {
+		t.Run(retention, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+				s.create("S", `"subjects":["s"],"retention":"`+retention+`"`)
+				s.take("S", "worker", 1)
+				for _, letter := range []string{"a", "b"} {
+					s.publishEach("s", letter)
+					s.saveAndPurge(r, "S")
+				}
+
+				check(s.undoFrom(r, 1, nil, "S"))
+				if strings.Contains(s.log.String(), warning) {
+					t.Error("the first undo has a warning")
+				}
+				s.take("S", "worker", 1)
+				check(s.undoFrom(r, 2, nil, "S"))
+				check(s.call("STREAM.PURGE.S", `{}`))
+
+				s.log.Reset()
+				check(s.undoFrom(r, 1, nil, "S"))
+				beforeQuestion, _, _ := strings.Cut(s.log.String(), "publishers are refused")
+				if !strings.Contains(beforeQuestion, "1 messages of point 1 return") || strings.Contains(beforeQuestion, warning) != warns {
+					t.Errorf("before its question, the repeated undo prints\n%s", beforeQuestion)
+				}
+			})
+		})
+	}
+}
+
 func TestAPurgedOutputRemembersAllItsInputs(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
 		s.create("IN", `"storage":"file"`)
