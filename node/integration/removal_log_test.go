@@ -39,3 +39,21 @@ func TestLogNamesWhoHasEmptiedAStream(t *testing.T) {
 		}
 	}
 }
+
+func TestLogNamesWhoHasEmptiedTheStreamOfTheMQTTSessions(t *testing.T) {
+	r := newTenantRig(t)
+	log := ""
+	r.logged = func(line event.LogLine) { log += line.Text + "\n" }
+	r.pushTenant("own", "news")
+	r.open(2, `"user":"own"`)
+
+	for _, test := range []struct{ words, want string }{{"PURGE", "was purged of all its messages (1)"}, {"DELETE", "was deleted"}} {
+		r.pub(2, "$MQTT.rmsgs.a", "in", "retained")
+		r.pass(1)
+		r.pub(2, "$JS.API.STREAM."+test.words+".$MQTT_weir", "in", "")
+		r.pass(1)
+		if !strings.Contains(log, "Stream 'own > $MQTT_weir' "+test.want+" at the request of") {
+			t.Errorf("after %s, the log has %q", test.words, log)
+		}
+	}
+}
