@@ -89,11 +89,46 @@ func (r *run) checkOrigin(ctx context.Context, empty bool) error {
 }
 
 // checkStillEmpty lets no further empty point follow one that has Emptied set. No point could expire, so they would pile up.
-func (r *run) checkStillEmpty(empty bool) error {
-	if previous := r.draft.Previous; empty && !r.SameOrigin && previous != nil && previous.Emptied {
-		return errStillEmpty
+func (r *run) checkStillEmpty(ctx context.Context, empty bool) error {
+	previous := r.draft.Previous
+	if !empty || r.SameOrigin || previous == nil || !previous.Emptied {
+		return nil
 	}
-	return nil
+	changed, err := r.linkQueuesChanged(ctx)
+	if changed || err != nil {
+		return err
+	}
+	return errStillEmpty
+}
+
+// linkQueuesChanged reports whether the stream of the links, which an empty account may have, has other messages to save than the previous
+// point has. Those messages were acknowledged to their publishers, so a run must not succeed without them.
+func (r *run) linkQueuesChanged(ctx context.Context) (bool, error) {
+	at := slices.IndexFunc(r.tasks, func(t *task) bool { return t.name == mqtt.StreamName })
+	if at < 0 || importer.Refused(r.tasks[at].infoErr, jsapi.CodeStreamNotFound) {
+		return false, nil
+	}
+	t, saved := r.tasks[at], r.draft.Previous.Stream(mqtt.StreamName)
+	if t.infoErr != nil {
+		return false, t.infoErr
+	}
+
+	// The request has no deliver subject, so it is refused in any case. Only a user who may not read the stream gets this reason.
+	if refusedFor(r.Server.Call(ctx, "STREAM.SNAPSHOT."+t.name, archive.SnapshotRequest{}, &struct{}{}), archive.OnlyLinks) {
+		return false, nil
+	}
+	switch {
+	case saved == nil || saved.Messages == 0:
+		return t.info.State.Msgs > 0, nil
+	case saved.Messages != t.info.State.Msgs:
+		return true, nil
+	}
+
+	head, err := r.repository.Head(ctx, saved)
+	if errors.Is(err, points.ErrDamaged) {
+		return true, nil
+	}
+	return err == nil && head.State.LastSeq != t.info.State.LastSeq, err
 }
 
 // emptied returns Point.Emptied for a draft that has all its streams. The last ones may have been deleted after empty was determined.

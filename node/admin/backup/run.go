@@ -217,7 +217,7 @@ func (r *run) write(ctx context.Context) error {
 	empty := r.accountIsEmpty(ctx)
 	err := r.checkOrigin(ctx, empty)
 	if err == nil {
-		err = r.checkStillEmpty(empty)
+		err = r.checkStillEmpty(ctx, empty)
 	}
 	if err == nil && r.Full {
 		err = r.draft.MakeFull(ctx)
