@@ -64,7 +64,7 @@ func (p *pair) replaceByBackup(t *testing.T, stream string, crosswise bool) (fai
 			}
 		}
 	}
-	if crosswise {
+	if crosswise && !mirrorsOfDifferentOrigins(begun) {
 		slices.Reverse(archives[:])
 	}
 	ask(func(int) (string, string) { return "$JS.API.STREAM.DELETE." + stream, "" })
@@ -77,6 +77,15 @@ func (p *pair) replaceByBackup(t *testing.T, stream string, crosswise bool) (fai
 		}
 	}
 	return failure
+}
+
+// mirrorsOfDifferentOrigins reports whether two answers to STREAM.SNAPSHOT describe mirrors whose last messages have different timestamps.
+// Weir would rightly refuse to continue the other server's mirror then, because its own origin has never had that message.
+func mirrorsOfDifferentOrigins(answers [2]object) bool {
+	config, _ := answers[0]["config"].(object)
+	first, _ := answers[0]["state"].(object)
+	second, _ := answers[1]["state"].(object)
+	return config["mirror"] != nil && first["last_ts"] != second["last_ts"]
 }
 
 func TestBackupsAndRestoresAreReportedAlike(t *testing.T) {
