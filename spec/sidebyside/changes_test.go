@@ -178,6 +178,17 @@ var restoreDifferences = []difference{
 		},
 	},
 	{
+		what: "the sample of an ack after a restore counts from the delivery",
+		why:  "The reference server's backup can have another time for a pending delivery, because it stores such times in whole seconds.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
+			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","sample_freq":"100"}}
+			pub s.a x
+			next S.c {"no_wait":true}
+			restore S
+			ack +ACK`,
+		weir: `"ack_time":35000`, racy: true, // seven pauses; random sequences do not compare it after a restore
+	},
+	{
 		what: "a restore repeats the pending messages under the ack policy all",
 		why:  "The reader may never have got them. The reference server goes on with newer messages, whose ack then covers the pending ones.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}

@@ -188,7 +188,8 @@ func (s *sequence) soften(said object) {
 	}
 	if nanos, ok := said["ack_time"].(float64); ok {
 		said["ack_time"] = int64(nanos) / 1000      // as in rounded
-		if s.delayed || said["deliveries"] != 1.0 { // several that are due again at once have one time in the reference server
+		// Several that are due again at once have one time in the reference server.
+		if s.delayed || s.restored() || said["deliveries"] != 1.0 {
 			delete(said, "ack_time")
 		}
 	}

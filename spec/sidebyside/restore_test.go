@@ -88,6 +88,30 @@ func mirrorsOfDifferentOrigins(answers [2]object) bool {
 	return config["mirror"] != nil && first["last_ts"] != second["last_ts"]
 }
 
+// onlyReferenceRefusesSize reports whether a failure of replaceByBackup is that the reference server holds an old message to the present
+// max_msg_size, and that Weir has refused nothing.
+func onlyReferenceRefusesSize(failure string) bool {
+	return strings.Count(failure, " answers ") == 1 && strings.HasPrefix(failure, fmt.Sprintf("+%T ", &reference{})) &&
+		strings.Contains(failure, "exceeds maximum message size")
+}
+
+func TestOnlyWeirRestoresAMessageAboveALoweredSizeLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPair(t)
+		defer p.reference.close()
+		p.run(t, `api STREAM.CREATE.S {"name":"S"}
+			pub S 0123456789
+			api STREAM.UPDATE.S {"name":"S","max_msg_size":5}`)
+
+		if failure := p.replaceByBackup(t, "S", false); !onlyReferenceRefusesSize(failure) {
+			t.Fatalf("want a refusal by the reference server alone, got %q", failure)
+		}
+		if _, got := p.run(t, "api STREAM.INFO.S"); !shows(got, `"messages":1`) {
+			t.Errorf("Weir has restored %s", got)
+		}
+	})
+}
+
 func TestBackupsAndRestoresAreReportedAlike(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPair(t)

@@ -156,6 +156,9 @@ func (s *sequence) take(next step) {
 		s.sleep(next.wait)
 	case next.restore:
 		s.difference = s.replaceByBackup(s.reference.t, next.text, next.crosswise)
+		if onlyReferenceRefusesSize(s.difference) {
+			s.explanation = "a backup is restored although max_msg_size was lowered after a message was stored"
+		}
 		// The advisories name times and sizes.
 		s.reference.read(observer)
 		s.weir.read(observer)
