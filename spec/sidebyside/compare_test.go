@@ -187,7 +187,7 @@ func (s *sequence) soften(said object) {
 		said["pinned_ts"] = "TIME" // it follows from redeliveries, each of which is a millisecond late in the reference server
 	}
 	if nanos, ok := said["ack_time"].(float64); ok {
-		said["ack_time"] = int64(nanos) / 1000      // as in rounded
+		said["ack_time"] = int64(nanos) / 1000 // as in rounded
 		// Several that are due again at once have one time in the reference server.
 		if s.delayed || s.restored() || said["deliveries"] != 1.0 {
 			delete(said, "ack_time")
