@@ -166,7 +166,9 @@ func runPage(t *testing.T, lines []string) {
 		t.Fatal(err)
 	}
 	s := startServer(t, dir, "-c", config)
-	if slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "backup") || strings.Contains(line, "import") }) {
+	copiesData := slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "backup") || strings.Contains(line, "import") })
+	beginsWithPurge := strings.HasPrefix(lines[0], "nats stream purge ")
+	if copiesData || beginsWithPurge { // such pages assume that the stream exists
 		nc := s.connect()
 		for _, request := range [][2]string{{"$JS.API.STREAM.CREATE.ORDERS", `{"name":"ORDERS"}`}, {"ORDERS", "hello"}} {
 			if _, err := nc.Request(request[0], []byte(request[1]), patience); err != nil {
