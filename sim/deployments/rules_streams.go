@@ -468,6 +468,9 @@ func (v *verdict) judgeCopies(s *stream, m *message) {
 	if m.previous == nil || m.scheduled() || len(ways) > 1 || ways[0].republisher != nil || !s.took(m.previous) {
 		return
 	}
+	if slices.ContainsFunc(v.ways(s, m.previous), func(w way) bool { return w.origin != ways[0].origin }) {
+		return // nothing orders the messages of a source among those of other sources, or among the stream's own publishes
+	}
 	inOrder := slices.Index(s.entries, s.copies[m.previous.id][0]) < slices.Index(s.entries, copies[0])
 	reconnected := !m.acknowledged() && slices.ContainsFunc(m.connection.down, period{m.previous.sent, m.sent}.overlaps)
 	v.demand("stored-in-order", inOrder || reconnected || v.wentBackUpstream(s, m.previous) || v.except(qos0Passes, v.passedQueued(s, m)),
