@@ -34,8 +34,8 @@ func TestTortureAndAppsFailAgainstPlantedServers(t *testing.T) {
 
 			// Torture prints only its first violations, which may all be reads that have missed a lost message.
 			reportsLoss := strings.Contains(out, "lost message") || strings.Contains(out, "stale read")
-			// If the bug takes the object that an application reads, the drill ends before it checks its streams.
-			reportsLoss = reportsLoss || strings.Contains(out, "object not found")
+			// If the bug takes the object or the keys that an application reads, the drill ends before it checks its streams.
+			reportsLoss = reportsLoss || strings.Contains(out, "object not found") || strings.Contains(out, "the list lacks keys")
 			if code != 1 || !reportsLoss {
 				t.Errorf("exit code %d, want 1 and a lost message:\n%s", code, out)
 			}
