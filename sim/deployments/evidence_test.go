@@ -36,7 +36,11 @@ func forgetFaults(l *ledger) {
 }
 
 // inventSessions makes it seem that the hub has had the stream of the sessions long before the story.
-func inventSessions(l *ledger) { l.sessionsAt("hub").began = l.judged.Add(-time.Hour) }
+func inventSessions(l *ledger) {
+	h := l.sessionsAt("hub")
+	h.began = l.judged.Add(-time.Hour)
+	h.creations = append(h.creations, h.began)
+}
 
 // antedateUpdate makes it seem that the first stream was updated long before the story.
 func antedateUpdate(l *ledger) { l.streams[0].declared[1] = moment(l.judged.Add(-time.Hour)) }
@@ -89,6 +93,7 @@ var tamperings = map[string]tampering{
 	"restore-brings-message-back":          {"delivered", eachEntry(func(e *entry) { e.gaps = nil })},
 	"too-many-filters":                     {"admitted", forgetLimits},
 	"limits-refuse-and-remove":             {"stored", forgetLimits},
+	"leaderless-stream-misses-import":      {"stored", forgetLimits},
 	"link-at-limit-misses-stream":          {"acknowledged", forgetLimits},
 	"link-at-limit-loses-puback":           {"acknowledged", forgetLimits},
 	"link-at-limit-loses-answer":           {"answered", forgetLimits},
@@ -175,6 +180,10 @@ var tamperings = map[string]tampering{
 	"full-disk-misses-fellow-leaf": {"stored", func(l *ledger) {
 		s := l.streams[0]
 		s.entries = append(s.entries, &entry{life: moment(l.faults[0].to.Add(-time.Millisecond))})
+	}},
+	"rebuilt-site-saves-empty-point": {"answered", func(l *ledger) {
+		h := l.sessionsAt("hub")
+		h.creations = append(h.creations, l.restores[0].to) // as if the first rebuild had restored the stream
 	}},
 	"restart-brings-acked-job-back": {"removed", forgetBreaks},
 	"emptied-mirror-copies-newest-again": {"kept", func(l *ledger) {

@@ -17,6 +17,8 @@ import (
 type history struct {
 	began   time.Time // zero if the stream has never existed
 	entries []*entry  // in the order of storing
+	// creations are the times at which a server has created or restored the stream.
+	creations []time.Time
 	// live has the entries that have not been removed, by sequence, and copies the entries of each message, by its id.
 	live   map[uint64]*entry
 	copies map[int][]*entry
@@ -174,6 +176,7 @@ func (w witness) Created(s evidence.Stream) {
 		if h.began.IsZero() {
 			h.began = time.Now()
 		}
+		h.creations = append(h.creations, time.Now())
 		if h.restoring != nil {
 			h.rewind(h.restoring)
 		}

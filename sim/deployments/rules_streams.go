@@ -136,6 +136,7 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 		v.except(linksNeedQueues, noRoom && v.amongFirstOfHub(m, s.site)) ||
 		(heldBack && v.expiredOnTheWay(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
+		v.except(importsAreLossy, s.account() != m.account() && !way.calm(m.underWay()) && v.reported(s, limitAt{s.site, "forwarded_messages"})) ||
 		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
 }
 
