@@ -218,6 +218,9 @@ func (v *verdict) copiedIn(s, origin *stream, e *entry) period {
 	}
 	offers, fromOrigin := 0, false
 	for _, w := range v.ways(s, m) {
+		if w.origin == nil && v.willRepeats(m, s.site) {
+			return moment(forever) // all copies may have come this way
+		}
 		if fromOrigin = fromOrigin || w.origin == origin; w.origin == nil {
 			offers += m.sends
 		} else {
