@@ -186,6 +186,11 @@ var tamperings = map[string]tampering{
 		h := l.sessionsAt("hub")
 		h.creations = append(h.creations, l.restores[0].to) // as if the first rebuild had restored the stream
 	}},
+	"parked-message-precedes-subscription": {"session", func(l *ledger) {
+		for _, e := range l.sessionsAt("shop").entries {
+			e.parked = false
+		}
+	}},
 	"restart-brings-acked-job-back": {"removed", forgetBreaks},
 	"emptied-mirror-copies-newest-again": {"kept", func(l *ledger) {
 		for id, entries := range l.streams[1].copies {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"weir/model/marks"
 	"weir/model/seqset"
 	"weir/sim/internal/evidence"
 )
@@ -40,6 +41,8 @@ type entry struct {
 	bytes    int
 	// rollsUp is set if it has the header Nats-Rollup.
 	rollsUp bool
+	// parked is set if the stream of the sessions keeps it only for a stream that could not take it from a link.
+	parked bool
 	// stamp is its timestamp, at which its duplicate window begins. An outage can come between that time and its storing.
 	stamp time.Time
 	// life is from its storing to its removal.
@@ -200,6 +203,7 @@ func (w witness) historyOf(s evidence.Stream) *history {
 func (w witness) Stored(s evidence.Stream, seq uint64, stamp time.Time, subject string, header, payload []byte) {
 	e := &entry{seq: seq, subject: subject, stamp: stamp, life: period{time.Now(), forever}}
 	e.rollsUp = bytes.Contains(header, []byte("\nNats-Rollup:"))
+	e.parked = s.Name == sessionStream && marks.HasOffer(header)
 	e.bytes = len(subject) + len(header) + len(payload) + overheadBytes
 	fields, _ := nats.DecodeHeadersMsg(header) // without headers, the payload names the message
 	w.record(func() {

@@ -59,8 +59,9 @@ func (l *ledger) restricted(user string) bool {
 
 // queuedAt returns when the site of a subscriber has first stored an acknowledged message for its sessions, or forever.
 func (l *ledger) queuedAt(r *receiver, m *message) time.Time {
-	if copies := l.sessionsAt(r.site).copies[m.id]; len(copies) > 0 && m.acknowledged() && !copies[0].undone {
-		return copies[0].life.from
+	copies := l.sessionsAt(r.site).copies[m.id]
+	if i := slices.IndexFunc(copies, func(e *entry) bool { return !e.parked }); i >= 0 && m.acknowledged() && !copies[i].undone {
+		return copies[i].life.from
 	}
 	return forever
 }
