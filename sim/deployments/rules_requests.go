@@ -62,8 +62,10 @@ func (v *verdict) judgeOutcome(q *request) {
 	if q.answered.IsZero() || q.verb == "list" || !v.adjoin(q.site, site) || (q.stream != nil && v.hindered(q.site, q.stream)) {
 		return
 	}
-	v.demand("answered", q.silence == "" || v.hasReason(q) || v.except(faultsFail, v.disturbed(q)) ||
-		v.except(limitsLoseCore, site != q.site && v.linkLacksSubscription(q.site, moment(q.asked))), "%q fails: %s", q.step, q.silence)
+	// The answer needs the subscription to the client's inbox. The request needs that to the site's API, which is older than any device.
+	unsubscribed := site != q.site && (v.linkLacksSubscription(q.site, moment(q.asked)) || v.linkLacksSubscription(site, period{to: q.asked}))
+	v.demand("answered", q.silence == "" || v.hasReason(q) || v.except(faultsFail, v.disturbed(q)) || v.except(limitsLoseCore, unsubscribed),
+		"%q fails: %s", q.step, q.silence)
 	refusal := q.refusal
 	if v.rights[q.user] == nil && q.verb != "consume" {
 		refusal += q.denial // this user has all permissions, and judgeRequest says who may read
