@@ -201,6 +201,9 @@ var tamperings = map[string]tampering{
 	"purge-overtakes-resting-source": {"copied", func(l *ledger) {
 		l.streams[1].declared[1] = moment(l.judged.Add(-time.Hour))
 	}},
+	"unwanted-copied-rollup-removes": {"delivered", func(l *ledger) {
+		l.streams[0].entries[1].life.from = l.judged // as if the origin had got the rollup only after the removal
+	}},
 	"unwanted-rollup-removes": {"delivered", func(l *ledger) {
 		for _, m := range l.messages {
 			clear(m.ackedBy)

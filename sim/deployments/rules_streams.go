@@ -656,16 +656,28 @@ func (v *verdict) rolledUp(s *stream, e *entry) bool {
 	})
 }
 
-// rolledUpUnstored reports whether an interest stream has acknowledged a rollup as it removed an entry. It carries out a rollup that no
-// reader wants, and does not store it.
+// rolledUpUnstored reports whether an interest stream has acknowledged or copied a rollup as it removed an entry. It carries out a rollup
+// that no reader wants, and does not store it.
 func (v *verdict) rolledUpUnstored(s *stream, e *entry) bool {
 	return s.everRetains("interest") && s.rollsUp() && slices.ContainsFunc(v.messages, func(m *message) bool {
-		if !m.has("rollup") || !m.ackedBy[s.name] || s.took(m) {
+		if !m.has("rollup") || s.took(m) {
 			return false
 		}
 		arriving := period{m.sent, v.outages(m.site, s.site, m.connection).learned(m.sent)}
 		sameSubject := slices.ContainsFunc(v.ways(s, m), func(w way) bool { return w.name == e.subject })
-		return arriving.contains(e.life.to) && (sameSubject || m.text("rollup") == "all")
+		arrived := (m.ackedBy[s.name] && arriving.contains(e.life.to)) || v.followsInOrigin(s, m, e)
+		return arrived && (sameSubject || m.text("rollup") == "all")
+	})
+}
+
+// followsInOrigin reports whether an origin of a stream has stored a message after that of an entry, and before the entry was removed.
+func (v *verdict) followsInOrigin(s *stream, m *message, e *entry) bool {
+	return e.message != nil && e.life.to != forever && slices.ContainsFunc(v.ways(s, m), func(w way) bool {
+		if w.origin == nil || !w.origin.took(m) || !w.origin.took(e.message) {
+			return false
+		}
+		later := w.origin.copies[m.id][0]
+		return later.seq > w.origin.copies[e.message.id][0].seq && later.life.from.Before(e.life.to)
 	})
 }
 
