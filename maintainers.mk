@@ -44,7 +44,7 @@
 # made on the same commit, so that soak can be spread over several days.
 #
 #   tests        the tests that the gate skips, such as drills, torture and spec/conformance, and all cases of those that call soak.Cases;
-#                examples/typescript needs Node.js 26
+#                they need Node.js 26, Chromium, and promtool from the package prometheus
 #   upgrades     the upgrade drill from the previous release
 #   apps         ordinary applications through outages, beside the previous release
 #   costs        the costs of requests, in an instrumented build

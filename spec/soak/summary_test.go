@@ -14,6 +14,9 @@ import (
 // scriptWithoutWork returns a directory with a copy of .ci/soak, in which each part passes at once unless the variable FAILING names it.
 func scriptWithoutWork(t *testing.T) string {
 	files := fstest.MapFS{"git": {Data: []byte("#!/bin/sh\necho 1234abcd\n"), Mode: 0o755}}
+	for _, program := range []string{"node", "npm", "chromium", "promtool", "wine", "wineserver"} {
+		files[program] = &fstest.MapFile{Data: []byte("#!/bin/sh\n"), Mode: 0o755}
+	}
 	for _, name := range []string{".ci/soak", ".ci/steps"} {
 		text, err := os.ReadFile("../../" + name)
 		if err != nil {
@@ -40,6 +43,7 @@ func TestTheShortSoakPassesOnlyInOneWholeRun(t *testing.T) {
 	// The runs follow each other on one commit.
 	for i, run := range []struct {
 		short, parts, failing string
+		wine                  string
 		passes                bool
 		want                  string
 		notRun                int
@@ -50,10 +54,12 @@ func TestTheShortSoakPassesOnlyInOneWholeRun(t *testing.T) {
 		{parts: "apps", passes: true, want: "race        passed", notRun: 12},
 		{short: "1", failing: "windows", want: "make soak SHORT=1 SEED=7 PARTS='windows'"},
 		{short: "1", parts: "windows", want: "the short soak has not passed", notRun: 13},
+		{short: "1", wine: "absent-wine", want: "needs the program absent-wine"},
 		{short: "0", want: "SHORT is 1 or empty"},
 	} {
 		script := exec.Command("bash", append([]string{filepath.Join(dir, ".ci/soak")}, strings.Fields(run.parts)...)...)
 		script.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "SEED=7", "DURATION=", "SHORT="+run.short, "FAILING="+run.failing)
+		script.Env = append(script.Env, "WINE="+run.wine, "WINESERVER=")
 		output, err := script.CombinedOutput()
 		if (err == nil) != run.passes || !strings.Contains(string(output), run.want) || strings.Count(string(output), "not run") != run.notRun {
 			t.Errorf("run %d: want %+v, got the error %v and:\n%s", i, run, err, output)
