@@ -98,6 +98,7 @@ var tamperings = map[string]tampering{
 	"link-at-limit-loses-puback":           {"acknowledged", forgetLimits},
 	"link-at-limit-loses-answer":           {"answered", forgetLimits},
 	"new-link-at-limit-hides-api":          {"answered", forgetLimits},
+	"retained-message-waits-for-reserve":   {"stored-promptly", forgetLimits},
 	"link-at-limit-stops-source":           {"copied", forgetLimits},
 	"value-outlives-forgotten-removal":     {"retained", forgetBreaks},
 	"forgotten-removal-hides-value":        {"retained", forgetBreaks},
