@@ -109,6 +109,7 @@ var tamperings = map[string]tampering{
 	"outage-loses-core-message":            {"heard", forgetBreaks},
 	"power-cut-takes-unsynced-messages":    {"kept", forgetBreaks},
 	"restart-forgets-memory":               {"kept", forgetBreaks},
+	"restart-forgets-remote-source":        {"stored", forgetBreaks},
 	"repeated-will-proves-no-source":       {"copied", forgetFaults},
 	"no-leader-answers":                    {"acknowledged", forgetFaults},
 	"queue-group-misses-delivery":          {"delivered", forgetFaults},

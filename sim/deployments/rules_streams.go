@@ -93,7 +93,8 @@ func (v *verdict) unwanted(s *stream, m *message, arriving period) bool {
 			return copied.from.After(c.declaredBefore(arriving.from)) && copied.to.Before(arriving.from)
 		})
 		reached = reached && v.follows(c, s, arriving.from)
-		return reached && v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && !v.restoredDuring(s, arriving)
+		return reached && v.mayCopy(c, s) && v.selectsThroughout(c, s, m, arriving) && !v.restoredDuring(s, arriving) &&
+			!v.except(memoryForgets, c.isRemote(s) && s.inMemory() && v.restarted(s.site, arriving))
 	}
 	return slices.ContainsFunc(v.configsDuring(s, arriving), step.isInterest) && !slices.ContainsFunc(s.readers, waits) &&
 		!slices.ContainsFunc(v.copiesOf(s), copies)
