@@ -170,6 +170,10 @@ var tamperings = map[string]tampering{
 		rights := l.rights["shop"]
 		rights[len(rights)-1].step = step{"reload", "shop", map[string]string{"link.subscribe.deny": "[b.>]"}}
 	}},
+	"interest-refuses-ordered-consumer": {"delivered", func(l *ledger) {
+		forgetFaults(l)
+		l.restores = nil
+	}},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -195,9 +195,16 @@ func (v *verdict) asking(w *receiver, p period) bool {
 	return v.way(w).quiet(p, proven) && !v.moved(w.stream, p)
 }
 
-// stalled reports whether an ordered consumer has needed a replacement in a period, which a limit on consumers can refuse.
+// stalled reports whether an ordered consumer has needed a replacement in a period, which the configuration of its stream can refuse.
 func (v *verdict) stalled(w *receiver, p period) bool {
-	return v.except(watchersStall, w.text("mode") == "ordered" && v.limitsConsumers(w.stream) && !v.steady(w, p))
+	if w.text("mode") != "ordered" || v.steady(w, p) && !v.restoredDuring(w.stream, p) {
+		return false
+	}
+	needsAllReplicas := func(config step) bool {
+		return config.text("retention") == "interest" && config.number("num_replicas") > 1
+	}
+	return v.except(watchersStall, v.limitsConsumers(w.stream) && !v.steady(w, p)) ||
+		v.except(interestRefuses, slices.ContainsFunc(v.configsDuring(w.stream, p), needsAllReplicas))
 }
 
 // steady reports whether a worker was served by one leader and without an outage in a period.
