@@ -174,6 +174,11 @@ var tamperings = map[string]tampering{
 		forgetFaults(l)
 		l.restores = nil
 	}},
+	"empty-mirror-starts-over": {"delivered-in-order", func(l *ledger) {
+		for _, e := range l.streams[1].entries {
+			e.life.from = l.streams[1].created // as if the mirror had held all its messages from the start
+		}
+	}},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

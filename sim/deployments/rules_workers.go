@@ -26,10 +26,20 @@ func (v *verdict) judgeWorker(w *receiver) {
 			!slices.ContainsFunc(s.copies[a.id], func(e *entry) bool { return e.life.from.After(w.asked) })
 		v.demand("selected", w.selects(a.subject) && !tooOld, "%s has got %v as %s, which it has not asked for", w.name, a.message, a.subject)
 		if a.deliveries == 1 && !w.has("metadata.weir.order_per_subject") {
-			v.demand("delivered-in-order", a.seq > last.seq || !v.undisturbed(w), "%s has got sequence %d after %d", w.name, a.seq, last.seq)
+			v.demand("delivered-in-order", a.seq > last.seq || !v.undisturbed(w) || v.startedOver(w, last, a),
+				"%s has got sequence %d after %d", w.name, a.seq, last.seq)
 			last = a
 		}
 	}
+}
+
+// startedOver reports whether a worker's mirror has stored the message of an arrival only after the previous arrival, and so under a
+// sequence that it had passed. A restore of an origin is the cause.
+func (v *verdict) startedOver(w *receiver, previous, a arrival) bool {
+	s := w.stream
+	storedSince := slices.ContainsFunc(s.copies[a.id], func(e *entry) bool { return e.seq == a.seq && e.life.from.After(previous.read) })
+	restored := slices.ContainsFunc(v.upstream(s), func(u *stream) bool { return v.restoredSince(u, w.asked) })
+	return v.except(mirrorsStartOver, s.ever("mirror") && storedSince && restored)
 }
 
 // judgeDelivery says that a worker gets a message that its stream has stored, unless the run shows why not.

@@ -48,8 +48,10 @@ type observedGroup struct {
 	stream  evidence.Stream
 	created int64
 	index   uint64
-	newest  storeMark
-	dropped map[string]uint64
+	// furthest is the highest index that any replica has applied. Unlike index, it does not go back when a single server restarts.
+	furthest uint64
+	newest   storeMark
+	dropped  map[string]uint64
 	// hidden has what a successor has stored, until it takes the place of its stream. It is nil for any other stream.
 	hidden map[uint64]effect.Effect
 }
@@ -147,16 +149,23 @@ func (o *observer) report(c *Cluster, m *stream.Machine, entry appliedEntry) {
 	if entry.index <= g.index && m.Config().Storage == jsapi.MemoryStorage {
 		g.newest = storeMark{}
 	}
-	g.index = entry.index
+	// A mirror that has started over stores messages under their former sequences and timestamps, so only the index shows that it is new.
+	newCopy := entry.index > g.furthest && m.Config().Mirror != nil
+	g.index, g.furthest = entry.index, max(g.furthest, entry.index)
 
 	for _, f := range entry.effects {
-		if mark := (storeMark{f.Time, f.Seq}); f.Kind == effect.Store && (f.Seq > g.newest.seq || mark.after(g.newest) || len(c.servers) > 1) {
+		if f.Kind != effect.Store {
+			continue
+		}
+		if mark := (storeMark{f.Time, f.Seq}); f.Seq > g.newest.seq || mark.after(g.newest) || len(c.servers) > 1 {
 			g.newest = mark
-			if g.hidden != nil {
-				g.hidden[f.Seq] = f
-			} else {
-				o.Stored(g.stream, f.Seq, time.Unix(0, f.Time), string(f.Subject), f.Header, f.Payload)
-			}
+		} else if !newCopy {
+			continue
+		}
+		if g.hidden != nil {
+			g.hidden[f.Seq] = f
+		} else {
+			o.Stored(g.stream, f.Seq, time.Unix(0, f.Time), string(f.Subject), f.Header, f.Payload)
 		}
 	}
 	if g.hidden != nil && !m.Config().Restoring() {
