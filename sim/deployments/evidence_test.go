@@ -179,6 +179,7 @@ var tamperings = map[string]tampering{
 			e.life.from = l.streams[1].created // as if the mirror had held all its messages from the start
 		}
 	}},
+	"former-queue-keeps-own-message": {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -102,11 +102,13 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 }
 
 // stranded reports whether the hub ends with a message for a leaf node that has got a new data directory and a new user at once, because
-// the callout of the stories names no user.
+// the callout of the stories names no user. The hub takes the leaf node for another one, so its former queue also gets what it sends later.
 func (v *verdict) stranded(m *message, site string) bool {
-	rebuilt := func(r restore) bool { return r.site == site && r.stream == nil }
+	rebuilt := func(r restore) bool {
+		return r.site == site && r.stream == nil && (site != m.site || r.from.Before(m.sent))
+	}
 	kept := func(e *entry) bool { return e.life.to == forever }
-	return v.site("hub").has("callout") && site != "hub" && site != m.site && slices.ContainsFunc(v.restores, rebuilt) &&
+	return v.site("hub").has("callout") && site != "hub" && slices.ContainsFunc(v.restores, rebuilt) &&
 		v.wantedBeyond(m, site) && slices.ContainsFunc(v.sessionsAt("hub").copies[m.id], kept)
 }
 
