@@ -526,8 +526,14 @@ func (v *verdict) windowEndedInOutage(s *stream, m *message) bool {
 		return false
 	}
 	end := s.copies[m.id][0].stamp.Add(shortestWindow)
+	outages := slices.Clone(v.connection(s.site, evidence.Servers).down)
+	for _, f := range v.faults {
+		if f.name == "pause" && f.site == s.site { // a paused server keeps its connections
+			outages = append(outages, f.period)
+		}
+	}
 	unexplained := func(retry *entry) bool {
-		return retry.stamp.Before(end) || !slices.ContainsFunc(v.connection(s.site, evidence.Servers).down, func(down period) bool {
+		return retry.stamp.Before(end) || !slices.ContainsFunc(outages, func(down period) bool {
 			return down.widened(0, election).contains(end) && down.widened(0, election).contains(retry.stamp)
 		})
 	}

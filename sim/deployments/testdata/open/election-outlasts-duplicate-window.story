@@ -1,7 +1,7 @@
 # A retry is sent within the duplicate window, and waits for an election until the window has ended. The stream then stores it again.
 breaks deduplicated
 needs stream duplicate_window
-needs fault name=power-off|silent-power-off|shutdown
+needs fault name=power-off|silent-power-off|shutdown|pause
 about publish id window-ended
 
 site hub servers=3
