@@ -179,7 +179,8 @@ var tamperings = map[string]tampering{
 			e.life.from = l.streams[1].created // as if the mirror had held all its messages from the start
 		}
 	}},
-	"former-queue-keeps-own-message": {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
+	"former-queue-keeps-own-message":    {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
+	"leaf-cluster-sends-hub-everything": {"carried-for-receiver", func(l *ledger) { delete(l.site("shop").options, "servers") }},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -230,8 +230,8 @@ func (v *verdict) wantedBeyond(m *message, site string) bool {
 	if v.site(site).has("remote.hub") || site == "hub" && (hasMQTT || len(v.sites()) > 2 || v.servers("hub") > 1) {
 		return true
 	}
-	if site == "hub" && m.has("retain") && v.servers(m.site) > 1 {
-		return true // each server of a leaf cluster has a link, and each link with MQTT wants all retained messages
+	if site == "hub" && v.servers(m.site) > 1 {
+		return true // each server of a leaf cluster has a link, so the hub has several
 	}
 	if site != "hub" && hasMQTT && (m.site == "hub" || v.site(m.site).has("remote.hub") || m.has("retain")) {
 		return true
