@@ -181,6 +181,7 @@ var tamperings = map[string]tampering{
 	}},
 	"former-queue-keeps-own-message":    {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
 	"leaf-cluster-sends-hub-everything": {"carried-for-receiver", func(l *ledger) { delete(l.site("shop").options, "servers") }},
+	"full-volume-loses-ack":             {"delivered-once", func(l *ledger) { l.site("hub").options["volume"] = "1000000000" }},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -176,9 +176,14 @@ func (v *verdict) hadTime(w *receiver, e *entry) bool {
 	life := period{w.asked, idleUntil}
 	forgot := (w.has("mem_storage") || w.stream.ever("storage", "persist_mode")) && slices.ContainsFunc(v.way(w).breaks, life.overlaps)
 	// A consumer cannot record its deliveries on a full disk.
-	diskFull := v.site(w.stream.site).has("volume") && v.storage(w.stream.site, false, period{from, idleUntil}).lacks(0)
+	diskFull := v.fillsVolume(w.stream.site, period{from, idleUntil})
 	return e.stays(period{from, idleUntil}) && idleUntil.Before(w.ended) && v.asking(w, period{from, idleUntil}) && !forgot && !diskFull &&
 		!v.stalled(w, life)
+}
+
+// fillsVolume reports whether the streams of a site can have filled the disks of its servers in a period.
+func (v *verdict) fillsVolume(site string, p period) bool {
+	return v.site(site).has("volume") && v.storage(site, false, p).lacks(0)
 }
 
 // heartbeatWait is how long Consume of nats.go hears nothing before it sends its pull again.
@@ -297,7 +302,10 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 		v.except(restoresGoBack, v.restoredSince(s, m.sent)) || (copies > 1 && v.wentBackUpstream(s, m)),
 		"%s got %v again after its confirmed ack", w.name, m)
 	if !w.has("nak", "work", "cancel") && v.mayRead(w.client, s, w.filters()) {
-		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w), "%s has got %v %d times", w.name, m, w.got[m.id])
+		// A full disk can lose an ack. The rule ack-is-final still demands that such an ack is not confirmed.
+		delivery := w.arrivals[slices.IndexFunc(w.arrivals, func(a arrival) bool { return a.id == m.id })]
+		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w) || v.fillsVolume(s.site, soonAfter(moment(delivery.at))),
+			"%s has got %v %d times", w.name, m, w.got[m.id])
 	}
 	if w.has("once") {
 		inputs, results := min(copies, len(v.ways(s, m))*m.sends), v.results(w, m)
