@@ -20,6 +20,9 @@ type tampering struct {
 
 func forgetLimits(l *ledger) { clear(l.reached) }
 
+// forgetScale makes it seem that the hub has had the bounds of the manual, which no story reaches.
+func forgetScale(l *ledger) { delete(l.site("hub").options, "scale") }
+
 func forgetBreaks(l *ledger) {
 	l.connections = nil
 	for _, r := range l.receivers {
@@ -98,7 +101,7 @@ var tamperings = map[string]tampering{
 	"link-at-limit-loses-puback":           {"acknowledged", forgetLimits},
 	"link-at-limit-loses-answer":           {"answered", forgetLimits},
 	"new-link-at-limit-hides-api":          {"answered", forgetLimits},
-	"retained-message-waits-for-reserve":   {"stored-promptly", forgetLimits},
+	"retained-message-waits-for-reserve":   {"stored-promptly", forgetScale},
 	"link-at-limit-stops-source":           {"copied", forgetLimits},
 	"value-outlives-forgotten-removal":     {"retained", forgetBreaks},
 	"forgotten-removal-hides-value":        {"retained", forgetBreaks},
@@ -179,9 +182,10 @@ var tamperings = map[string]tampering{
 			e.life.from = l.streams[1].created // as if the mirror had held all its messages from the start
 		}
 	}},
-	"former-queue-keeps-own-message":    {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
-	"leaf-cluster-sends-hub-everything": {"carried-for-receiver", func(l *ledger) { delete(l.site("shop").options, "servers") }},
-	"full-volume-loses-ack":             {"delivered-once", func(l *ledger) { l.site("hub").options["volume"] = "1000000000" }},
+	"former-queue-keeps-own-message":          {"drained", func(l *ledger) { l.restores[0].period = moment(l.judged) }},
+	"leaf-cluster-sends-hub-everything":       {"carried-for-receiver", func(l *ledger) { delete(l.site("shop").options, "servers") }},
+	"full-volume-loses-ack":                   {"delivered-once", func(l *ledger) { l.site("hub").options["volume"] = "1000000000" }},
+	"retained-messages-take-reserved-storage": {"stored-promptly", forgetScale},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -200,13 +200,21 @@ func (v *verdict) mayWait(m *message, to string, p period) bool {
 		}
 		st := v.storage(s.site, s.inMemory(), p)
 		// MQTT has a reserve of its own, and a stream that discards old messages needs no more than it has reserved.
-		turns := s.config().has("max_bytes") && !s.discardsNew() && st.streams-s.loadDuring(p, nil).bytes+s.config().number("max_bytes") <= st.quota
-		// A retained message stays in that reserve, so it waits if the site reports that the reserve is used up.
-		unretained := m.has("retain") && v.reached[limitAt{s.site, "mqtt_state"}] > 0
-		blocked := v.full(s, m, p) || v.waitsForSubject(s, m, p) || (st.lacks(v.largestMessage()) && (!turns || unretained))
+		others := st.streams - s.loadDuring(p, nil).bytes + v.retainedBeyondReserve(s.site, m)
+		turns := s.config().has("max_bytes") && !s.discardsNew() && others+s.config().number("max_bytes") <= st.quota
+		blocked := v.full(s, m, p) || v.waitsForSubject(s, m, p) || (st.lacks(v.largestMessage()) && !turns)
 		crowds := 2*v.sessionsAt(s.site).loadDuring(p, nil).messages >= v.linkQueueMax(s.site) || v.storage(s.site, false, p).queuesHave(12, 0)
 		return blocked && (len(v.ways(s, m)) > 0 || crowds)
 	})
+}
+
+// retainedBeyondReserve returns the bytes of retained messages that count towards the storage limit of a site when a message gets there.
+func (l *ledger) retainedBeyondReserve(site string, m *message) int {
+	bytes := l.sessionsAt(site).loadDuring(moment(m.sent), func(e *entry) bool { return e.message != nil && e.message.has("retain") }).bytes
+	if m.has("retain") {
+		bytes += m.need().bytes
+	}
+	return max(bytes-l.scaled(site, linkReserveBytes), 0)
 }
 
 // waitsForSubject reports whether an earlier message from a link has found its subject full in a stream, and has not been stored before a
