@@ -315,7 +315,10 @@ func (v *verdict) turnToCopy(s, origin *stream, e *entry) period {
 		turn.to = earliest(turn.to, v.copiedIn(s, origin, later).to)
 	}
 	for _, earlier := range before {
-		if copied := v.copiedIn(s, origin, earlier).from; copied != forever && !copied.After(turn.to) {
+		copied := v.copiedIn(s, origin, earlier).from
+		// After a restore has taken the entry, a mirror can start over, and copy an earlier one that it had no reader for at first.
+		afterRestore := e.undone && copied.After(e.life.to)
+		if copied != forever && !copied.After(turn.to) && !afterRestore {
 			turn.from = latest(turn.from, copied)
 		}
 	}
