@@ -187,6 +187,7 @@ var tamperings = map[string]tampering{
 	"full-volume-loses-ack":                   {"delivered-once", func(l *ledger) { l.site("hub").options["volume"] = "1000000000" }},
 	"retained-messages-take-reserved-storage": {"stored-promptly", forgetScale},
 	"unread-mirror-starts-over":               {"copied", func(l *ledger) { l.receivers[0].since = l.streams[0].created }},
+	"purged-mirror-copies-again":              {"removed", forgetFaults},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -700,12 +700,12 @@ func (v *verdict) forgotten(s *stream, e *entry) bool {
 	return v.except(restoresGoBack, e.undone) || (!outlived && v.mayForget(s, e.life))
 }
 
-// storedAgain reports whether a stream has stored the message of an entry under the same sequence both before and after a restart that has
-// made it forget. It has then taken the message from its origin again. Neither an ack nor the survey tells the two entries apart.
+// storedAgain reports whether a stream has stored the message of an entry under the same sequence twice: after a restart that has made it
+// forget, or as a mirror whose origin has started over. Neither an ack nor the survey tells the two entries apart.
 func (v *verdict) storedAgain(s *stream, e *entry) bool {
 	return slices.ContainsFunc(s.copies[e.message.id], func(other *entry) bool {
 		between := period{earliest(e.life.from, other.life.from), latest(e.life.from, other.life.from)}
-		return other != e && other.seq == e.seq && v.mayForget(s, between)
+		return other != e && other.seq == e.seq && (v.mayForget(s, between) || s.ever("mirror") && v.wentBackUpstream(s, e.message))
 	})
 }
 
@@ -747,7 +747,7 @@ func (v *verdict) judgeRemoval(s *stream, e *entry) {
 	gone := func(why string, applies bool) {
 		v.demand("removed", !applies || v.mayForget(s, e.life), "%s still has %v despite %s", s.name, m, why)
 	}
-	gone("a purge", purged)
+	gone("a purge", purged && (e.life.to == forever || !v.storedAgain(s, e))) // a purge lets a stopped mirror copy its origin again
 	gone("a rollup", replaced)
 	gone("its ack", finished)
 	gone("its TTL", m.has("ttl") && !m.scheduled() && !s.hasInputs() && config.has("allow_msg_ttl") && age > m.duration("ttl"))
