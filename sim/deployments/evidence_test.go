@@ -188,6 +188,7 @@ var tamperings = map[string]tampering{
 	"retained-messages-take-reserved-storage": {"stored-promptly", forgetScale},
 	"unread-mirror-starts-over":               {"copied", func(l *ledger) { l.receivers[0].since = l.streams[0].created }},
 	"purged-mirror-copies-again":              {"removed", forgetFaults},
+	"empty-standby-gets-no-point":             {"answered", func(l *ledger) { l.restores = nil }},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},
