@@ -189,6 +189,7 @@ var tamperings = map[string]tampering{
 	"unread-mirror-starts-over":               {"copied", func(l *ledger) { l.receivers[0].since = l.streams[0].created }},
 	"purged-mirror-copies-again":              {"removed", forgetFaults},
 	"empty-standby-gets-no-point":             {"answered", func(l *ledger) { l.restores = nil }},
+	"leaderless-no-ack-stream-misses-post":    {"stored", forgetLimits},
 	"ordered-consumer-outlasts-memory": {"delivered", func(l *ledger) {
 		l.receivers[0].arrivals[0].seq = 0
 	}},

@@ -131,13 +131,14 @@ func (v *verdict) mayLack(s *stream, m *message) bool {
 	noRoom := v.lacksRoom(s, m, arriving) || v.diskWasFull(s, m)
 	// Reports name no messages, so a refused message may have used up the report of a dropped one.
 	mayBeDropped := heldBack && v.droppedBehind(m, s.site)
+	foundNoLeader := func() bool { return !way.calm(m.underWay()) && v.reported(s, limitAt{s.site, "forwarded_messages"}) }
 	return (unrefusable && v.lacksRoom(s, m, waiting)) ||
 		v.except(backlogIsNarrow, m.site != s.site && !v.queuedFor(s, m) && (way.broken(m.underWay()) || noRoom)) ||
-		v.except(noAckIsLossy, unanswered && way.broken(m.underWay())) ||
+		v.except(noAckIsLossy, unanswered && (way.broken(m.underWay()) || foundNoLeader())) ||
 		v.except(linksNeedQueues, noRoom && v.amongFirstOfHub(m, s.site)) ||
 		(heldBack && v.expiredOnTheWay(m, s.site, way)) ||
 		v.lostOnTheWay(s, m, s.site) ||
-		v.except(importsAreLossy, s.account() != m.account() && !way.calm(m.underWay()) && v.reported(s, limitAt{s.site, "forwarded_messages"})) ||
+		v.except(importsAreLossy, s.account() != m.account() && foundNoLeader()) ||
 		v.except(refusalsAreAcked, (refuses || mayBeDropped) && v.reported(s, limitAt{s.site, "mqtt_refused"}))
 }
 
