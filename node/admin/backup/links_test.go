@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -87,50 +86,6 @@ func TestUnrestrictedUserSavesTheQueuesOfLinks(t *testing.T) {
 		s.queueForShop()
 		check(s.backup(r, 0))
 		s.expect(t, ": 1 stream", " 2 messages")
-	}, hubOfShop(t)...)
-}
-
-func TestHubThatHasLostItsLastStreamStillSavesTheQueuesOfLinks(t *testing.T) {
-	for user, want := range map[string][]uint64{"admin": {1, 2, 3}, "listed": {1, 2}} {
-		t.Run(user, func(t *testing.T) {
-			simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
-				s.create("ORDERS", `"subjects":["orders.>"]`)
-				s.queueForShop()
-				check(s.as(user).backup(r, 0))
-				check(s.call("STREAM.DELETE.ORDERS", `{}`))
-				if got := s.as(user).backUpEachMinute(r, 3); !slices.Equal(got, []uint64{1, 2}) {
-					t.Fatalf("while the queue is unchanged, the points are %v", got)
-				}
-
-				s.publish("$MQTT.msgs.secrets.door", "close")
-				check(s.as(user).backup(r, 0))
-				if got := must(r.Numbers(s.ctx)); !slices.Equal(got, want) {
-					t.Errorf("after a further command, the points are %v, want %v", got, want)
-				}
-			}, hubOfShop(t)...)
-		})
-	}
-}
-
-func TestEmptiedHubSavesAQueueThatHasOtherMessagesOfTheSameNumber(t *testing.T) {
-	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
-		s.create("ORDERS", `"subjects":["orders.>"]`)
-		s.queueForShop()
-		check(s.backup(r, 0))
-		check(s.call("STREAM.DELETE.ORDERS", `{}`))
-		check(s.backup(r, 0))
-
-		s.Site("shop").Heal()
-		s.Advance(30 * time.Second)
-		s.Site("shop").CutLink()
-		s.Advance(time.Second)
-		s.publish("$MQTT.msgs.secrets.door", "close")
-		if got := s.payloads(mqtt.StreamName); !slices.Equal(got, []string{"on", "close"}) {
-			t.Fatalf("the hub has %q, want the shop's value and the second command", got)
-		}
-
-		check(s.backup(r, 0))
-		s.expect(t, "point 3 of")
 	}, hubOfShop(t)...)
 }
 

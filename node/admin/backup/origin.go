@@ -23,8 +23,6 @@ var (
 	errOtherOrigin  = errors.New("check --server, or use another directory or prefix; if it replaces the other, run once with --same-origin")
 	// errNothingToSave fails a run against a server that was wiped, or is the wrong one, so that the alert of its job notices.
 	errNothingToSave = errors.New("this server has no streams")
-	// errStillEmpty ends a run whose point would only repeat the previous one. The run succeeds, because an account may be empty on purpose.
-	errStillEmpty = errors.New("this account still has no streams")
 )
 
 // knownServers is how many ids of servers a point records.
@@ -40,7 +38,7 @@ func (r *run) checkAccount(name string) error {
 
 // checkOrigin begins a new origin, which expires no earlier point, unless the streams stem from those of the previous point. It refuses
 // only another account, and a cluster that ran beside the origin with streams of the same names.
-func (r *run) checkOrigin(ctx context.Context, empty bool) error {
+func (r *run) checkOrigin(ctx context.Context) error {
 	d, before := r.draft, r.draft.Origin
 	server, addresses := r.Server.Peer()
 	d.Origin.Addresses = addresses
@@ -50,6 +48,7 @@ func (r *run) checkOrigin(ctx context.Context, empty bool) error {
 	}
 
 	// An archive names its account. Without a stream there is none.
+	empty := r.accountIsEmpty(ctx)
 	sameAccount := d.Account != ""
 	if empty && sameAccount {
 		account := r.Server.Account(ctx)
@@ -86,61 +85,6 @@ func (r *run) checkOrigin(ctx context.Context, empty bool) error {
 	r.Out.say("ANOTHER ORIGIN: no stream stems from those of point %d, so the points up to it no longer expire; --same-origin lets them", d.Number-1)
 	d.Origin.First, d.Origin.Servers, d.Previous = d.Number, []string{server}, nil
 	return ctx.Err()
-}
-
-// checkStillEmpty lets no further empty point follow one that has Emptied set. No point could expire, so they would pile up.
-func (r *run) checkStillEmpty(ctx context.Context, empty bool) error {
-	previous := r.draft.Previous
-	if !empty || r.SameOrigin || previous == nil || !previous.Emptied {
-		return nil
-	}
-	changed, err := r.linkQueuesChanged(ctx)
-	if changed || err != nil {
-		return err
-	}
-	return errStillEmpty
-}
-
-// linkQueuesChanged reports whether the stream of the links, which an empty account may have, has other messages to save than the previous
-// point has. Those messages were acknowledged to their publishers, so a run must not succeed without them.
-func (r *run) linkQueuesChanged(ctx context.Context) (bool, error) {
-	at := slices.IndexFunc(r.tasks, func(t *task) bool { return t.name == mqtt.StreamName })
-	if at < 0 || importer.Refused(r.tasks[at].infoErr, jsapi.CodeStreamNotFound) {
-		return false, nil
-	}
-	t, saved := r.tasks[at], r.draft.Previous.Stream(mqtt.StreamName)
-	if t.infoErr != nil {
-		return false, t.infoErr
-	}
-
-	// The request has no deliver subject, so it is refused in any case. Only a user who may not read the stream gets this reason.
-	if refusedFor(r.Server.Call(ctx, "STREAM.SNAPSHOT."+t.name, archive.SnapshotRequest{}, &struct{}{}), archive.OnlyLinks) {
-		return false, nil
-	}
-	switch {
-	case saved == nil || saved.Messages == 0:
-		return t.info.State.Msgs > 0, nil
-	case saved.Messages != t.info.State.Msgs:
-		return true, nil
-	}
-
-	head, err := r.repository.Head(ctx, saved)
-	if errors.Is(err, points.ErrDamaged) {
-		return true, nil
-	}
-	return err == nil && head.State.LastSeq != t.info.State.LastSeq, err
-}
-
-// emptied returns Point.Emptied for a draft that has all its streams. The last ones may have been deleted after empty was determined.
-func (r *run) emptied(empty bool) bool {
-	d := r.draft
-	if r.SameOrigin || !empty && len(d.Streams) > 0 {
-		return false
-	}
-	if d.Previous == nil {
-		return d.Number > max(d.Origin.First, 1) // the previous point is damaged, and may have streams
-	}
-	return slices.ContainsFunc(d.Previous.Streams, func(s points.Stream) bool { return d.Stream(s.Name) == nil })
 }
 
 // accountIsEmpty reports whether the account has no stream, apart from the one that a leaf connection creates even on a wiped server.

@@ -169,9 +169,6 @@ func makeOnePoint(ctx context.Context, repository *points.Repository, o *Options
 		case errors.Is(err, errNothingToSave):
 			o.Out.say("NO POINT: %v, so point %d stays the newest and none expires; --same-origin makes an empty one", errNothingToSave, draft.Number-1)
 			return retention, err
-		case errors.Is(err, errStillEmpty):
-			o.Out.say("%v, so point %d stays the newest and none expires; --same-origin lets them", errStillEmpty, draft.Number-1)
-			return retention, nil
 		case isFull && attempt == 1 && o.Keep > 0:
 			o.Out.say("%s is full; the expired points are deleted first", repository)
 			unread, failed := o.collect(ctx, repository, r.retention())
@@ -214,11 +211,7 @@ func (r *run) write(ctx context.Context) error {
 	if err := r.survey(ctx); err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
-	empty := r.accountIsEmpty(ctx)
-	err := r.checkOrigin(ctx, empty)
-	if err == nil {
-		err = r.checkStillEmpty(ctx, empty)
-	}
+	err := r.checkOrigin(ctx)
 	if err == nil && r.Full {
 		err = r.draft.MakeFull(ctx)
 	}
@@ -229,7 +222,6 @@ func (r *run) write(ctx context.Context) error {
 		return fmt.Errorf("no point was made: %w", err)
 	}
 
-	r.draft.Emptied = r.emptied(empty)
 	if err := r.draft.Commit(ctx, r.clock()); err != nil {
 		return err
 	}

@@ -131,7 +131,6 @@ func (r *Repository) expired(ctx context.Context, k Retention) (names []string, 
 			return nil, number, nil
 		case p.Time.After(limit):
 			return names, oldest, nil
-		case p.Emptied: // the point with the last streams stays until a later one with streams is old enough
 		default:
 			if err := r.checkOlder(p, unread); err != nil {
 				return nil, 0, err

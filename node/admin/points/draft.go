@@ -12,8 +12,8 @@ import (
 	"weir/node/admin/blob"
 )
 
-// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account, Origin, Emptied and Apart, and
-// add Problems. Different streams may be audited, added and carried at the same time.
+// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account, Origin and Apart, and add Problems.
+// Different streams may be audited, added and carried at the same time.
 type Draft struct {
 	Point
 	// Previous is the point before it, or nil. The caller may clear it before it adds a stream.

@@ -32,8 +32,6 @@ type Point struct {
 	// LastFull is the newest point that was told to share nothing with earlier ones.
 	LastFull uint64 `json:"last_full,omitempty"`
 	Origin   Origin `json:"origin,omitzero"`
-	// Emptied is set if the account has lost its last streams since the point before. Collect does not let such a point replace that one.
-	Emptied bool `json:"emptied,omitempty"`
 	// Account is empty if the writer does not know it.
 	Account string   `json:"account,omitempty"`
 	Streams []Stream `json:"streams"`
