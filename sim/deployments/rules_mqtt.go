@@ -89,7 +89,7 @@ func (v *verdict) lostOnTheWay(destination any, m *message, site string) bool {
 	if v.except(linksNeedQueues, v.keepsNothing(m, site)) || v.except(restoresGoBack, v.lostInRestore(destination, m, site)) {
 		return true
 	}
-	if v.except(calloutsStrand, v.rebuiltOnTheWay(m, site) && v.stranded(m, site)) {
+	if v.except(calloutsStrand, site != m.site && v.rebuiltOnTheWay(m, site) && v.stranded(m, site)) {
 		return true
 	}
 	for _, d := range v.drops {
@@ -200,7 +200,10 @@ func (v *verdict) mayWait(m *message, to string, p period) bool {
 		}
 		st := v.storage(s.site, s.inMemory(), p)
 		// MQTT has a reserve of its own, and a stream that discards old messages needs no more than it has reserved.
-		others := st.streams - s.loadDuring(p, nil).bytes + v.retainedBeyondReserve(s.site, m)
+		others := st.streams - s.loadDuring(p, nil).bytes
+		if !s.inMemory() {
+			others += v.retainedBeyondReserve(s.site, m)
+		}
 		turns := s.config().has("max_bytes") && !s.discardsNew() && others+s.config().number("max_bytes") <= st.quota
 		blocked := v.full(s, m, p) || v.waitsForSubject(s, m, p) || (st.lacks(v.largestMessage()) && !turns)
 		crowds := 2*v.sessionsAt(s.site).loadDuring(p, nil).messages >= v.linkQueueMax(s.site) || v.storage(s.site, false, p).queuesHave(12, 0)
@@ -238,8 +241,9 @@ func (v *verdict) wantedBeyond(m *message, site string) bool {
 	if v.site(site).has("remote.hub") || site == "hub" && (hasMQTT || len(v.sites()) > 2 || v.servers("hub") > 1) {
 		return true
 	}
-	if site == "hub" && v.servers(m.site) > 1 {
-		return true // each server of a leaf cluster has a link, so the hub has several
+	isolated := v.site("hub").has("leafnodes.isolate_leafnode_interest") || v.site(m.site).has("remote.request_isolation")
+	if site == "hub" && v.servers(m.site) > 1 && (m.has("retain") || !isolated) {
+		return true // each server of a leaf cluster has a link, and even an isolated link with MQTT wants all retained messages
 	}
 	if site != "hub" && hasMQTT && (m.site == "hub" || v.site(m.site).has("remote.hub") || m.has("retain")) {
 		return true

@@ -219,7 +219,7 @@ func (v *verdict) stalled(w *receiver, p period) bool {
 		return config.text("retention") == "interest" && config.number("num_replicas") > 1
 	}
 	return v.except(watchersStall, v.limitsConsumers(w.stream) && !v.steady(w, p)) ||
-		v.except(interestRefuses, slices.ContainsFunc(v.configsDuring(w.stream, p), needsAllReplicas))
+		v.except(interestRefuses, slices.ContainsFunc(v.configsDuring(w.stream, moment(earliest(p.to, v.now))), needsAllReplicas))
 }
 
 // steady reports whether a worker was served by one leader and without an outage in a period.
@@ -302,9 +302,7 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 		v.except(restoresGoBack, v.restoredSince(s, m.sent)) || (copies > 1 && v.wentBackUpstream(s, m)),
 		"%s got %v again after its confirmed ack", w.name, m)
 	if !w.has("nak", "work", "cancel") && v.mayRead(w.client, s, w.filters()) {
-		// A full disk can lose an ack. The rule ack-is-final still demands that such an ack is not confirmed.
-		delivery := w.arrivals[slices.IndexFunc(w.arrivals, func(a arrival) bool { return a.id == m.id })]
-		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w) || v.fillsVolume(s.site, soonAfter(moment(delivery.at))),
+		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w) || w.got[m.id] == copies+1 && v.ackMetFullDisk(w, m),
 			"%s has got %v %d times", w.name, m, w.got[m.id])
 	}
 	if w.has("once") {
@@ -313,6 +311,14 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 			v.except(inputsAreNew, results <= min(copies, inputs+v.producedAgain(s, m))),
 			"%s has %d results for %v", w.name, results, m)
 	}
+}
+
+// ackMetFullDisk reports whether the disks of a stream can have filled just as a worker acknowledged the first delivery of a message, and
+// that ack has not been confirmed.
+func (v *verdict) ackMetFullDisk(w *receiver, m *message) bool {
+	first := w.arrivals[slices.IndexFunc(w.arrivals, func(a arrival) bool { return a.id == m.id })]
+	unconfirmed := w.ackPolicy() != "none" && !w.revived[m.id] && w.confirmed[storedMessage{m, first.seq}] != first.deliveries
+	return v.except(fullDisksDropAcks, unconfirmed && v.fillsVolume(w.stream.site, soonAfter(moment(first.at))))
 }
 
 // producedAgain counts the entries of a message that restores have taken from a stream, or from one before it, and that a source or a
