@@ -302,7 +302,7 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 		v.except(restoresGoBack, v.restoredSince(s, m.sent)) || (copies > 1 && v.wentBackUpstream(s, m)),
 		"%s got %v again after its confirmed ack", w.name, m)
 	if !w.has("nak", "work", "cancel") && v.mayRead(w.client, s, w.filters()) {
-		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w) || w.got[m.id] == copies+1 && v.ackMetFullDisk(w, m),
+		v.demand("delivered-once", w.got[m.id] <= copies || !v.undisturbed(w) || w.got[m.id] == copies+1 && v.metFullDisk(w, m),
 			"%s has got %v %d times", w.name, m, w.got[m.id])
 	}
 	if w.has("once") {
@@ -313,12 +313,12 @@ func (v *verdict) judgeRepetition(w *receiver, m *message) {
 	}
 }
 
-// ackMetFullDisk reports whether the disks of a stream can have filled just as a worker acknowledged the first delivery of a message, and
-// that ack has not been confirmed.
-func (v *verdict) ackMetFullDisk(w *receiver, m *message) bool {
+// metFullDisk reports whether the disks of a cluster can have filled just as a worker first got a message, and no ack of that delivery has
+// been confirmed.
+func (v *verdict) metFullDisk(w *receiver, m *message) bool {
 	first := w.arrivals[slices.IndexFunc(w.arrivals, func(a arrival) bool { return a.id == m.id })]
-	unconfirmed := w.ackPolicy() != "none" && !w.revived[m.id] && w.confirmed[storedMessage{m, first.seq}] != first.deliveries
-	return v.except(fullDisksDropAcks, unconfirmed && v.fillsVolume(w.stream.site, soonAfter(moment(first.at))))
+	unconfirmed := !w.revived[m.id] && w.confirmed[storedMessage{m, first.seq}] != first.deliveries
+	return v.except(fullDisksRepeat, unconfirmed && v.servers(w.stream.site) > 1 && v.fillsVolume(w.stream.site, soonAfter(moment(first.at))))
 }
 
 // producedAgain counts the entries of a message that restores have taken from a stream, or from one before it, and that a source or a
