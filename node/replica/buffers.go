@@ -38,12 +38,14 @@ func (p *Proposals) emptyBatch() *Batch {
 // buffer returns the memory for a new batch whose first command has the given size.
 func (p *Proposals) buffer(bytes int, single bool) []byte {
 	pool := &p.config.Load.buffers
+	// Batches near the largest initial capacity may well be larger. Only a request for all of that capacity finds their buffers in the pool.
+	medium := p.recentBytes >= keptBytesMin && p.recentBytes*5/4 < mediumBatchBytes
 	switch {
 	case single && p.mayWithhold(singleHeadBytes+bytes): // the entry keeps the buffer; see withhold
 		return make([]byte, 0, singleHeadBytes)
 	case single:
 		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
-	case p.recentBytes >= keptBytesMin && p.mayWithhold(p.recentBytes): // a close fit saves the copy; see worthKeeping
+	case medium && p.mayWithhold(p.recentBytes): // a close fit saves the copy; see worthKeeping
 		steps := (p.recentBytes + bytes + keptStepBytes - 1) / keptStepBytes
 		capacity := min(steps*keptStepBytes, mediumBatchBytes)
 		return pool.Get(capacity, capacity)
