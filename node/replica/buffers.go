@@ -20,6 +20,9 @@ const (
 	singleHeadBytes = 256
 	// commandBytes estimates the encoding overhead of a command.
 	commandBytes = 64
+	// largeMemory is for how many batches after one above mediumBatchBytes another such batch is expected. After that many short batches,
+	// even a request that is rounded up no longer finds its buffer.
+	largeMemory = 7
 	// spareBatchesMax bounds the batches that are kept for reuse.
 	spareBatchesMax = 4
 )
@@ -38,8 +41,8 @@ func (p *Proposals) emptyBatch() *Batch {
 // buffer returns the memory for a new batch whose first command has the given size.
 func (p *Proposals) buffer(bytes int, single bool) []byte {
 	pool := &p.config.Load.buffers
-	// Batches near the largest initial capacity may well be larger. Only a request for all of that capacity finds their buffers in the pool.
-	medium := p.recentBytes >= keptBytesMin && p.recentBytes*5/4 < mediumBatchBytes
+	// A request for a close fit is too small to find the grown buffer of a large batch in the pool.
+	medium := p.recentBytes >= keptBytesMin && p.expectLarge == 0
 	switch {
 	case single && p.mayWithhold(singleHeadBytes+bytes): // the entry keeps the buffer; see withhold
 		return make([]byte, 0, singleHeadBytes)
@@ -61,6 +64,10 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 // of full batches with a short one.
 func (p *Proposals) noteSize(bytes int) {
 	p.recentBytes = max(min(bytes, mediumBatchBytes), p.recentBytes-p.recentBytes/8)
+	p.expectLarge = max(p.expectLarge-1, 0)
+	if bytes > mediumBatchBytes {
+		p.expectLarge = largeMemory
+	}
 }
 
 // costlyToGrow reports whether a new batch is cheaper than adding a command of the given size to b. That is so if b would have to be
